@@ -30,9 +30,11 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     private string? _knownLeader;
     private LoggedConfiguration? _committed;
 
-    private GroupReplica(RaftNodeOptions node, RaftGroupOptions options, GroupFolder folder, LogHolder logs, SharedHeartbeats heartbeats, StateStore state, WaitingPeers waiting, ILoggerFactory loggers, TimeProvider time)
+    private GroupReplica(
+        RaftNodeOptions node, RaftGroupOptions options, GroupFolder folder, LogHolder logs, PeerConnections connections, SharedHeartbeats heartbeats, StateStore state, WaitingPeers waiting, ILoggerFactory loggers, TimeProvider time)
     {
         var logger = loggers.CreateLogger("Orleans.Replication.Raft.Group");
+        Stopping = _stopping.Token;
         _folder = folder;
         _time = time;
         _logger = logger;
@@ -71,10 +73,10 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         };
 
         var leaseClock = LeaseClock.Of(time);
-        var links = new PeerLinks(node, options, CompleteHello, heartbeats, time);
-        Peers = new GroupPeers(node.Local.Id, options.Voters, links);
+        var channels = new GroupChannels(connections, DescribeChannel, heartbeats);
+        Peers = new GroupPeers(node.Local.Id, options.Voters, channels);
         Engine = new DotNextEngine(
-            options, node.Local.Id, log, machine, ConfigurationFormat, links, Snapshots, Health, folder.IsAdmitted,
+            options, node.Local.Id, log, machine, ConfigurationFormat, channels, Snapshots, Health, folder.IsAdmitted,
             new EngineLogger(loggers.CreateLogger("Orleans.Replication.Raft.Consensus")), time, leaseClock, new VotePromise(options, leaseClock, Path.Combine(folder.Path, "promise")),
             Disk);
         FollowConfiguration();
@@ -103,6 +105,9 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     public event Action<string>? MemberRemoved;
 
     public RaftGroupOptions Options { get; }
+
+    /// <summary>Cancelled when this replica begins to close.</summary>
+    public CancellationToken Stopping { get; }
 
     /// <summary>The ids of the other members.</summary>
     public IEnumerable<string> PeerIds => Peers.Peers.Select(peer => peer.Id);
@@ -167,14 +172,14 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     public string? QuarantineReason => _folder.QuarantineReason;
 
     /// <exception cref="RaftStorageException">The group's folder cannot be used.</exception>
-    public static GroupReplica Open(RaftNodeOptions node, RaftGroupOptions options, LogHolder logs, SharedHeartbeats heartbeats, WaitingPeers waiting, ILoggerFactory loggers, TimeProvider time)
+    public static GroupReplica Open(RaftNodeOptions node, RaftGroupOptions options, LogHolder logs, PeerConnections connections, SharedHeartbeats heartbeats, WaitingPeers waiting, ILoggerFactory loggers, TimeProvider time)
     {
         var folder = GroupFolder.Open(node, options);
         StateStore? state = null;
         try
         {
             state = StateStore.Open(folder.State);
-            return new GroupReplica(node, options, folder, logs, heartbeats, state, waiting, loggers, time);
+            return new GroupReplica(node, options, folder, logs, connections, heartbeats, state, waiting, loggers, time);
         }
         catch
         {
@@ -354,11 +359,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             Health.Fail(loss, FaultKind.Damage);
     }
 
-    private void CompleteHello(string peer, Hello hello)
-    {
-        hello.Incarnation = _folder.Incarnation ?? Raft.Incarnation.Unknown;
-        hello.Epochs = Epochs.For(peer);
-    }
+    private OpenChannel DescribeChannel(string peer) => new() { Group = Options.Name, Incarnation = _folder.Incarnation ?? Raft.Incarnation.Unknown, Epochs = Epochs.For(peer) };
 
     private void LogLeader()
     {

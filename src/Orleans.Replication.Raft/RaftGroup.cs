@@ -11,6 +11,7 @@ public sealed partial class RaftGroup
     private readonly RaftNodeOptions _node;
     private readonly RaftGroupOptions _options;
     private readonly LogHolder _logs;
+    private readonly PeerConnections _connections;
     private readonly SharedHeartbeats _heartbeats;
     private readonly ILoggerFactory _loggers;
     private readonly TimeProvider _time;
@@ -18,11 +19,12 @@ public sealed partial class RaftGroup
     private readonly WaitingPeers _waiting;
     private volatile GroupReplica? _replica;
 
-    internal RaftGroup(RaftNodeOptions node, RaftGroupOptions options, LogHolder logs, SharedHeartbeats heartbeats, ILoggerFactory loggers, TimeProvider time, CancellationToken stopping)
+    internal RaftGroup(RaftNodeOptions node, RaftGroupOptions options, LogHolder logs, PeerConnections connections, SharedHeartbeats heartbeats, ILoggerFactory loggers, TimeProvider time, CancellationToken stopping)
     {
         _node = node;
         _options = options with { };
         _logs = logs;
+        _connections = connections;
         _heartbeats = heartbeats;
         _loggers = loggers;
         _logger = loggers.CreateLogger("Orleans.Replication.Raft.Group");

@@ -10,14 +10,15 @@ namespace Orleans.Replication.Raft;
 /// <summary>Runs the Raft groups of one member, with their folders and their connections. Groups can be added and removed while the node runs.</summary>
 public sealed class RaftNode : IAsyncDisposable
 {
-    /// <summary>Each group has some connections to each member. The transport limits them too.</summary>
-    private const int MaxConnections = 64 << 10;
+    /// <summary>The maximum number of connections for each listener. A peer needs three at most. The transport limits them too.</summary>
+    private const int MaxConnections = 4 << 10;
 
     /// <summary>Maximum number of groups that stop at the same time. A stopping group mostly waits for a peer or for the disk.</summary>
     private static readonly ParallelOptions ManyAtATime = new() { MaxDegreeOfParallelism = 4 };
 
     private readonly RaftNodeOptions _options;
     private readonly LogHolder _logs;
+    private readonly PeerConnections _connections;
     private readonly SharedHeartbeats _heartbeats;
     private readonly ILoggerFactory _loggers;
     private readonly TimeProvider _time;
@@ -51,13 +52,13 @@ public sealed class RaftNode : IAsyncDisposable
         _loggers = loggerFactory;
         _time = timeProvider ?? TimeProvider.System;
         _logs = new LogHolder(options.DataDirectory, hosted.Select(group => group.LogSegmentBytes).DefaultIfEmpty().Max());
-        _heartbeats = new SharedHeartbeats(options, _time);
+        _connections = new PeerConnections(options, _time);
+        _heartbeats = new SharedHeartbeats(_connections, _time);
         _groups = hosted.ToFrozenDictionary(group => group.Name, Create);
         _logger = loggerFactory.CreateLogger<RaftNode>();
-        var raftRequests = new RaftRequests(options, FindReplica, new CurrentSessions(), _time);
-        var groupRequests = new GroupRequests(options, FindReplica);
-        _raftServer = new ConnectionServer(options.RaftListener, options.IdentifyPeer, raftRequests.ServeAsync, _logger, MaxConnections);
-        _groupServer = new ConnectionServer(options.GroupListener, options.IdentifyPeer, groupRequests.ServeAsync, _logger, MaxConnections);
+        var channels = new ChannelServer(options.ClusterId, FindReplica, IsMember, new RefusalLog(_logger), _time);
+        _raftServer = new ConnectionServer(options.RaftListener, options.IdentifyPeer, channels.ServeAsync, _logger, MaxConnections);
+        _groupServer = new ConnectionServer(options.GroupListener, options.IdentifyPeer, channels.ServeAsync, _logger, MaxConnections);
     }
 
     /// <summary>The groups, by name. They serve between <see cref="StartAsync"/> and <see cref="StopAsync"/>.</summary>
@@ -217,9 +218,11 @@ public sealed class RaftNode : IAsyncDisposable
             throw new InvalidOperationException("Groups can be added and removed only while the node runs.");
     }
 
-    private RaftGroup Create(RaftGroupOptions group) => new(_options, group, _logs, _heartbeats, _loggers, _time, _stopping.Token);
+    private RaftGroup Create(RaftGroupOptions group) => new(_options, group, _logs, _connections, _heartbeats, _loggers, _time, _stopping.Token);
 
     private GroupReplica? FindReplica(string group) => _groups.GetValueOrDefault(group)?.Started;
+
+    private bool IsMember(string peer) => _groups.Values.Any(group => group.Started?.Peers.Contains(peer) == true);
 }
 
 /// <summary>The settings of a <see cref="RaftNode"/> and its transport.</summary>

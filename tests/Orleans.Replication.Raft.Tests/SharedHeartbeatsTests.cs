@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Orleans.Replication.Raft.Tests.Cluster;
 using Orleans.Replication.Raft.Tests.DotNextFaults;
 using Orleans.Replication.Raft.Tests.Members;
+using Orleans.Replication.Raft.Tests.Wire;
 
 namespace Orleans.Replication.Raft.Tests;
 
@@ -14,19 +15,7 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
     private readonly PatientClock _clock = new();
     private readonly SharedHeartbeats _heartbeats;
 
-    public SharedHeartbeatsTests() => _heartbeats = new(
-        new()
-        {
-            ClusterId = "test",
-            Local = TestMember.Peer("me"),
-            DataDirectory = "unused",
-            RaftConnections = _network.Dialler("me", "raft"),
-            RaftListener = _network.Listen("me", "raft"),
-            GroupConnections = _network.Dialler("me", "group"),
-            GroupListener = _network.Listen("me", "group"),
-            IdentifyPeer = TestNetwork.Identify,
-        },
-        _clock);
+    public SharedHeartbeatsTests() => _heartbeats = new(ScriptedPeer.Connect(_network.Dialler("me", "raft")), _clock);
 
     public ValueTask DisposeAsync() => _heartbeats.DisposeAsync();
 

@@ -237,12 +237,12 @@ internal sealed partial class DotNextEngine
 
     private PeerMember CreateVoter(RaftPeer peer) => peer.Id == _localId
         ? new(peer, this, _options, _log, TransfersTo(peer, null), null, null, _leaseClock)
-        : new(peer, this, _options, _log, TransfersTo(peer, _links.ForRaft(peer, Purpose.Snapshot)), _links.ForRaft(peer, Purpose.Election), _links.ForRaft(peer, Purpose.Replication), _leaseClock);
+        : new(peer, this, _options, _log, TransfersTo(peer, _channels.ForRaft(peer, Purpose.Snapshot)), _channels.ForRaft(peer, Purpose.Election), _channels.ForRaft(peer, Purpose.Replication), _leaseClock);
 
     private PeerMember CreateLearner(RaftPeer peer)
     {
-        var channel = _links.ForRaft(peer, Purpose.Learner);
-        return new PeerMember(peer, this, _options, _log, TransfersTo(peer, _links.ForRaft(peer, Purpose.LearnerSnapshot)), channel, channel, _leaseClock);
+        var channel = _channels.ForRaft(peer, Purpose.Learner);
+        return new PeerMember(peer, this, _options, _log, TransfersTo(peer, _channels.ForRaft(peer, Purpose.LearnerSnapshot)), channel, channel, _leaseClock);
     }
 
     private SnapshotTransfers TransfersTo(RaftPeer peer, RaftChannel? channel) => new(_options, _snapshots, peer, channel, _logger, _time);

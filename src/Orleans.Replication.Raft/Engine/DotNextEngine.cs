@@ -18,7 +18,7 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
     private readonly GroupLog _log;
     private readonly StateMachine _stateMachine;
     private readonly ConfigurationFormat _format;
-    private readonly PeerLinks _links;
+    private readonly GroupChannels _channels;
     private readonly SnapshotStore _snapshots;
     private readonly ReplicaHealth _health;
     private readonly ILogger _logger;
@@ -39,7 +39,7 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
     /// <param name="disk">The disk of this member.</param>
     [SetsRequiredMembers]
     public DotNextEngine(
-        RaftGroupOptions options, string localId, GroupLogOptions log, StateMachine stateMachine, ConfigurationFormat format, PeerLinks links,
+        RaftGroupOptions options, string localId, GroupLogOptions log, StateMachine stateMachine, ConfigurationFormat format, GroupChannels channels,
         SnapshotStore snapshots, ReplicaHealth health, bool mayVote, ILogger logger, TimeProvider time, TimeProvider leaseClock, VotePromise promise, DiskSpace disk)
         : base(new ClusterTiming(options, standby: !mayVote || !log.Configurations.Current.Configuration.IsVoter(localId)))
     {
@@ -48,8 +48,8 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
         _log = GroupLog.Create(log, this);
         _stateMachine = stateMachine;
         _format = format;
-        _links = links;
-        _heartbeats = links.SharedHeartbeats;
+        _channels = channels;
+        _heartbeats = channels.SharedHeartbeats;
         _electionTimer = new ElectionTimer(this);
         _snapshots = snapshots;
         _health = health;

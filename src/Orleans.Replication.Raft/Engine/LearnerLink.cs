@@ -9,7 +9,7 @@ internal sealed class LearnerLink : IAsyncDisposable
     private readonly CancellationTokenSource _stopping;
     private readonly Task _running;
 
-    /// <param name="learner">The learner, with its own connections. They are closed with this object.</param>
+    /// <param name="learner">The learner, with its own channels. They are closed with this object.</param>
     /// <param name="leadership">Ends the heartbeats.</param>
     public LearnerLink(PeerMember learner, long term, RaftGroupOptions options, TimeProvider time, CancellationToken leadership)
     {

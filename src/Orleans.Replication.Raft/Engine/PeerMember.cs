@@ -54,7 +54,7 @@ internal interface IMemberOwner
 }
 
 /// <summary>
-/// Another member, in the form that the engine needs. The engine sends it votes and heartbeats; <see cref="Log"/> sends the entries. Each of the two has its own connection, and
+/// Another member, in the form that the engine needs. The engine sends it votes and heartbeats; <see cref="Log"/> sends the entries. Each of the two has its own channel, and
 /// each kind of message its own time limit. If a peer cannot be reached, calls fail at once (SAFETY S7, S8).
 /// </summary>
 internal sealed class PeerMember : IRaftClusterMember, IDisposable
@@ -78,8 +78,8 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     /// <summary>The wall clock time in the member's last answer, and when the answer arrived.</summary>
     private (DateTimeOffset Time, long At)? _clock;
 
-    /// <param name="elections">The connection for votes and heartbeats; null for this member itself.</param>
-    /// <param name="replication">The connection for the log; null for this member itself.</param>
+    /// <param name="elections">The channel for votes and heartbeats; null for this member itself.</param>
+    /// <param name="replication">The channel for the log; null for this member itself.</param>
     public PeerMember(
         RaftPeer peer, IMemberOwner owner, RaftGroupOptions options, GroupLog log, SnapshotTransfers snapshots, RaftChannel? elections, RaftChannel? replication, TimeProvider leaseClock)
     {
@@ -273,11 +273,11 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
 
     public void Dispose()
     {
-        // The connections are closed asynchronously, by the code that created them.
+        // The channels are closed asynchronously, by the code that created them.
         _snapshots.Cancel();
     }
 
-    /// <summary>Closes the connections. Answers that arrive later are ignored.</summary>
+    /// <summary>Closes the channels. Answers that arrive later are ignored.</summary>
     public async ValueTask CloseAsync()
     {
         await CancelPendingRequestsAsync().ConfigureAwait(false);

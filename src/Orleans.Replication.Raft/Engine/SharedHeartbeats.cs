@@ -4,7 +4,7 @@ namespace Orleans.Replication.Raft;
 /// Sends the heartbeats of all quiescent groups that this member leads (<see cref="IMemberOwner.QuiesceAsync"/>). One message to a peer contains the heartbeats of all these groups, so many idle groups
 /// cost little more than one. For the quiescent groups that this member follows, one timer replaces the election timers of all groups.
 /// </summary>
-internal sealed class SharedHeartbeats(RaftNodeOptions node, TimeProvider time) : IAsyncDisposable
+internal sealed class SharedHeartbeats(PeerConnections connections, TimeProvider time) : IAsyncDisposable
 {
     private readonly Lock _gate = new();
 
@@ -24,11 +24,7 @@ internal sealed class SharedHeartbeats(RaftNodeOptions node, TimeProvider time) 
             if (_stopping.IsCancellationRequested)
                 return;
             if (!_peers.TryGetValue(member.Peer.Id, out var peer))
-            {
-                var hello = new Hello { Version = WireVersion.Current, Cluster = node.ClusterId, Sender = node.Local.Id, Purpose = Purpose.Heartbeats };
-                _peers[member.Peer.Id] = peer = new PeerHeartbeats(new RaftChannel(node.RaftConnections, member.Peer, hello, WireVersion.MaxMessageBytes, time), time, _stopping.Token);
-            }
-
+                _peers[member.Peer.Id] = peer = new PeerHeartbeats(new RaftChannel(connections.CreateChannel(member.Peer, Purpose.Heartbeats, () => new())), time, _stopping.Token);
             peer.Add(member);
         }
     }
@@ -46,6 +42,24 @@ internal sealed class SharedHeartbeats(RaftNodeOptions node, TimeProvider time) 
             _isWatching = true;
             _watching = WatchAsync();
         }
+    }
+
+    /// <summary>Passes the heartbeats of a peer to their groups.</summary>
+    public static async ValueTask<RaftResponse> AnswerAsync(string peer, Heartbeats heartbeats, Func<string, GroupReplica?> findGroup, TimeProvider time)
+    {
+        // This method starts on the thread that receives the messages of all groups.
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        var response = new RaftResponse { PromiseTicks = long.MaxValue };
+        foreach (var heartbeat in heartbeats.Groups)
+        {
+            if (findGroup(heartbeat.Group)?.Engine.HandleSharedHeartbeat(peer, heartbeat.Term) is { } promise)
+                response.PromiseTicks = Math.Min(response.PromiseTicks, promise.Ticks);
+            else
+                response.RefusedGroups.Add(heartbeat.Group);
+        }
+
+        response.ClockTicks = time.GetUtcNow().UtcTicks;
+        return response;
     }
 
     public async ValueTask DisposeAsync()

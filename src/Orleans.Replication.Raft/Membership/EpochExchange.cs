@@ -1,7 +1,7 @@
 namespace Orleans.Replication.Raft;
 
 /// <summary>
-/// Exchanges epochs with the peers (<see cref="Epoch"/>): at the start, with each new epoch, and in every Hello, so before any vote or acknowledgement. If a member learns that its
+/// Exchanges epochs with the peers (<see cref="Epoch"/>): at the start, with each new epoch, and whenever a channel is opened, so before any vote or acknowledgement. If a member learns that its
 /// folder is an older copy, it goes out of service, and its peers restore the data.
 /// </summary>
 internal sealed class EpochExchange(RaftGroupOptions options, GroupFolder folder, IConsensusEngine engine, GroupPeers peers, ReplicaHealth health, TimeProvider time)

@@ -5,10 +5,10 @@ using System.Threading.Channels;
 namespace Orleans.Replication.Raft;
 
 /// <summary>
-/// The peers that this member communicates with, each with a connection for requests. These are the members in this member's log. The peers in the options are used only until the
+/// The peers that this member communicates with, each with a channel for requests. These are the members in this member's log. The peers in the options are used only until the
 /// log contains this member, because some of them may have been removed since. If a peer reports a newer configuration, its members are added.
 /// </summary>
-internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, PeerLinks links) : IAsyncDisposable
+internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, GroupChannels channels) : IAsyncDisposable
 {
     private readonly ConcurrentDictionary<string, (RaftPeer Peer, GroupChannel Channel)> _channels = new();
     private readonly Lock _gate = new();
@@ -26,7 +26,7 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
     /// <summary>The peers with their addresses.</summary>
     public IEnumerable<RaftPeer> Peers => _channels.Values.Select(known => known.Peer);
 
-    /// <summary>The connections to all peers.</summary>
+    /// <summary>The channels to all peers.</summary>
     public IEnumerable<KeyValuePair<string, GroupChannel>> Channels => _channels.Select(known => KeyValuePair.Create(known.Key, known.Value.Channel));
 
     /// <summary>True if a peer may communicate with this member.</summary>
@@ -98,7 +98,7 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
 
         foreach (var peer in wanted.Values.Where(peer => !_channels.ContainsKey(peer.Id)))
         {
-            _channels[peer.Id] = (peer, links.ForGroup(peer));
+            _channels[peer.Id] = (peer, channels.ForGroup(peer));
             changed = true;
         }
 

@@ -79,7 +79,7 @@ internal sealed class ProposalRouter(
         {
             // Other callers are probably about to send their next commands. Let them run first, so that all these commands are sent in one message.
             if (waiting.Commands > 1)
-                await Task.Factory.StartNew(static () => { }, CancellationToken.None, TaskCreationOptions.PreferFairness, TaskScheduler.Default).ConfigureAwait(false);
+                await QueuedWork.RunFirstAsync().ConfigureAwait(false);
 
             // Get this token before reading the leader. So if the leader changes, the token cancels the request to the old leader.
             var present = tenure.Token;

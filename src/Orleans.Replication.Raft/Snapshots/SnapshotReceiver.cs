@@ -3,7 +3,7 @@ using System.IO.Hashing;
 namespace Orleans.Replication.Raft;
 
 /// <summary>
-/// Receives a snapshot from a leader over one connection (SAFETY 11). If the connection ends early, the received data stays in the store, and the next connection with a snapshot
+/// Receives a snapshot from a leader over one channel (SAFETY 11). If the channel ends early, the received data stays in the store, and the next channel with a snapshot
 /// continues from there.
 /// </summary>
 /// <param name="store">The store for the received data.</param>
@@ -34,7 +34,7 @@ internal sealed class SnapshotReceiver(SnapshotStore store, string from = "") : 
 
     /// <summary>Stores a part of the snapshot. Ignores a part that is damaged or has the wrong position.</summary>
     /// <returns>The next position that is missing.</returns>
-    /// <exception cref="ProtocolViolationException">No snapshot was started on this connection, or another connection has taken over.</exception>
+    /// <exception cref="ProtocolViolationException">No snapshot was started on this channel, or another channel has taken over.</exception>
     public ValueTask<SnapshotPosition> WriteAsync(SnapshotChunk chunk, CancellationToken cancellationToken)
     {
         store.Metrics?.SnapshotReceived(from, chunk.Content.Length);
@@ -42,15 +42,15 @@ internal sealed class SnapshotReceiver(SnapshotStore store, string from = "") : 
     }
 
     /// <summary>Checks that the snapshot is complete, and gives its folder the final name.</summary>
-    /// <exception cref="ProtocolViolationException">A part is missing, or another connection has taken over.</exception>
+    /// <exception cref="ProtocolViolationException">A part is missing, or another channel has taken over.</exception>
     public ValueTask<CheckpointSnapshot> EndAsync(CancellationToken cancellationToken) => store.EndArrivalAsync(this, cancellationToken);
 
     public void Dispose() => store.LeaveArrival(this);
 }
 
 /// <summary>
-/// The received data of a snapshot. It stays when the connection ends, and a later connection continues at the same position. A newer snapshot reuses the files that both snapshots
-/// have in common. Each part is verified when it arrives, and each file when it is complete. Complete files are on disk. Only one connection uses this object at a time (<see
+/// The received data of a snapshot. It stays when the channel ends, and a later channel continues at the same position. A newer snapshot reuses the files that both snapshots
+/// have in common. Each part is verified when it arrives, and each file when it is complete. Complete files are on disk. Only one channel uses this object at a time (<see
 /// cref="SnapshotReceiver"/>).
 /// </summary>
 internal sealed class ArrivingSnapshot : IDisposable

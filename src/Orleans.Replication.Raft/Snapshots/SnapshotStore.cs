@@ -219,9 +219,9 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
         return new CheckpointSnapshot(final, index, term, parts);
     }
 
-    // Receiving a snapshot from a leader. There is only one at a time; the last connection that starts a snapshot continues it.
+    // Receiving a snapshot from a leader. There is only one at a time; the last channel that starts a snapshot continues it.
 
-    /// <summary>Starts to receive a snapshot on a connection. Keeps the data that earlier connections have received.</summary>
+    /// <summary>Starts to receive a snapshot on a channel. Keeps the data that earlier channels have received.</summary>
     /// <returns>The first position that is missing.</returns>
     public async ValueTask<SnapshotPosition> BeginArrivalAsync(SnapshotReceiver receiver, SnapshotBegin begin, CancellationToken cancellationToken)
     {
@@ -279,10 +279,10 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
         }
     }
 
-    /// <summary>Called when a connection has ended. The received data is kept.</summary>
+    /// <summary>Called when a channel has ended. The received data is kept.</summary>
     public void LeaveArrival(SnapshotReceiver receiver) => Interlocked.CompareExchange(ref _receiver, null, receiver);
 
-    /// <summary>Closes the received data. No connection may use the store any more.</summary>
+    /// <summary>Closes the received data. No channel may use the store any more.</summary>
     public async ValueTask DisposeAsync()
     {
         await _arriving.WaitAsync().ConfigureAwait(false);
@@ -293,7 +293,7 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
 
     private ArrivingSnapshot RequireTurn(SnapshotReceiver receiver) => _arrived is { } arriving && _receiver == receiver
         ? arriving
-        : throw new ProtocolViolationException("A part of a snapshot was received, but no snapshot was started on this connection, or another connection has taken over.");
+        : throw new ProtocolViolationException("A part of a snapshot was received, but no snapshot was started on this channel, or another channel has taken over.");
 
     [LoggerMessage(Level = LogLevel.Information, Message = "Receiving snapshot {Index} of group '{Group}', from file {File} of {Files} on.")]
     private partial void LogArriving(string group, long index, uint file, int files);

@@ -10,10 +10,8 @@ internal sealed partial class ConnectionServer(
     int maxConnections)
     : IAsyncDisposable
 {
-    private const long RepeatAfterMilliseconds = 60_000;
-
     private readonly ConcurrentDictionary<ConnectionContext, Task> _connections = new();
-    private readonly ConcurrentDictionary<(string Peer, string Reason), long> _refusals = new();
+    private readonly RefusalLog _refusals = new(logger);
     private readonly CancellationTokenSource _stopping = new();
     private Task _accepting = Task.CompletedTask;
 
@@ -66,7 +64,7 @@ internal sealed partial class ConnectionServer(
         }
         catch (ProtocolViolationException e)
         {
-            Refuse(connection, e.Message, isNormal: e is UnknownGroupException);
+            Refuse(connection, e.Message);
         }
         catch (Exception e)
         {
@@ -79,19 +77,7 @@ internal sealed partial class ConnectionServer(
         }
     }
 
-    /// <summary>Closes a connection, and logs the reason. A refused peer tries again and again, so each reason is logged as a warning only once a minute.</summary>
-    private void Refuse(ConnectionContext connection, string reason, bool isNormal = false)
-    {
-        const int MaxRemembered = 100;
-        var peer = Handshake.Describe(connection);
-        if (_refusals.Count >= MaxRemembered)
-            _refusals.Clear();
-        var now = Environment.TickCount64;
-        var isRepeated = _refusals.TryGetValue((peer, reason), out var last) && now - last < RepeatAfterMilliseconds;
-        if (!isRepeated)
-            _refusals[(peer, reason)] = now;
-        LogRefused(isRepeated || isNormal ? LogLevel.Debug : LogLevel.Warning, peer, reason);
-    }
+    private void Refuse(ConnectionContext connection, string reason) => _refusals.Add(connection.RemoteEndPoint?.ToString() ?? connection.ConnectionId, reason, isNormal: false);
 
     private async ValueTask CloseAsync(ConnectionContext connection)
     {
@@ -106,9 +92,6 @@ internal sealed partial class ConnectionServer(
         }
     }
 
-    [LoggerMessage(Message = "Connection from {Peer} refused: {Reason}.")]
-    private partial void LogRefused(LogLevel level, string peer, string reason);
-
     [LoggerMessage(Level = LogLevel.Debug, Message = "Connection {ConnectionId} ended.")]
     private partial void LogEnded(Exception exception, string connectionId);
 
@@ -116,51 +99,31 @@ internal sealed partial class ConnectionServer(
     private partial void LogListenerFailed(Exception exception);
 }
 
-/// <summary>A peer has asked for a group that this member does not have. This is normal while the members of a group start, and after the group was removed from this member.</summary>
-internal sealed class UnknownGroupException(string message) : ProtocolViolationException(message);
-
-/// <summary>Checks the first message of a connection, the Hello, before any other message is read (SAFETY 13).</summary>
-internal static class Handshake
+/// <summary>Logs why peers are refused. A refused peer tries again and again, so each reason is logged as a warning only once a minute.</summary>
+internal sealed partial class RefusalLog(ILogger logger)
 {
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
+    private const long RepeatAfterMilliseconds = 60_000;
+    private const int MaxRemembered = 1000;
 
-    /// <param name="proven">The id of the peer, as authenticated by the transport.</param>
-    /// <param name="clusterId">The name of this member's cluster.</param>
-    /// <param name="isVoter">Returns true if a peer belongs to a group.</param>
-    /// <returns>The Hello, or the reason to refuse the connection.</returns>
-    public static async ValueTask<(Hello? Hello, string Refusal)> ReadAsync(
-        MessageStream messages, string proven, string clusterId, Func<string, string, bool> isVoter, CancellationToken cancellationToken)
+    /// <summary>By the hash code of the peer and the reason. The reason can contain long texts from the peer.</summary>
+    private readonly ConcurrentDictionary<int, long> _warnedAt = new();
+
+    /// <param name="peer">The refused peer.</param>
+    /// <param name="reason">The reason.</param>
+    /// <param name="isNormal">True if the refusal is no reason for a warning.</param>
+    public void Add(string peer, string reason, bool isNormal) => LogRefused(isNormal || IsRepeated(HashCode.Combine(peer, reason)) ? LogLevel.Debug : LogLevel.Warning, peer, reason);
+
+    private bool IsRepeated(int refusal)
     {
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        deadline.CancelAfter(Timeout);
-        var hello = await messages.ReadAsync(Hello.Parser, deadline.Token).ConfigureAwait(false);
-        var refusal = hello switch
-        {
-            null => "the peer sent no Hello",
-            { Version: not WireVersion.Current } => $"the peer uses protocol version {hello.Version}, but this member supports only version {WireVersion.Current}",
-            _ when hello.Cluster != clusterId => $"this is cluster '{clusterId}', not '{hello.Cluster}'",
-            _ when hello.Sender != proven => $"the transport has authenticated '{proven}', not '{hello.Sender}'",
-            _ when !isVoter(hello.Group, proven) => $"'{proven}' is not a member of group '{hello.Group}' here",
-            _ => string.Empty,
-        };
-        return (refusal.Length == 0 ? hello : null, refusal);
+        var now = Environment.TickCount64;
+        if (_warnedAt.TryGetValue(refusal, out var last) && now - last < RepeatAfterMilliseconds)
+            return true;
+        if (_warnedAt.Count >= MaxRemembered)
+            _warnedAt.Clear();
+        _warnedAt[refusal] = now;
+        return false;
     }
 
-    /// <summary>Compares the incarnation and the epochs in the Hello with this member's.</summary>
-    /// <returns>The reason to refuse the connection; empty if there is none.</returns>
-    public static string Compare(Hello hello, GroupReplica? replica)
-    {
-        if (replica is null)
-            return $"there is no group '{hello.Group}' here";
-        return IsSameIncarnation(hello, replica.Incarnation)
-            ? replica.Epochs.Judge(hello.Sender, hello.Epochs)
-            : $"'{hello.Sender}' has incarnation '{hello.Incarnation}' of group '{hello.Group}', but this member has '{replica.Incarnation}'. One of them was restored or recovered, or they were "
-                + "founded separately. To join, a member of the old incarnation needs an empty group folder";
-    }
-
-    /// <summary>True if the peer belongs to the same history of the group.</summary>
-    public static bool IsSameIncarnation(Hello hello, string? own) => Incarnation.IsSame(own, hello.Incarnation, asksOnly: hello.Purpose == Purpose.Group);
-
-    /// <summary>Describes the remote end of a connection, for log messages.</summary>
-    public static string Describe(ConnectionContext connection) => connection.RemoteEndPoint?.ToString() ?? connection.ConnectionId;
+    [LoggerMessage(Message = "Connection from {Peer} refused: {Reason}.")]
+    private partial void LogRefused(LogLevel level, string peer, string reason);
 }

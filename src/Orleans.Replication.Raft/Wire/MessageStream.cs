@@ -11,13 +11,15 @@ internal sealed class MessageStream(IDuplexPipe pipe, int maxMessageBytes)
     private const int MaxVarintBytes = 5;
 
     /// <summary>Writes a message to the output buffer. <see cref="FlushAsync"/> sends it.</summary>
-    public void Write(IMessage message)
+    /// <returns>The size of the message, in bytes.</returns>
+    public int Write(IMessage message)
     {
         var size = message.CalculateSize();
         if (size > maxMessageBytes)
             throw new ProtocolViolationException($"A message of {size} bytes cannot be sent. The limit is {maxMessageBytes} bytes.");
         WriteLength((uint)size);
         message.WriteTo(pipe.Output);
+        return size;
     }
 
     /// <summary>Sends all written messages.</summary>
@@ -106,7 +108,7 @@ internal sealed class MessageStream(IDuplexPipe pipe, int maxMessageBytes)
 /// <summary>The protocol version that this software supports, and the limits for messages.</summary>
 internal static class WireVersion
 {
-    public const uint Current = 1;
+    public const uint Current = 2;
 
     /// <summary>The maximum size of a message without its commands, in bytes.</summary>
     public const int OverheadBytes = 64 << 10;
@@ -118,5 +120,5 @@ internal static class WireVersion
     public const int MaxMessageBytes = RaftGroupSettings.LargestCommandBytes + RaftOptions.LargestBatchBytes + OverheadBytes;
 }
 
-/// <summary>The other side has violated the protocol. The connection is closed.</summary>
-internal class ProtocolViolationException(string message, Exception? innerException = null) : IOException(message, innerException);
+/// <summary>The other side has violated the protocol. The request or the whole connection fails.</summary>
+internal sealed class ProtocolViolationException(string message, Exception? innerException = null) : IOException(message, innerException);

@@ -6,11 +6,6 @@ namespace Orleans.Replication.Transport;
 /// <summary>Derives the options of the libp2p host from a silo's options.</summary>
 internal static class HostSettings
 {
-    /// <summary>Maximum number of streams that a group opens to one member: for votes, log entries, snapshots and requests.</summary>
-    private const int StreamsOfGroup = 4;
-
-    private const int MaxMembers = 64;
-
     private static readonly TimeSpan ShortestKeptPeerTimeout = TimeSpan.FromMilliseconds(50);
 
     /// <summary>
@@ -21,7 +16,7 @@ internal static class HostSettings
     {
         var settings = new Libp2pOptions
         {
-            Limits = MakeRoomFor(1 + options.Groups.Count + options.Shards.Values.Sum(set => set.Count), options.Limits),
+            Limits = options.Limits,
             Yamux = { KeepAliveInterval = options.KeepAliveInterval, KeepAliveTimeout = options.KeepAliveTimeout },
             KeptPeerTimeout = options.MaxElectionTimeout > ShortestKeptPeerTimeout ? options.MaxElectionTimeout : ShortestKeptPeerTimeout,
             DialTimeout = TimeSpan.FromSeconds(2),
@@ -41,17 +36,5 @@ internal static class HostSettings
             return;
         settings.Yamux.MaxWindowBytes = maxBytes;
         settings.Limits = settings.Limits with { MaxBufferedBytesPerConnection = settings.Limits.MaxBufferedBytesPerConnection + maxBytes };
-    }
-
-    /// <summary>Raises the limits for streams if the groups need more. Each group has its own streams to each member.</summary>
-    private static Libp2pLimits MakeRoomFor(int groups, Libp2pLimits limits)
-    {
-        var added = Math.Max(0, (groups * StreamsOfGroup) - (limits.MaxInboundStreamsPerConnection / 2));
-        return added == 0 ? limits : limits with
-        {
-            MaxInboundStreamsPerConnection = limits.MaxInboundStreamsPerConnection + added,
-            MaxInboundStreamsPerProtocol = limits.MaxInboundStreamsPerProtocol + (added * MaxMembers),
-            MaxBufferedBytesPerConnection = limits.MaxBufferedBytesPerConnection + ((long)added * YamuxOptions.ProtocolWindowBytes),
-        };
     }
 }

@@ -107,7 +107,7 @@ internal sealed record ReplicationEndpoints(
 /// <summary>Queues the streams of one protocol that peers have opened, until the groups accept them.</summary>
 internal sealed class StreamListener(string protocol) : IConnectionListener
 {
-    /// <summary>When a silo starts, each of its groups opens some streams at the same time.</summary>
+    /// <summary>Peers open streams while this silo still opens its groups.</summary>
     private const int MaxQueued = 1024;
 
     private readonly Channel<ConnectionContext> _queue = Channel.CreateBounded<ConnectionContext>(MaxQueued);

@@ -21,6 +21,9 @@ internal sealed class TestNetwork
     private readonly ConcurrentDictionary<string, string> _aliases = new();
     private readonly ConcurrentDictionary<(string Member, string Protocol), IPEndPoint> _addresses = new();
 
+    /// <summary>The number of open connections. Each is counted at its connecting end.</summary>
+    public int Connections => _connections.Keys.Count(connection => connection.Peer == connection.To);
+
     /// <summary>Separates a member from all others. Open connections break, and new ones fail.</summary>
     public void Isolate(string member, IEnumerable<string> all)
     {

@@ -92,11 +92,11 @@ internal sealed class ScriptedVoter : IAsyncDisposable
             using var stopping = _stopping.Token.Register(connection.Abort);
             var messages = new MessageStream(connection.Transport, 64 << 20);
             await messages.ReadAsync(Hello.Parser, _stopping.Token);
-            while (await messages.ReadAsync(RaftRequest.Parser, _stopping.Token) is { } request)
+            while (await messages.ReadAsync(ChannelRequest.Parser, _stopping.Token) is { } request)
             {
-                if (Answer(request) is not { } response)
+                if (request.Close || Answer(request.Raft) is not { } response)
                     continue;
-                messages.Write(response);
+                messages.Write(new ChannelResponse { Id = request.Id, Raft = response });
                 await messages.FlushAsync(_stopping.Token);
             }
         }

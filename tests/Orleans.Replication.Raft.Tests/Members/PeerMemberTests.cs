@@ -234,7 +234,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
         await FlushedAsync(_log.State.LastEntryIndex);
     }
 
-    private RaftChannel Connect() => new(_network.Dialler("me", "raft"), ScriptedPeer.Peer, ScriptedPeer.Hello, 1 << 20, TimeProvider.System);
+    private RaftChannel Connect() => new(ScriptedPeer.Channel(_network.Dialler("me", "raft")));
 
     /// <summary>Replaces the start of the log by a snapshot.</summary>
     private CheckpointSnapshot NeedSnapshot(int bytes)

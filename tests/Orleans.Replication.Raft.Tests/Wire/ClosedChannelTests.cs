@@ -14,7 +14,7 @@ public sealed class ClosedChannelTests
     [Fact]
     public async Task A_closed_RaftChannel_reports_the_peer_as_unavailable()
     {
-        var channel = new RaftChannel(_network.Dialler("me", "raft"), ScriptedPeer.Peer, ScriptedPeer.Hello, 1 << 20, TimeProvider.System);
+        var channel = new RaftChannel(ScriptedPeer.Channel(_network.Dialler("me", "raft")));
         await channel.DisposeAsync();
         await Assert.ThrowsAsync<PeerUnavailableException>(() => channel.CallAsync(new RaftRequest { Vote = new Vote() }, TimeSpan.FromSeconds(30), CancellationToken.None).AsTask());
     }
@@ -22,7 +22,7 @@ public sealed class ClosedChannelTests
     [Fact]
     public async Task A_closed_GroupChannel_reports_the_peer_as_unavailable()
     {
-        var channel = new GroupChannel(_network.Dialler("me", "group"), ScriptedPeer.Peer, ScriptedPeer.Hello, 1 << 20, TimeProvider.System);
+        var channel = new GroupChannel(ScriptedPeer.Channel(_network.Dialler("me", "group")));
         await channel.DisposeAsync();
         var error = await Assert.ThrowsAsync<PeerUnavailableException>(() => channel.CallAsync(new GroupRequest(), TimeSpan.FromSeconds(30), CancellationToken.None));
         Assert.True(error.NothingSent);
@@ -33,7 +33,7 @@ public sealed class ClosedChannelTests
     public async Task A_call_that_waits_for_a_closed_channel_fails()
     {
         await using var peer = new ScriptedVoter(_network, ScriptedPeer.Id, ScriptedVoter.Ignore);
-        var channel = new RaftChannel(_network.Dialler("me", "raft"), ScriptedPeer.Peer, ScriptedPeer.Hello, 1 << 20, TimeProvider.System);
+        var channel = new RaftChannel(ScriptedPeer.Channel(_network.Dialler("me", "raft")));
         var calls = Enumerable.Range(0, 3).Select(_ => channel.CallAsync(new RaftRequest { Append = new Append() }, TimeSpan.FromMinutes(10), CancellationToken.None).AsTask()).ToArray();
         await channel.DisposeAsync();
         foreach (var call in calls)

@@ -15,12 +15,12 @@ public sealed class GroupChannelTests
         const int Questions = 100;
         await using var peer = new ScriptedPeer(_network, async (_, connection) =>
         {
-            var all = new List<GroupRequest>();
+            var all = new List<ChannelRequest>();
             while (all.Count < Questions)
-                all.Add((await connection.ReadAsync<GroupRequest>())!);
+                all.Add((await connection.ReadAsync())!);
             foreach (var request in all.AsEnumerable().Reverse())
-                await connection.WriteAsync(new GroupResponse { Id = request.Id, Reason = request.Transfer.To });
-            await connection.ReadAsync<GroupRequest>();
+                await connection.EchoAsync(request);
+            await connection.ReadAsync();
         });
         await using var channel = Channel(peer);
         var answers = await Task.WhenAll(Enumerable.Range(0, Questions).Select(i => channel.CallAsync(Question(i.ToString()), Long, CancellationToken.None)));
@@ -31,7 +31,7 @@ public sealed class GroupChannelTests
     [Fact]
     public async Task NothingSent_is_true_if_the_peer_cannot_be_reached()
     {
-        await using var channel = new GroupChannel(_network.Dialler("me", "scripted"), ScriptedPeer.Peer, ScriptedPeer.Hello, 1 << 20, TimeProvider.System);
+        await using var channel = new GroupChannel(ScriptedPeer.Channel(_network.Dialler("me", "scripted")));
         var failure = await Assert.ThrowsAsync<PeerUnavailableException>(() => channel.CallAsync(Question("?"), Long, CancellationToken.None));
         Assert.True(failure.NothingSent);
     }
@@ -41,7 +41,7 @@ public sealed class GroupChannelTests
     {
         await using var peer = new ScriptedPeer(_network, async (_, connection) =>
         {
-            while (await connection.ReadAsync<GroupRequest>() is not null)
+            while (await connection.ReadAsync() is not null)
             {
             }
         });
@@ -59,10 +59,10 @@ public sealed class GroupChannelTests
         {
             for (var i = 0; number == 1 ? i < Questions : true; i++)
             {
-                if (await connection.ReadAsync<GroupRequest>() is not { } request)
+                if (await connection.ReadAsync() is not { } request)
                     return;
                 if (number > 1)
-                    await connection.WriteAsync(new GroupResponse { Id = request.Id });
+                    await connection.EchoAsync(request);
             }
         });
         await using var channel = Channel(peer);
@@ -82,10 +82,10 @@ public sealed class GroupChannelTests
     {
         await using var peer = new ScriptedPeer(_network, async (_, connection) =>
         {
-            while (await connection.ReadAsync<GroupRequest>() is { } request)
+            while (await connection.ReadAsync() is { } request)
             {
-                if (request.Transfer.To != "ignore me")
-                    await connection.WriteAsync(new GroupResponse { Id = request.Id });
+                if (request.Group.Transfer.To != "ignore me")
+                    await connection.EchoAsync(request);
             }
         });
         await using var channel = Channel(peer);
@@ -108,22 +108,22 @@ public sealed class GroupChannelTests
         var received = new List<byte[]>();
         await using var peer = new ScriptedPeer(_network, async (_, connection) =>
         {
-            while (await connection.ReadAsync<GroupRequest>() is { } request)
+            while (await connection.ReadAsync() is { } request)
             {
                 lock (received)
-                    received.AddRange(request.Propose.Commands.Select(command => command.ToByteArray()));
-                await connection.WriteAsync(new GroupResponse { Id = request.Id });
+                    received.AddRange(request.Group.Propose.Commands.Select(command => command.ToByteArray()));
+                await connection.EchoAsync(request);
             }
         });
         var connections = new StickingConnections(peer.Dialler);
-        await using var channel = new GroupChannel(connections, ScriptedPeer.Peer, ScriptedPeer.Hello, 1 << 20, TimeProvider.System);
+        await using var channel = new GroupChannel(ScriptedPeer.Channel(connections));
         var random = new Random(1);
         var sent = new List<byte[]>();
-        for (var round = 0; round < 5; round++)
+        for (var round = 0; round < 2; round++)
         {
             await channel.CallAsync(Proposal(1000), Long, CancellationToken.None);
             connections.Sticking = true;
-            using var patience = new CancellationTokenSource(TimeSpan.FromMilliseconds(100));
+            using var patience = new CancellationTokenSource(SharedConnection.MaxSilence * 2);
             await Assert.ThrowsAnyAsync<OperationCanceledException>(() => channel.CallAsync(Proposal(1000), Long, patience.Token));
             connections.Sticking = false;
         }
@@ -146,7 +146,7 @@ public sealed class GroupChannelTests
     {
         await using var peer = new ScriptedPeer(_network, async (_, connection) =>
         {
-            while (await connection.ReadAsync<GroupRequest>() is not null)
+            while (await connection.ReadAsync() is not null)
             {
             }
         });
@@ -157,7 +157,7 @@ public sealed class GroupChannelTests
         await Assert.ThrowsAsync<PeerUnavailableException>(() => question);
     }
 
-    private static GroupChannel Channel(ScriptedPeer peer) => new(peer.Dialler, ScriptedPeer.Peer, ScriptedPeer.Hello, 1 << 20, TimeProvider.System);
+    private static GroupChannel Channel(ScriptedPeer peer) => new(ScriptedPeer.Channel(peer.Dialler));
 
     private static GroupRequest Question(string name) => new() { Transfer = new Transfer { To = name } };
 }

@@ -8,48 +8,29 @@ public sealed class HandshakeTests
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
 
-    private static readonly Hello Good = new()
-    {
-        Version = WireVersion.Current,
-        Cluster = "test",
-        Group = "default",
-        Sender = "member-2",
-        Purpose = Purpose.Election,
-        Session = 1,
-    };
+    private static readonly Hello Good = new() { Version = WireVersion.Current, Cluster = "test", Sender = "member-2" };
 
     public static TheoryData<string, string> Refusals => new()
     {
         { "cluster", "this is cluster 'test', not 'other'" },
-        { "group", "'member-2' is not a member of group 'other' here" },
         { "sender", "the transport has authenticated 'member-2', not 'member-3'" },
-        { "version", "the peer uses protocol version 2, but this member supports only version 1" },
+        { "version", "the peer uses protocol version 1, but this member supports only version 2" },
         { "stranger", "'stranger' is not a member of group 'default' here" },
     };
 
     [Theory]
     [MemberData(nameof(Refusals))]
-    public async Task The_Raft_protocol_refuses_an_invalid_Hello_with_the_reason(string wrong, string reason)
+    public async Task An_invalid_Hello_is_refused_with_the_reason(string wrong, string reason)
     {
         await using var cluster = new TestCluster(3);
         await cluster.Members[0].StartAsync();
-        await using var connection = await DialAsync(cluster, wrong == "stranger" ? "stranger" : "member-2", "raft");
-        var messages = await GreetAsync(connection, Wrong(wrong));
-        var answer = await messages.ReadAsync(RaftResponse.Parser, CancellationToken.None).AsTask().WaitAsync(Patience);
-        Assert.Equal(reason, answer!.Refused);
-        Assert.True(await IsClosedAsync(messages));
-    }
-
-    [Theory]
-    [MemberData(nameof(Refusals))]
-    public async Task The_group_protocol_closes_the_connection_after_an_invalid_Hello(string wrong, string reason)
-    {
-        Assert.NotEmpty(reason);
-        await using var cluster = new TestCluster(3);
-        await cluster.Members[0].StartAsync();
-        await using var connection = await DialAsync(cluster, wrong == "stranger" ? "stranger" : "member-2", "group");
-        var messages = await GreetAsync(connection, Wrong(wrong));
-        Assert.True(await IsClosedAsync(messages));
+        foreach (var protocol in (string[])["raft", "group"])
+        {
+            await using var connection = await DialAsync(cluster, wrong == "stranger" ? "stranger" : "member-2", protocol);
+            var messages = await GreetAsync(connection, Wrong(wrong), Status(1));
+            Assert.Equal(reason, (await ReadAsync(messages)).Refused);
+            Assert.True(await IsClosedAsync(messages));
+        }
     }
 
     [Theory]
@@ -88,36 +69,112 @@ public sealed class HandshakeTests
         Assert.True(await IsClosedAsync(messages));
     }
 
+    [Theory]
+    [InlineData("group", "'member-2' is not a member of group 'other' here")]
+    [InlineData("incarnation", "'member-2' has incarnation 'other' of group 'default'")]
+    [InlineData("epoch", "the group folder of 'member-2' is an older copy")]
+    [InlineData("purpose", "this version does not support this kind of channel")]
+    [InlineData("missing", "the channel is closed")]
+    public async Task An_invalid_channel_is_refused_and_the_other_channels_of_its_connection_continue(string wrong, string reason)
+    {
+        await using var cluster = await StartWithoutMember2Async();
+        var replica = cluster.Members[0].Group.Replica!;
+        Assert.Empty(replica.Epochs.Judge("member-2", new() { Sender = new() { Number = 100 } }));
+        var request = Heartbeat(2, wrong == "incarnation" ? "other" : replica.Incarnation!);
+        request.Open.Group = wrong == "group" ? "other" : "default";
+        request.Open.Epochs = wrong == "epoch" ? new() { Sender = new() { Number = 99 } } : null;
+        request.Open.Purpose = wrong == "purpose" ? (Purpose)99 : Purpose.Election;
+        request.Open = wrong == "missing" ? null : request.Open;
+
+        await using var connection = await DialAsync(cluster, "member-2", "raft");
+        var messages = await GreetAsync(connection, Good);
+        Assert.Equal(Answer.Ok, (await CallAsync(messages, Status(1))).Group.Answer);
+        Assert.StartsWith(reason, (await CallAsync(messages, request)).Refused, StringComparison.Ordinal);
+        Assert.Equal(Answer.Ok, (await CallAsync(messages, Status(1, opens: false))).Group.Answer);
+        Assert.True(replica.Engine.Term < request.Raft.Append.Term);
+    }
+
+    /// <summary>A channel of the group protocol is accepted without an incarnation, so it must not carry Raft messages.</summary>
     [Fact]
-    public async Task A_member_of_the_group_gets_answers()
+    public async Task A_request_of_an_unknown_or_wrong_kind_has_no_effect()
+    {
+        await using var cluster = await StartWithoutMember2Async();
+        var member = cluster.Members[0];
+        var (unknown, unknownToRaft, misplaced) = (Status(1), Heartbeat(2, member.Group.Replica!.Incarnation!), Heartbeat(1, Incarnation.Unknown));
+        (unknown.Group, unknownToRaft.Raft, misplaced.Open) = (new(), new(), null);
+
+        await using var connection = await DialAsync(cluster, "member-2", "group");
+        var messages = await GreetAsync(connection, Good);
+        Assert.Equal(Answer.Refused, (await CallAsync(messages, unknown)).Group.Answer);
+        Assert.NotEmpty((await CallAsync(messages, unknownToRaft)).Failed);
+        Assert.NotEmpty((await CallAsync(messages, misplaced)).Failed);
+        Assert.True(member.Group.GetStatus().Term < misplaced.Raft.Append.Term);
+        await member.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
+    }
+
+    [Fact]
+    public async Task S14_A_late_request_on_a_replaced_channel_is_refused()
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.Members[0].StartAsync();
+        await using var first = await DialAsync(cluster, "member-2", "group");
+        await using var second = await DialAsync(cluster, "member-2", "group");
+        var (older, newer) = (await GreetAsync(first, Good), await GreetAsync(second, Good));
+        Assert.Empty((await CallAsync(older, Status(1))).Refused);
+        Assert.Empty((await CallAsync(newer, Status(2))).Refused);
+
+        Assert.NotEmpty((await CallAsync(older, Status(1, opens: false))).Refused);
+        Assert.NotEmpty((await CallAsync(older, Status(1))).Refused);
+        Assert.NotEmpty((await CallAsync(older, Status(2))).Refused);
+        Assert.Empty((await CallAsync(newer, Status(2, opens: false))).Refused);
+        Assert.NotEmpty((await CallAsync(older, Status(1))).Refused);
+    }
+
+    /// <summary>The peer's clock may have been set back before its restart.</summary>
+    [Fact]
+    public async Task A_channel_with_a_lower_number_is_accepted_after_the_newer_one_was_closed()
     {
         await using var cluster = new TestCluster(3);
         await cluster.Members[0].StartAsync();
         await using var connection = await DialAsync(cluster, "member-2", "group");
-        var messages = await GreetAsync(connection, Good, new GroupRequest { Id = 7, Status = new Status() });
-        var answer = await messages.ReadAsync(GroupResponse.Parser, CancellationToken.None);
-        Assert.Equal(7ul, answer!.Id);
-        Assert.Equal(Answer.Ok, answer.Answer);
-        Assert.False(answer.Votes);
+        var messages = await GreetAsync(connection, Good);
+        Assert.Empty((await CallAsync(messages, Status(2))).Refused);
+        messages.Write(new ChannelRequest { Channel = Status(2).Channel, Close = true });
+        Assert.Empty((await CallAsync(messages, Status(1))).Refused);
     }
 
-    [Fact]
-    public async Task An_unknown_kind_of_request_is_refused_and_the_member_continues()
+    private static async Task<TestCluster> StartWithoutMember2Async()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
-        var member = cluster.Members[0];
-        var hello = Good.Clone();
-        hello.Incarnation = member.Group.Replica!.Incarnation;
-        await using var asking = await DialAsync(cluster, "member-2", "group");
-        var questions = await GreetAsync(asking, hello, new GroupRequest { Id = 1 });
-        Assert.Equal(Answer.Refused, (await questions.ReadAsync(GroupResponse.Parser, CancellationToken.None))!.Answer);
-
-        hello.Purpose = Purpose.Unspecified;
-        await using var requesting = await DialAsync(cluster, "member-2", "raft");
-        Assert.True(await IsClosedAsync(await GreetAsync(requesting, hello, new RaftRequest())));
-        Assert.Null(member.Group.GetStatus().Fault);
-        await member.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
+        var cluster = await TestCluster.StartAsync(3);
+        await cluster.Members[1].StopAsync();
+        return cluster;
     }
+
+    /// <summary>Creates a request on a channel whose number is higher than those of real members.</summary>
+    private static ChannelRequest Status(uint channel, bool opens = true) => new()
+    {
+        Id = 7,
+        Channel = (ulong)long.MaxValue + channel,
+        Open = opens ? new() { Group = "default", Purpose = Purpose.Group, Incarnation = Incarnation.Unknown } : null,
+        Group = new() { Status = new() },
+    };
+
+    private static ChannelRequest Heartbeat(uint channel, string incarnation) => new(Status(channel))
+    {
+        Open = new() { Group = "default", Purpose = Purpose.Election, Incarnation = incarnation },
+        Raft = new() { Append = new() { Term = 1000 } },
+    };
+
+    private static async Task<ChannelResponse> CallAsync(MessageStream messages, ChannelRequest request)
+    {
+        messages.Write(request);
+        await messages.FlushAsync(CancellationToken.None);
+        var response = await ReadAsync(messages);
+        Assert.Equal(request.Id, response.Id);
+        return response;
+    }
+
+    private static async Task<ChannelResponse> ReadAsync(MessageStream messages) => (await messages.ReadAsync(ChannelResponse.Parser, CancellationToken.None).AsTask().WaitAsync(Patience))!;
 
     private static Hello Wrong(string what)
     {
@@ -127,14 +184,11 @@ public sealed class HandshakeTests
             case "cluster":
                 hello.Cluster = "other";
                 break;
-            case "group":
-                hello.Group = "other";
-                break;
             case "sender":
                 hello.Sender = "member-3";
                 break;
             case "version":
-                hello.Version = 2;
+                hello.Version = 1;
                 break;
             default:
                 hello.Sender = "stranger";
@@ -160,7 +214,7 @@ public sealed class HandshakeTests
     {
         try
         {
-            return await messages.ReadAsync(GroupResponse.Parser, CancellationToken.None).AsTask().WaitAsync(Patience) is null;
+            return await messages.ReadAsync(ChannelResponse.Parser, CancellationToken.None).AsTask().WaitAsync(Patience) is null;
         }
         catch (IOException)
         {

@@ -15,11 +15,11 @@ public sealed class RaftChannelTests
         var late = new TaskCompletionSource();
         await using var peer = new ScriptedPeer(_network, async (number, connection) =>
         {
-            while (await connection.ReadAsync<RaftRequest>() is { } request)
+            while (await connection.ReadAsync() is { } request)
             {
                 if (number == 1)
                     await late.Task;
-                await connection.WriteAsync(new RaftResponse { Term = request.Vote.Term });
+                await connection.EchoAsync(request);
             }
         });
         await using var channel = Channel(peer);
@@ -31,7 +31,7 @@ public sealed class RaftChannelTests
         Assert.Equal(2, (await next).Term);
         Assert.Equal(3, (await channel.CallAsync(Request(3), Long, CancellationToken.None).AsTask()).Term);
 
-        // On a slow machine, the time limit may pass before the peer has accepted the first connection.
+        // On a slow machine, the first connection may be replaced because it was silent for too long.
         Assert.InRange(peer.Connections, 1, 2);
     }
 
@@ -39,7 +39,7 @@ public sealed class RaftChannelTests
     [Fact]
     public async Task A_caller_that_cancels_while_the_peer_is_busy_gets_its_own_token_back()
     {
-        await using var peer = new ScriptedPeer(_network, async (_, connection) => await connection.ReadAsync<RaftRequest>());
+        await using var peer = new ScriptedPeer(_network, async (_, connection) => await connection.ReadAsync());
         await using var channel = Channel(peer);
         using var cancel = new CancellationTokenSource();
         var first = channel.CallAsync(Request(1), Long, cancel.Token).AsTask();
@@ -56,8 +56,8 @@ public sealed class RaftChannelTests
     {
         await using var peer = new ScriptedPeer(_network, async (number, connection) =>
         {
-            var request = await connection.ReadAsync<RaftRequest>();
-            await connection.WriteAsync(new RaftResponse { Term = request!.Vote.Term });
+            var request = await connection.ReadAsync();
+            await connection.EchoAsync(request!);
         });
         await using var channel = Channel(peer);
         for (var term = 1; term <= 5; term++)
@@ -70,9 +70,9 @@ public sealed class RaftChannelTests
     {
         await using var peer = new ScriptedPeer(_network, async (number, connection) =>
         {
-            var request = await connection.ReadAsync<RaftRequest>();
+            var request = await connection.ReadAsync();
             if (number == 1)
-                await connection.WriteAsync(new RaftResponse { Term = request!.Vote.Term });
+                await connection.EchoAsync(request!);
         });
         await using var channel = Channel(peer);
         await channel.CallAsync(Request(1), Long, CancellationToken.None).AsTask();
@@ -86,8 +86,7 @@ public sealed class RaftChannelTests
     {
         await using var peer = new ScriptedPeer(_network, async (_, connection) =>
         {
-            await connection.ReadAsync<RaftRequest>();
-            await connection.WriteAsync(new RaftResponse { Refused = "the moon is full" });
+            await connection.AnswerAsync((await connection.ReadAsync())!, new() { Raft = new() { Refused = "the moon is full" } });
         });
         await using var channel = Channel(peer);
         var refusal = await Assert.ThrowsAsync<PeerUnavailableException>(() => channel.CallAsync(Request(1), Long, CancellationToken.None).AsTask());
@@ -99,8 +98,7 @@ public sealed class RaftChannelTests
     {
         await using var peer = new ScriptedPeer(_network, async (_, connection) =>
         {
-            await connection.ReadAsync<RaftRequest>();
-            await connection.WriteAsync(new Hello { Cluster = "not", Group = "an", Sender = "answer" });
+            await connection.AnswerAsync((await connection.ReadAsync())!, new() { Group = new() });
         });
         await using var channel = Channel(peer);
         await Assert.ThrowsAsync<PeerUnavailableException>(() => channel.CallAsync(Request(1), Long, CancellationToken.None).AsTask());
@@ -109,7 +107,7 @@ public sealed class RaftChannelTests
     [Fact]
     public async Task A_peer_that_does_not_exist_is_unavailable_at_once()
     {
-        await using var channel = new RaftChannel(_network.Dialler("me", "scripted"), ScriptedPeer.Peer, ScriptedPeer.Hello, 1 << 20, TimeProvider.System);
+        await using var channel = new RaftChannel(ScriptedPeer.Channel(_network.Dialler("me", "scripted")));
         await Assert.ThrowsAsync<PeerUnavailableException>(() => channel.CallAsync(Request(1), Long, CancellationToken.None).AsTask());
     }
 
@@ -119,10 +117,10 @@ public sealed class RaftChannelTests
         var answer = new TaskCompletionSource();
         await using var peer = new ScriptedPeer(_network, async (_, connection) =>
         {
-            while (await connection.ReadAsync<RaftRequest>() is { } request)
+            while (await connection.ReadAsync() is { } request)
             {
                 await answer.Task;
-                await connection.WriteAsync(new RaftResponse { Term = request.Vote.Term });
+                await connection.EchoAsync(request);
             }
         });
         await using var channel = Channel(peer);
@@ -136,14 +134,14 @@ public sealed class RaftChannelTests
     }
 
     [Fact]
-    public async Task A_cancelled_call_returns_at_once_and_its_connection_is_not_used_again()
+    public async Task A_cancelled_call_returns_at_once_and_does_not_delay_the_next_one()
     {
-        await using var peer = new ScriptedPeer(_network, async (number, connection) =>
+        await using var peer = new ScriptedPeer(_network, async (_, connection) =>
         {
-            while (await connection.ReadAsync<RaftRequest>() is { } request)
+            while (await connection.ReadAsync() is { } request)
             {
-                if (number > 1)
-                    await connection.WriteAsync(new RaftResponse { Term = request.Vote.Term });
+                if (request.Raft.Vote.Term > 1)
+                    await connection.EchoAsync(request);
             }
         });
         await using var channel = Channel(peer);
@@ -157,7 +155,7 @@ public sealed class RaftChannelTests
     {
         await using var peer = new ScriptedPeer(_network, async (_, connection) =>
         {
-            await connection.ReadAsync<RaftRequest>();
+            await connection.ReadAsync();
             await Task.Delay(Timeout.Infinite, connection.Stopping);
         });
         var channel = Channel(peer);
@@ -167,7 +165,7 @@ public sealed class RaftChannelTests
         await Assert.ThrowsAsync<PeerUnavailableException>(() => request);
     }
 
-    private static RaftChannel Channel(ScriptedPeer peer) => new(peer.Dialler, ScriptedPeer.Peer, ScriptedPeer.Hello, 1 << 20, TimeProvider.System);
+    private static RaftChannel Channel(ScriptedPeer peer) => new(ScriptedPeer.Channel(peer.Dialler));
 
     private static RaftRequest Request(long term) => new() { Vote = new Vote { Term = term } };
 }

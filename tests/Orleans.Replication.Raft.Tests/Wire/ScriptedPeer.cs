@@ -1,4 +1,3 @@
-using Google.Protobuf;
 using Microsoft.AspNetCore.Connections;
 using Orleans.Replication.Raft.Tests.Cluster;
 
@@ -34,9 +33,25 @@ internal sealed class ScriptedPeer : IAsyncDisposable
 
     public static RaftPeer Peer => TestMember.Peer(Id);
 
-    public static Hello Hello => new() { Version = WireVersion.Current, Cluster = "test", Group = "default", Sender = "me", Purpose = Purpose.Replication };
-
     public IConnectionFactory Dialler => Network.Dialler("me", Protocol);
+
+    /// <summary>Creates the connections of a member "me".</summary>
+    public static PeerConnections Connect(IConnectionFactory dialler) => new(
+        new()
+        {
+            ClusterId = "test",
+            Local = TestMember.Peer("me"),
+            DataDirectory = "unused",
+            RaftConnections = dialler,
+            RaftListener = null!,
+            GroupConnections = dialler,
+            GroupListener = null!,
+            IdentifyPeer = TestNetwork.Identify,
+        },
+        TimeProvider.System);
+
+    /// <summary>Creates a channel to the peer, with a connection of its own.</summary>
+    public static PeerChannel Channel(IConnectionFactory dialler) => Connect(dialler).CreateChannel(Peer, Purpose.Replication, () => new());
 
     public async ValueTask DisposeAsync()
     {
@@ -77,11 +92,26 @@ internal sealed class ScriptedConnection(MessageStream messages, CancellationTok
     /// <summary>Cancelled at the end of the test.</summary>
     public CancellationToken Stopping => stopping;
 
-    public async Task<T?> ReadAsync<T>() where T : class, IMessage<T>, new() => await messages.ReadAsync(new MessageParser<T>(() => new T()), stopping);
-
-    public async Task WriteAsync(IMessage message)
+    /// <summary>Returns the next request that needs an answer; null at the end of the connection.</summary>
+    public async Task<ChannelRequest?> ReadAsync()
     {
-        messages.Write(message);
+        while (await messages.ReadAsync(ChannelRequest.Parser, stopping) is { } request)
+        {
+            if (!request.Close)
+                return request;
+        }
+
+        return null;
+    }
+
+    /// <summary>Answers with the term of a vote, or with the name in a transfer.</summary>
+    public Task EchoAsync(ChannelRequest request) =>
+        AnswerAsync(request, request.Raft is { } raft ? new() { Raft = new() { Term = raft.Vote.Term } } : new() { Group = new() { Reason = request.Group.Transfer?.To ?? "" } });
+
+    public async Task AnswerAsync(ChannelRequest request, ChannelResponse response)
+    {
+        response.Id = request.Id;
+        messages.Write(response);
         await messages.FlushAsync(stopping);
     }
 }

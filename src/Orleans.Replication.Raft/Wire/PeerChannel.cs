@@ -1,0 +1,181 @@
+using System.Runtime.CompilerServices;
+
+namespace Orleans.Replication.Raft;
+
+/// <summary>
+/// Sends one kind of requests of one group to one peer, over a <see cref="SharedConnection"/>. The channel opens with its first request, which needs no additional round trip. It opens again
+/// after it was reset, after the peer has closed it, and on each new connection. A failure of a channel does not affect the other channels.
+/// </summary>
+internal sealed class PeerChannel(PeerLink link, Purpose purpose, Func<OpenChannel> describe, Func<Task> release, TimeProvider time) : IAsyncDisposable
+{
+    /// <summary>
+    /// The numbers of channels increase within a process, and from one process to the next. So the receiver can ignore messages of an old channel (SAFETY S14). If the clock was set back between
+    /// two processes, messages of the previous process may be accepted.
+    /// </summary>
+    private static long _lastNumber = DateTime.UtcNow.Ticks;
+
+    private readonly Lock _gate = new();
+    private volatile Opening? _current;
+    private bool _isDisposed;
+
+    public string PeerId => link.PeerId;
+
+    /// <summary>Sends a request, and waits for the answer.</summary>
+    /// <returns>An answer of the same kind as the request.</returns>
+    /// <exception cref="PeerUnavailableException">There was no such answer in time.</exception>
+    /// <exception cref="OperationCanceledException">The caller cancelled. The exception contains the caller's token, because the engine reports any other one as an error.</exception>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<ChannelResponse> CallAsync(ChannelRequest request, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        var began = time.GetTimestamp();
+        for (var (isFirst, left) = (true, timeout); ; (isFirst, request) = (false, request.Clone()))
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            var opening = Open();
+            var hasWorked = opening.Connection.HasAnswered;
+            var pending = Send(request, opening);
+            await ((Task)pending.Task).WaitAsync(left, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            var response = pending.Task.IsCompleted ? await pending.Task.ConfigureAwait(false) : null;
+            if (response is null)
+                opening.Connection.Withdraw(pending);
+            else
+                opening.IsAccepted = response.Refused.Length == 0;
+            if (response is not null && (request.Raft is null ? response.Group is not null : response.Raft is not null))
+                return response;
+            cancellationToken.ThrowIfCancellationRequested();
+
+            // The peer may have closed the channel, and an unused connection may have broken without notice. Neither means that the peer is unavailable: a new leader that assumed this would
+            // step down at once. So try once more. A refused request had no effect, and Raft requests can always be repeated.
+            var isOutdated = response is null ? hasWorked && request.Raft is not null && pending.Failure is IOException : response.Refused.Length > 0 && request.Open is null;
+            left = timeout - time.GetElapsedTime(began);
+            if (!isFirst || !isOutdated || left <= TimeSpan.Zero)
+                throw Unavailable(pending, response, timeout);
+        }
+    }
+
+    /// <summary>Closes the channel on both sides. Its requests fail. The next request opens it again, with a higher number.</summary>
+    public void Reset()
+    {
+        if (Interlocked.Exchange(ref _current, null) is { } opening)
+            opening.Connection.CloseChannel(opening.Number);
+    }
+
+    /// <summary>Closes the channel. Later calls throw a <see cref="PeerUnavailableException"/>. The engine may still make such calls for a short time after a member was removed.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        lock (_gate)
+        {
+            if (_isDisposed)
+                return;
+            _isDisposed = true;
+        }
+
+        Reset();
+        await release().ConfigureAwait(false);
+    }
+
+    private Opening Open()
+    {
+        lock (_gate)
+        {
+            if (_isDisposed)
+                throw new PeerUnavailableException($"Peer {PeerId} is not a member any more.") { NothingSent = true };
+            return _current is { Connection.IsOpen: true } current ? current : _current = new Opening(link.Connect(), (ulong)Interlocked.Increment(ref _lastNumber));
+        }
+    }
+
+    private PendingRequest Send(ChannelRequest request, Opening opening)
+    {
+        (request.Channel, request.Open) = (opening.Number, opening.IsAccepted ? null : describe());
+        request.Open?.Purpose = purpose;
+        var pending = new PendingRequest(request);
+        opening.Connection.Send(pending);
+
+        // Another thread may have closed the channel just before the request was added.
+        if (_current != opening)
+            opening.Connection.CloseChannel(opening.Number);
+        return pending;
+    }
+
+    private PeerUnavailableException Unavailable(PendingRequest pending, ChannelResponse? response, TimeSpan timeout) => (response, pending.Failure) switch
+    {
+        ({ Refused.Length: > 0 }, _) => new($"Peer {PeerId} refuses: {response.Refused}") { NothingSent = true },
+        ({ }, _) => new($"Peer {PeerId} could not answer: {response.Failed}"),
+        (_, null or TimeoutException) => new($"Peer {PeerId} did not answer within {timeout}.") { NothingSent = !pending.IsSent },
+        (_, var failure) => new($"Peer {PeerId} cannot be reached: {failure.Message}", failure) { NothingSent = !pending.IsSent, ConnectionLost = pending.IsSent && failure is IOException },
+    };
+
+    /// <summary>The channel from the moment when it is opened until it is closed.</summary>
+    private sealed class Opening(SharedConnection connection, ulong number)
+    {
+        public SharedConnection Connection => connection;
+
+        public ulong Number => number;
+
+        /// <summary>True if the peer has accepted the last request. Then the next one does not describe the channel.</summary>
+        public bool IsAccepted { get; set; }
+    }
+}
+
+/// <summary>Sends Raft requests, one at a time. After a failure, the channel is reset, so that the peer cancels the failed request and ignores it if it arrives late.</summary>
+internal sealed class RaftChannel(PeerChannel channel) : IAsyncDisposable
+{
+    /// <summary>Never disposed, because callers that still wait for it would wait forever.</summary>
+    private readonly SemaphoreSlim _turn = new(1, 1);
+
+    /// <inheritdoc cref="PeerChannel.CallAsync"/>
+    /// <remarks>The time limit applies to the wait for an earlier request, and then to this request.</remarks>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public async ValueTask<RaftResponse> CallAsync(RaftRequest request, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        if (!await _turn.WaitAsync(timeout, cancellationToken).ConfigureAwait(false))
+            throw new PeerUnavailableException($"Peer {channel.PeerId} is still busy with an earlier request after {timeout}.");
+        try
+        {
+            var response = (await channel.CallAsync(new ChannelRequest { Raft = request }, timeout, cancellationToken).ConfigureAwait(false)).Raft;
+            return response.Refused.Length == 0 ? response : throw new PeerUnavailableException($"Peer {channel.PeerId} refuses: {response.Refused}");
+        }
+        catch
+        {
+            channel.Reset();
+            throw;
+        }
+        finally
+        {
+            _turn.Release();
+
+            // The engine may have cancelled this call while it holds its lock. An election must not continue on that thread.
+            if (request.KindCase != RaftRequest.KindOneofCase.Append && cancellationToken.IsCancellationRequested)
+                await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        }
+    }
+
+    /// <summary>Cancels the current request, if there is one.</summary>
+    public void Abort() => channel.Reset();
+
+    /// <inheritdoc cref="PeerChannel.DisposeAsync"/>
+    public ValueTask DisposeAsync() => channel.DisposeAsync();
+}
+
+/// <summary>Sends requests of the group protocol. Many of them can wait for their answers at the same time.</summary>
+internal sealed class GroupChannel(PeerChannel channel) : IAsyncDisposable
+{
+    public string PeerId => channel.PeerId;
+
+    /// <inheritdoc cref="PeerChannel.CallAsync"/>
+    public async Task<GroupResponse> CallAsync(GroupRequest request, TimeSpan timeout, CancellationToken cancellationToken) =>
+        (await channel.CallAsync(new ChannelRequest { Group = request }, timeout, cancellationToken).ConfigureAwait(false)).Group;
+
+    /// <inheritdoc cref="PeerChannel.DisposeAsync"/>
+    public ValueTask DisposeAsync() => channel.DisposeAsync();
+}
+
+/// <summary>A peer did not answer: it was not connected, too slow, or has refused the request, or the connection was lost.</summary>
+internal sealed class PeerUnavailableException(string message, Exception? innerException = null) : IOException(message, innerException)
+{
+    /// <summary>True if a request of the group protocol had no effect: it was not sent, or the peer has refused it.</summary>
+    public bool NothingSent { get; init; }
+
+    /// <summary>True if the connection was lost before the answer, because the peer or the network has failed.</summary>
+    public bool ConnectionLost { get; init; }
+}

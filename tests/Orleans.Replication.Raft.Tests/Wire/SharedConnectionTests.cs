@@ -1,0 +1,106 @@
+using System.Collections.Concurrent;
+using Orleans.Replication.Raft.Tests.Cluster;
+
+namespace Orleans.Replication.Raft.Tests.Wire;
+
+/// <summary>Tests that groups share their connections, and do not disturb each other.</summary>
+public sealed class SharedConnectionTests
+{
+    private static readonly TimeSpan Short = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan Long = TimeSpan.FromSeconds(20);
+
+    private readonly TestNetwork _network = new();
+
+    [Fact]
+    public async Task The_number_of_connections_does_not_depend_on_the_number_of_groups()
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        var groups = await Task.WhenAll(
+            from number in Enumerable.Range(0, 8)
+            from member in cluster.Members
+            select member.Node.AddGroupAsync(new() { Name = $"group{number}", Voters = [.. cluster.Ids.Select(TestMember.Peer)], Tables = [new KeyValueTable()] }));
+        await Eventually.TrueAsync("all leaders", () => groups.All(group => group.GetStatus().Leader is not null));
+        foreach (var group in groups)
+            await group.ProposeAsync(KeyValueTable.Put("key", "value"));
+
+        await Eventually.TrueAsync("at most three connections from each member to each other one", () => cluster.Network.Connections <= 3 * 3 * 2);
+    }
+
+    [Fact]
+    public async Task A_channel_that_is_reset_or_disposed_does_not_end_the_requests_of_others()
+    {
+        await using var peer = new ScriptedPeer(_network, async (_, connection) =>
+        {
+            var first = await connection.ReadAsync();
+            while (await connection.ReadAsync() is { } request)
+            {
+                if (request.Raft.Vote.Term != 3)
+                    continue;
+                await connection.EchoAsync(first!);
+                await connection.EchoAsync(request);
+            }
+        });
+        var connections = ScriptedPeer.Connect(peer.Dialler);
+        await using RaftChannel patient = Channel(connections), hasty = Channel(connections), last = Channel(connections);
+        var waiting = CallAsync(patient, 1, Long);
+        await Assert.ThrowsAsync<PeerUnavailableException>(() => CallAsync(hasty, 2, SharedConnection.MaxSilence * 1.5));
+        await hasty.DisposeAsync();
+
+        Assert.Equal((3, 1), (await CallAsync(last, 3, Long), await waiting));
+        Assert.Equal(1, peer.Connections);
+    }
+
+    [Fact]
+    public async Task A_connection_without_any_answer_is_replaced()
+    {
+        await using var peer = new ScriptedPeer(_network, async (number, connection) =>
+        {
+            while (await connection.ReadAsync() is { } request)
+            {
+                if (number > 1)
+                    await connection.EchoAsync(request);
+            }
+        });
+        await using var channel = new RaftChannel(ScriptedPeer.Channel(peer.Dialler));
+        for (var attempt = 0; attempt < 200 && peer.Connections < 2; attempt++)
+            await Record.ExceptionAsync(() => CallAsync(channel, 1, Short));
+        Assert.Equal(2, await CallAsync(channel, 2, Long));
+    }
+
+    [Fact]
+    public async Task A_channel_that_the_peer_has_closed_opens_again_without_a_failure()
+    {
+        var opens = new ConcurrentQueue<bool>();
+        await using var peer = new ScriptedPeer(_network, async (_, connection) =>
+        {
+            while (await connection.ReadAsync() is { } request)
+            {
+                opens.Enqueue(request.Open is not null);
+                await (request.Open is null ? connection.AnswerAsync(request, Handshake.Refuse(ServedChannel.IsClosed)) : connection.EchoAsync(request));
+            }
+        });
+        await using var channel = new RaftChannel(ScriptedPeer.Channel(peer.Dialler));
+        Assert.Equal((1, 2), (await CallAsync(channel, 1, Long), await CallAsync(channel, 2, Long)));
+        Assert.Equal([true, false, true], opens);
+    }
+
+    [Fact]
+    public async Task Votes_do_not_wait_behind_entries_or_snapshots()
+    {
+        await using var peer = new ScriptedPeer(_network, async (_, connection) =>
+        {
+            if (await connection.ReadAsync() is { Open.Purpose: Purpose.Election } request)
+                await connection.EchoAsync(request);
+            await Task.Delay(Timeout.Infinite, connection.Stopping);
+        });
+        var connections = ScriptedPeer.Connect(peer.Dialler);
+        await using RaftChannel entries = Channel(connections, Purpose.Replication), snapshots = Channel(connections, Purpose.Snapshot), votes = Channel(connections);
+        var blocked = Task.WhenAny(CallAsync(entries, 1, Long), CallAsync(snapshots, 2, Long));
+        Assert.Equal(3, await CallAsync(votes, 3, Long));
+        Assert.False(blocked.IsCompleted);
+    }
+
+    private static RaftChannel Channel(PeerConnections connections, Purpose purpose = Purpose.Election) => new(connections.CreateChannel(ScriptedPeer.Peer, purpose, () => new()));
+
+    private static async Task<long> CallAsync(RaftChannel channel, long term, TimeSpan timeout) => (await channel.CallAsync(new() { Vote = new() { Term = term } }, timeout, CancellationToken.None)).Term;
+}
