@@ -178,7 +178,7 @@ public abstract record RaftOptions
         Require(
             DeadVoterGracePeriod, DeadVoterGracePeriod >= 2 * MaxElectionTimeout && DeadVoterGracePeriod <= TimeSpan.FromDays(30),
             $"at least twice {nameof(MaxElectionTimeout)}, at most 30 days");
-        Require(LeaderPriority, LeaderPriority is >= 0 and <= 100, "0 to 100");
+        Require(LeaderPriority, LeaderPriority is >= 0 and <= LeaderPreference.HighestPriority, "0 to 100");
         Require(LeaderPriorityCheckInterval, LeaderPriorityCheckInterval == TimeSpan.Zero || LeaderPriorityCheckInterval >= TimeSpan.FromMilliseconds(10), "0 for never, or at least 10 ms");
 
         RaftGroupSettings.Of(this).Validate();

@@ -9,7 +9,7 @@ namespace Orleans.Replication.Raft.Tests;
 /// <summary>Tests the heartbeats that quiescent groups share. A group with a short election timeout must not wait until the next heartbeat of a group with a long one.</summary>
 public sealed class SharedHeartbeatsTests : IAsyncDisposable
 {
-    private static readonly TimeSpan Long = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan Long = TimeSpan.FromDays(1);
 
     private readonly TestNetwork _network = new();
     private readonly PatientClock _clock = new();
@@ -39,23 +39,13 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
     [Fact]
     public async Task A_follower_checks_the_heartbeats_of_an_added_group_in_time()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
-        var followers = cluster.Followers.Select(member => (DotNextEngine)member.Group.Replica!.Engine).ToList();
-        await Eventually.TrueAsync("shared heartbeats", () => followers.TrueForAll(follower => !follower.HasLostHeartbeats));
-        await SetTimeoutAsync(Long);
-        _heartbeats.Watch(followers[0]);
-        await Eventually.TrueAsync("the first check", () => _clock.Timers.Contains(Long * ClusterTiming.HeartbeatPart));
+        await using var cluster = await TestCluster.StartAsync(1);
+        var engine = (DotNextEngine)cluster.Leader.Group.Replica!.Engine;
+        _heartbeats.Watch(new ElectionTimer(engine), Long);
+        await Eventually.TrueAsync("the first check", () => !_clock.Timers.IsEmpty);
 
-        var shorter = Long * 0.75;
-        await SetTimeoutAsync(shorter);
-        _heartbeats.Watch(followers[1]);
-        await Eventually.TrueAsync("an earlier check", () => _clock.Timers.Contains(shorter * ClusterTiming.HeartbeatPart));
-
-        async Task SetTimeoutAsync(TimeSpan timeout)
-        {
-            await cluster.Leader.Group.ChangeSettingsAsync(now => now with { MinElectionTimeout = timeout, MaxElectionTimeout = 2 * timeout });
-            await Eventually.TrueAsync("the new election timeout", () => followers.TrueForAll(follower => follower.MinElectionTimeout == timeout));
-        }
+        _heartbeats.Watch(new ElectionTimer(engine), TimeSpan.FromSeconds(3));
+        await Eventually.TrueAsync("an earlier check", () => _clock.Timers.Any(timer => timer <= TimeSpan.FromSeconds(1)));
     }
 
     private static PeerMember Member(string group, TimeSpan electionTimeout) => new(

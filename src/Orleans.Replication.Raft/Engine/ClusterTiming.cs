@@ -119,8 +119,8 @@ internal sealed class ElectionTimer(RaftCluster<PeerMember> engine)
                 return false;
             try
             {
-                _run.Reset();
-                _restart.Set();
+                if (_run.IsSet && _run.Reset())
+                    _restart.Set();
                 return true;
             }
             catch (ObjectDisposedException)

@@ -6,15 +6,12 @@ namespace Orleans.Replication.Raft;
 /// </content>
 internal sealed partial class DotNextEngine
 {
-    /// <summary>After this time, a quiescent group sends its own heartbeats once. They also contain clocks and disk alarms.</summary>
-    private static readonly TimeSpan MaxQuiescence = TimeSpan.FromSeconds(10);
+    /// <summary>How often a quiescent group sends its own heartbeats, in addition to the shared ones. They contain clocks and disk alarms.</summary>
+    private static readonly TimeSpan OwnHeartbeatInterval = TimeSpan.FromSeconds(10);
 
     private readonly SharedHeartbeats _heartbeats;
 
     private readonly ElectionTimer _electionTimer;
-
-    /// <summary>When the last shared heartbeat has arrived.</summary>
-    private long _sharedAt;
 
     /// <summary>The current quiescence; null while the group is awake.</summary>
     private Quiescence? _quiescence;
@@ -31,7 +28,11 @@ internal sealed partial class DotNextEngine
     async ValueTask IMemberOwner.QuiesceAsync(CancellationToken cancellationToken)
     {
         if (!MayQuiesce())
+        {
+            Wake();
             return;
+        }
+
         var begun = new Quiescence(Term);
         var current = Interlocked.CompareExchange(ref _quiescence, begun, null) ?? begun;
         if (current == begun)
@@ -43,8 +44,9 @@ internal sealed partial class DotNextEngine
         // A caller may have used the group after the first check, and before it could see that the group is quiescent.
         if (!MayQuiesce())
             Wake();
-        await current.Ended.WaitAsync(MaxQuiescence, _time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        Wake();
+        await current.Ended.WaitAsync(OwnHeartbeatInterval, CoalescedTime.Of(_time), cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (cancellationToken.IsCancellationRequested)
+            Wake();
         cancellationToken.ThrowIfCancellationRequested();
     }
 
@@ -59,10 +61,9 @@ internal sealed partial class DotNextEngine
 
         // The engine does not see these heartbeats. So its election timer is paused, until there are no more of them.
         var arrivedAt = _freshness.Now;
-        Volatile.Write(ref _sharedAt, _time.GetTimestamp());
         if (!_electionTimer.TryPause())
             return null;
-        _heartbeats.Watch(this);
+        _heartbeats.Watch(_electionTimer, _options.MinElectionTimeout);
 
         // A vote may change the term at the same moment. If it does so before the second check, the heartbeat is refused. If it does so later, the promise prevents the vote (SAFETY S9).
         var promise = _promise.Renew(term);
@@ -72,15 +73,6 @@ internal sealed partial class DotNextEngine
         _freshness.Heard(arrivedAt, CommitIndex, AppliedIndex);
         return promise;
     }
-
-    /// <summary>True if the election timer is paused, and no shared heartbeat has arrived for some time.</summary>
-    public bool HasLostHeartbeats => _time.GetElapsedTime(Volatile.Read(ref _sharedAt)) > _options.MinElectionTimeout / 2;
-
-    /// <inheritdoc cref="RaftOptions.MinElectionTimeout"/>
-    public TimeSpan MinElectionTimeout => _options.MinElectionTimeout;
-
-    /// <inheritdoc cref="ElectionTimer.Resume"/>
-    public void ResumeElections() => _electionTimer.Resume();
 
     private bool Follows(string leader, long term) => _health.Fault is null && term != Volatile.Read(ref _endedTerm) && _mayFollow && Term == term && Leader?.Peer.Id == leader;
 

@@ -1,3 +1,5 @@
+using System.Runtime.InteropServices;
+
 namespace Orleans.Replication.Raft;
 
 /// <summary>
@@ -11,7 +13,9 @@ internal sealed class SharedHeartbeats(PeerConnections connections, TimeProvider
     /// <summary>By member id. The log of another group may have another address of the same member.</summary>
     private readonly Dictionary<string, PeerHeartbeats> _peers = [];
     private readonly CancellationTokenSource _stopping = new();
-    private readonly HashSet<DotNextEngine> _followers = [];
+
+    /// <summary>The paused election timers, each with the time of its group's last heartbeat.</summary>
+    private readonly Dictionary<ElectionTimer, (long HeardAt, TimeSpan ElectionTimeout)> _paused = [];
     private Task _watching = Task.CompletedTask;
     private TaskCompletionSource _added = NewSignal();
     private bool _isWatching;
@@ -29,12 +33,13 @@ internal sealed class SharedHeartbeats(PeerConnections connections, TimeProvider
         }
     }
 
-    /// <summary>Watches the heartbeats for a follower, whose election timer is paused. Resumes the timer when there are no more heartbeats. Pause the timer before this call.</summary>
-    public void Watch(DotNextEngine follower)
+    /// <summary>Call this for each heartbeat that a follower receives, after its election timer was paused. Resumes the timer when there are no more heartbeats.</summary>
+    public void Watch(ElectionTimer timer, TimeSpan electionTimeout)
     {
         lock (_gate)
         {
-            if (!_followers.Add(follower) || _stopping.IsCancellationRequested)
+            CollectionsMarshal.GetValueRefOrAddDefault(_paused, timer, out var isWatched) = (time.GetTimestamp(), electionTimeout);
+            if (isWatched || _stopping.IsCancellationRequested)
                 return;
             _added.TrySetResult();
             if (_isWatching)
@@ -45,10 +50,8 @@ internal sealed class SharedHeartbeats(PeerConnections connections, TimeProvider
     }
 
     /// <summary>Passes the heartbeats of a peer to their groups.</summary>
-    public static async ValueTask<RaftResponse> AnswerAsync(string peer, Heartbeats heartbeats, Func<string, GroupReplica?> findGroup, TimeProvider time)
+    public static RaftResponse Answer(string peer, Heartbeats heartbeats, Func<string, GroupReplica?> findGroup, TimeProvider time)
     {
-        // This method starts on the thread that receives the messages of all groups.
-        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         var response = new RaftResponse { PromiseTicks = long.MaxValue };
         foreach (var heartbeat in heartbeats.Groups)
         {
@@ -79,10 +82,10 @@ internal sealed class SharedHeartbeats(PeerConnections connections, TimeProvider
 
     private static TaskCompletionSource NewSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Waits for the time between two heartbeats, or until a group was added. Its election timeout may be shorter.</summary>
+    /// <summary>Waits until the next heartbeat is due, or until a group was added. Its election timeout may be shorter.</summary>
     private static async Task WaitAsync(Task added, TimeSpan electionTimeout, TimeProvider time, CancellationToken stopping)
     {
-        await added.WaitAsync(electionTimeout * ClusterTiming.HeartbeatPart, time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await added.WaitAsync(CoalescedTime.UntilNextTick(electionTimeout * ClusterTiming.HeartbeatPart), time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         stopping.ThrowIfCancellationRequested();
     }
 
@@ -92,28 +95,27 @@ internal sealed class SharedHeartbeats(PeerConnections connections, TimeProvider
         while (FindShortestTimeout() is { } shortest)
         {
             await WaitAsync(_added.Task, shortest, time, _stopping.Token).ConfigureAwait(false);
-            List<DotNextEngine> lost = [];
+            var now = time.GetTimestamp();
+            List<ElectionTimer> lost;
             lock (_gate)
             {
-                foreach (var follower in _followers.Where(follower => follower.HasLostHeartbeats))
-                    lost.Add(follower);
-                _followers.ExceptWith(lost);
+                lost = [.. _paused.Where(paused => time.GetElapsedTime(paused.Value.HeardAt, now) > paused.Value.ElectionTimeout / 2).Select(paused => paused.Key)];
+                lost.ForEach(timer => _paused.Remove(timer));
             }
 
-            // Remove a follower before its timer runs. If a heartbeat arrives in between, it adds the follower again.
-            foreach (var follower in lost)
-                follower.ResumeElections();
+            // Remove a timer before it runs. If a heartbeat arrives in between, it adds the timer again.
+            lost.ForEach(timer => timer.Resume());
         }
     }
 
-    /// <returns>Null if there are no followers. Then the watch ends.</returns>
+    /// <returns>Null if no timer is paused. Then the watch ends.</returns>
     private TimeSpan? FindShortestTimeout()
     {
         lock (_gate)
         {
             _added = NewSignal();
-            _isWatching = _followers.Count > 0;
-            return _isWatching ? _followers.Min(follower => follower.MinElectionTimeout) : null;
+            _isWatching = _paused.Count > 0;
+            return _isWatching ? _paused.Values.Min(paused => paused.ElectionTimeout) : null;
         }
     }
 

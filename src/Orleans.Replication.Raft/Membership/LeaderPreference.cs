@@ -12,6 +12,9 @@ namespace Orleans.Replication.Raft;
 internal sealed partial class LeaderPreference(
     RaftGroupOptions options, string localId, Func<int> priority, IConsensusEngine engine, GroupPeers peers, ILogger logger, TimeProvider time)
 {
+    /// <summary>A leader with this priority does not have to ask the voters for theirs.</summary>
+    public const int HighestPriority = 100;
+
     private const int CannotLead = int.MinValue;
 
     private string? _better;
@@ -25,7 +28,7 @@ internal sealed partial class LeaderPreference(
         {
             await Task.Delay(options.LeaderPriorityCheckInterval, time, cancellationToken).ConfigureAwait(false);
             var before = _better;
-            _better = engine.Leadership.IsCancellationRequested ? null : await FindBetterAsync(cancellationToken).ConfigureAwait(false);
+            _better = engine.Leadership.IsCancellationRequested || priority() == HighestPriority ? null : await FindBetterAsync(cancellationToken).ConfigureAwait(false);
             if (_better is not null && _better == before)
                 await HandOverAsync(_better, cancellationToken).ConfigureAwait(false);
         }

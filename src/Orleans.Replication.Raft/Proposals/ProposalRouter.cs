@@ -78,7 +78,7 @@ internal sealed class ProposalRouter(
         while (await _outbox.Reader.WaitToReadAsync(cancellationToken).ConfigureAwait(false))
         {
             // Other callers are probably about to send their next commands. Let them run first, so that all these commands are sent in one message.
-            if (waiting.Commands > 1)
+            if (waiting.Commands > 1 && engine.Leader != localId)
                 await QueuedWork.RunFirstAsync().ConfigureAwait(false);
 
             // Get this token before reading the leader. So if the leader changes, the token cancels the request to the old leader.

@@ -263,7 +263,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     private void StartSweeping()
     {
         if (Volatile.Read(ref _isSweeping) == 0 && Interlocked.Exchange(ref _isSweeping, 1) == 0)
-            _sweep.Change(SweepInterval, Timeout.InfiniteTimeSpan);
+            _sweep.Change(CoalescedTime.UntilNextTick(SweepInterval), Timeout.InfiniteTimeSpan);
     }
 
     private bool IsWorthRepeating(PendingCommand pending, long now, long epoch) =>

@@ -16,6 +16,11 @@ internal sealed class DiskSpace
     /// <summary>How long a measurement is reused, in milliseconds. Both this class and <see cref="FreeSpace"/> do that. Filling the reserve takes much longer.</summary>
     public const long MeasuredFor = 5;
 
+    /// <summary>While this much more than the reserve is free, a measurement is reused for <see cref="PlentyMeasuredFor"/> milliseconds. No disk writes that much in this time.</summary>
+    private const long PlentyBytes = 4L << 30;
+
+    private const long PlentyMeasuredFor = 250;
+
     private readonly FreeSpace _disk;
     private readonly Func<long> _unwritten;
     private readonly Func<long> _state;
@@ -81,7 +86,7 @@ internal sealed class DiskSpace
     private void Measure()
     {
         var now = Environment.TickCount64;
-        if (now - Volatile.Read(ref _measuredAt) < MeasuredFor)
+        if (now - Volatile.Read(ref _measuredAt) < (Volatile.Read(ref _free) - PlentyBytes > ReserveBytes ? PlentyMeasuredFor : MeasuredFor))
             return;
         Volatile.Write(ref _measuredAt, now);
         if (ReserveBytes == 0 || _disk.Bytes is not { } free)

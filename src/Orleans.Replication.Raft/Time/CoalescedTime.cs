@@ -23,6 +23,13 @@ internal sealed class CoalescedTime : TimeProvider
     /// <summary>Returns this provider for the system's time. Any other time, for example a simulated one, stays as it is.</summary>
     public static TimeProvider Of(TimeProvider time) => ReferenceEquals(time, System) ? Instance : time;
 
+    /// <summary>Returns the time until the next multiple of an interval. Timers that must not be late use it: all timers with the same interval then fire together.</summary>
+    public static TimeSpan UntilNextTick(TimeSpan interval)
+    {
+        var milliseconds = Math.Max((long)interval.TotalMilliseconds, 1);
+        return TimeSpan.FromMilliseconds(milliseconds - (Environment.TickCount64 % milliseconds));
+    }
+
     /// <inheritdoc/>
     /// <remarks>Only timers that fire once are combined, because <see cref="Task.Delay(TimeSpan, TimeProvider, CancellationToken)"/> needs no others.</remarks>
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)

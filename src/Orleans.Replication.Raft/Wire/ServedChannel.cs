@@ -44,7 +44,7 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
             return (open.Purpose, request) switch
             {
                 (Purpose.Group, { Group: { } group }) => new() { Group = await GroupRequests.AnswerAsync(_replica!, peer, group, _closing.Token).ConfigureAwait(false) },
-                (Purpose.Heartbeats, { Raft.Heartbeats: { } heartbeats }) => new() { Raft = await SharedHeartbeats.AnswerAsync(peer, heartbeats, server.FindGroup, server.Time).ConfigureAwait(false) },
+                (Purpose.Heartbeats, { Raft.Heartbeats: { } heartbeats }) => new() { Raft = SharedHeartbeats.Answer(peer, heartbeats, server.FindGroup, server.Time) },
                 (not (Purpose.Group or Purpose.Heartbeats), { Raft: { } raft }) =>
                     new() { Raft = await _replica!.Engine.HandleAsync(peer, raft, _snapshots!, _closing.Token, open.Purpose is Purpose.Learner or Purpose.LearnerSnapshot).ConfigureAwait(false) },
                 _ => throw new ProtocolViolationException($"The request does not belong on a channel for {open.Purpose}."),

@@ -30,6 +30,9 @@ internal sealed record ShardMap(int Replicas, ImmutableArray<Shard> Shards)
 /// </param>
 internal sealed record Shard(ImmutableArray<string> Silos, string Leader, Genesis? Genesis)
 {
+    /// <summary>True if the members of the shard's group are exactly <see cref="Silos"/>, and all of them vote.</summary>
+    public bool IsPlacedOn(IReadOnlyList<RaftMember> members) => members.Count == Silos.Length && members.All(member => member.Role == RaftMemberRole.Voter && Silos.Contains(member.Id));
+
     /// <summary>
     /// Returns the next change of the shard's group, so that its voters become <see cref="Silos"/>. A new replica is added as a learner and becomes a voter, and then the old replica is removed. So the
     /// shard never has fewer replicas than before. <see cref="RaftGroup"/> refuses a change that would take its majority, and a learner that has not caught up. Retry later then.

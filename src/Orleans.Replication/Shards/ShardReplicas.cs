@@ -196,7 +196,7 @@ internal sealed partial class ShardReplicas(
         var changed = new List<string>();
         foreach (var set in options.Value.Shards.Keys)
         {
-            if (ShardSets.Find(host.GetGroup(ReplicationGroups.Default), set) is not var (map, version) || _versions.GetValueOrDefault(set) == version)
+            if (ShardSets.Find(host.GetGroup(ReplicationGroups.Default), set, _versions.GetValueOrDefault(set)) is not var (map, version))
                 continue;
             _versions[set] = version;
             for (var i = 0; i < map.Shards.Length; i++)
@@ -226,13 +226,13 @@ internal sealed partial class ShardReplicas(
         balancer.Prepared.TryRemove(name, out _);
         if (host.Find(name) is not { } group)
             return;
-        group.LeaderPriority = shard.Leader == host.PeerId ? 1 : 0;
+        group.LeaderPriority = shard.Leader == host.PeerId ? LeaderPreference.HighestPriority : 0;
         if (!isHere && group.HasLeft)
         {
             await host.DeleteShardAsync(name, _stopping.Token).ConfigureAwait(false);
             LogDeleted(name);
         }
-        else if (group.LedMembers is { } members && _changes.GetValueOrDefault(name) is null or { IsCompleted: true })
+        else if (group.LedMembers is { } members && !shard.IsPlacedOn(members) && _changes.GetValueOrDefault(name) is null or { IsCompleted: true })
         {
             _changes[name] = ChangeAsync(group, shard, members, silos);
         }

@@ -80,10 +80,10 @@ internal static class ShardSets
         }
     }
 
-    /// <summary>Reads the map of a set from the local replica of the group <c>default</c>, with its version. Null while the set does not exist.</summary>
+    /// <summary>Reads the map of a set from the local replica of the group <c>default</c>, with its version. Null while the set does not exist, or has the version that the caller knows.</summary>
     /// <exception cref="GroupUnavailableException">The replica is out of service.</exception>
-    public static (ShardMap Map, long Version)? Find(RaftGroup group, string set) =>
-        group.GetReader(ShardTable.TableName).TryGet(ShardTable.Key(set), out var record) ? (ShardTable.Decode(record.Value), record.Version) : null;
+    public static (ShardMap Map, long Version)? Find(RaftGroup group, string set, long knownVersion = 0) =>
+        group.GetReader(ShardTable.TableName).TryGet(ShardTable.Key(set), out var record) && record.Version != knownVersion ? (ShardTable.Decode(record.Value), record.Version) : null;
 
     private static async Task TryCreateAsync(RaftGroup group, string name, RaftShardSetOptions set, CancellationToken cancellationToken)
     {
