@@ -53,7 +53,7 @@ public sealed class RaftNode : IAsyncDisposable
         _time = timeProvider ?? TimeProvider.System;
         _logs = new LogHolder(options.DataDirectory, hosted.Select(group => group.LogSegmentBytes).DefaultIfEmpty().Max());
         _connections = new PeerConnections(options, _time);
-        _heartbeats = new SharedHeartbeats(_connections, _time);
+        _heartbeats = new SharedHeartbeats(_connections, () => Groups.Count, _time);
         _groups = hosted.ToFrozenDictionary(group => group.Name, Create);
         _logger = loggerFactory.CreateLogger<RaftNode>();
         var channels = new ChannelServer(options.ClusterId, FindReplica, IsMember, new RefusalLog(_logger), _time);

@@ -1,5 +1,7 @@
+using System.Collections.Concurrent;
 using DotNext.Net.Cluster.Consensus.Raft;
 using Orleans.Replication.Raft.Tests.Cluster;
+using Orleans.Replication.Raft.Tests.Disk;
 
 namespace Orleans.Replication.Raft.Tests;
 
@@ -112,10 +114,10 @@ public sealed class QuiescenceTests
         await using var cluster = await TestCluster.StartAsync(3);
         var leader = await BecomeQuiescentAsync(cluster);
         var engine = cluster.Followers.First().Group.Replica!.Engine;
-        Assert.NotNull(engine.HandleSharedHeartbeat(leader.Id, engine.Term));
-        Assert.Null(engine.HandleSharedHeartbeat(leader.Id, engine.Term - 1));
-        Assert.Null(engine.HandleSharedHeartbeat(leader.Id, engine.Term + 1));
-        Assert.Null(engine.HandleSharedHeartbeat(cluster.Followers.Last().Id, engine.Term));
+        Assert.NotNull(engine.HandleSharedHeartbeat(leader.Id, engine.Term, commitIndex: 0));
+        Assert.Null(engine.HandleSharedHeartbeat(leader.Id, engine.Term - 1, commitIndex: 0));
+        Assert.Null(engine.HandleSharedHeartbeat(leader.Id, engine.Term + 1, commitIndex: 0));
+        Assert.Null(engine.HandleSharedHeartbeat(cluster.Followers.Last().Id, engine.Term, commitIndex: 0));
     }
 
     /// <summary>The promise of a heartbeat extends the leader's lease, so it must not follow a vote for another member (SAFETY S9).</summary>
@@ -131,12 +133,76 @@ public sealed class QuiescenceTests
         var engine = (DotNextEngine)cluster.Followers.First().Group.Replica!.Engine;
         var term = engine.Term;
         clock.InterruptThisThread(() => engine.AuditTrail.UpdateTermAsync(term + 1, resetLastVote: true, TestContext.Current.CancellationToken).AsTask().Wait());
-        Assert.Null(engine.HandleSharedHeartbeat(leader.Id, term));
+        Assert.Null(engine.HandleSharedHeartbeat(leader.Id, term, commitIndex: 0));
+    }
+
+    [Fact]
+    public async Task With_many_groups_a_group_stays_quiescent_during_writes_and_replaces_a_lost_leader()
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        await AddManyGroupsAsync(cluster);
+        var leader = await BecomeQuiescentAsync(cluster);
+        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(30));
+        for (var inRow = 0; inRow < 20; inRow = IsQuiescent(leader) ? inRow + 1 : 0)
+        {
+            leader = await cluster.WaitForLeaderAsync();
+            await leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"), deadline.Token);
+        }
+
+        cluster.Network.Hang(leader.Id);
+        var next = await cluster.WaitForLeaderAsync(member => member != leader);
+        Assert.Equal("value", await next.ReadLinearizableAsync("key"));
+        cluster.Network.Resume();
+    }
+
+    [Fact]
+    public async Task A_shared_heartbeat_does_not_make_a_member_fresh_that_lacks_committed_entries()
+    {
+        await using var cluster = await TestCluster.StartAsync(3, options => options with { MinElectionTimeout = TimeSpan.FromSeconds(2), MaxElectionTimeout = TimeSpan.FromSeconds(4) });
+        var leader = await cluster.WaitForLeaderAsync();
+        var engine = cluster.Followers.First().Group.Replica!.Engine;
+        cluster.Network.Hang(leader.Id);
+        var age = TimeSpan.FromMilliseconds(200);
+        await Task.Delay(2 * age);
+
+        Assert.NotNull(engine.HandleSharedHeartbeat(leader.Id, engine.Term, engine.LastIndex + 1));
+        Assert.False(engine.Staleness < age);
+        cluster.Network.Resume();
+    }
+
+    [Fact]
+    public async Task A_leader_whose_disk_hangs_during_a_write_sends_no_shared_heartbeats()
+    {
+        await using var cluster = new TestCluster(3);
+        var disks = new ConcurrentDictionary<TestMember, FaultyDisk>();
+        foreach (var member in cluster.Members)
+            member.Starting = node => node.Logs.OpenDisk = folder => disks[member] = new FaultyDisk(new LogDisk(folder));
+        await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
+        await AddManyGroupsAsync(cluster);
+        var leader = await BecomeQuiescentAsync(cluster);
+        disks[leader].Hang();
+        try
+        {
+            // The time limit of the command ends before the group's own next heartbeat could replace the leader.
+            await cluster.Followers.First().Group.ProposeAsync(KeyValueTable.Put("key", "value"));
+        }
+        finally
+        {
+            disks[leader].Continue();
+        }
     }
 
     /// <summary>Waits until the leader does not send heartbeats of its own any more.</summary>
     private static Task<TestMember> BecomeQuiescentAsync(TestCluster cluster) =>
-        Eventually.GetAsync("a quiescent group", () => cluster.Members.FirstOrDefault(member => member.IsRunning && member.Group.Replica?.Engine is IMemberOwner { QuiescentTerm: not null }));
+        Eventually.GetAsync("a quiescent group", () => cluster.Members.FirstOrDefault(member => member.IsRunning && IsQuiescent(member)));
+
+    private static bool IsQuiescent(TestMember member) => (member.Group.Replica?.Engine as IMemberOwner)?.NextSharedHeartbeat() is not null;
+
+    /// <summary>Adds groups to each member, so that writes do not wake the group <c>default</c>.</summary>
+    private static Task<RaftGroup[]> AddManyGroupsAsync(TestCluster cluster) => Task.WhenAll(
+        from member in cluster.Members
+        from number in Enumerable.Range(1, SharedHeartbeats.ManyGroups - 1)
+        select member.Node.AddGroupAsync(new() { Name = $"other{number}", Voters = [TestMember.Peer(member.Id)], Tables = [] }));
 
     /// <summary>Runs an action when a thread reads the clock the next time.</summary>
     private sealed class InterruptingClock : TimeProvider

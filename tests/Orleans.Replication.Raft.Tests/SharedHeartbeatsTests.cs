@@ -15,7 +15,7 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
     private readonly PatientClock _clock = new();
     private readonly SharedHeartbeats _heartbeats;
 
-    public SharedHeartbeatsTests() => _heartbeats = new(ScriptedPeer.Connect(_network.Dialler("me", "raft")), _clock);
+    public SharedHeartbeatsTests() => _heartbeats = new(ScriptedPeer.Connect(_network.Dialler("me", "raft")), () => 1, _clock);
 
     public ValueTask DisposeAsync() => _heartbeats.DisposeAsync();
 
@@ -50,7 +50,7 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
 
     private static PeerMember Member(string group, TimeSpan electionTimeout) => new(
         TestMember.Peer("peer"),
-        new TestOwner { QuiescentTerm = 1 },
+        new TestOwner { SharedHeartbeat = new() { Group = group, Term = 1 } },
         new RaftGroupOptions { Name = group, Voters = [], Tables = [], MinElectionTimeout = electionTimeout },
         log: null!,
         snapshots: null!,

@@ -86,6 +86,10 @@ internal sealed class ElectionTimer(RaftCluster<PeerMember> engine)
     private static readonly FieldInfo? StateField = typeof(RaftCluster<PeerMember>).GetField("state", BindingFlags.Instance | BindingFlags.NonPublic);
 
     private volatile FollowerState? _follower;
+    private volatile bool _isPaused;
+
+    /// <summary>True from <see cref="TryPause"/> until <see cref="Resume"/>.</summary>
+    public bool IsPaused => _isPaused;
 
     /// <summary>Stops the timer. Can be repeated.</summary>
     /// <returns>False if there is no timer, because this member is not a follower with a vote.</returns>
@@ -95,12 +99,13 @@ internal sealed class ElectionTimer(RaftCluster<PeerMember> engine)
             return false;
         if (_follower is not { } follower || follower.State != state)
             _follower = follower = new FollowerState(state);
-        return follower.TryPause();
+        return _isPaused = follower.TryPause();
     }
 
     /// <summary>Starts a paused timer again, with its full time.</summary>
     public void Resume()
     {
+        _isPaused = false;
         if (StateField?.GetValue(engine) is { } state)
             new FollowerState(state).Resume();
     }

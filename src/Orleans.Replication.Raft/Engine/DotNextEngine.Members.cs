@@ -110,7 +110,7 @@ internal sealed partial class DotNextEngine
     long ILogOwner.FlushedIndexOf(string voter, long term) =>
         voter == _localId ? long.MaxValue : _members.TryGetValue(voter, out var member) ? member.Log.FlushedIndexIn(term) : 0;
 
-    bool IMemberOwner.MayLead => _log.WriteTime < _options.MaxElectionTimeout;
+    public bool MayLead => _log.WriteTime < _options.MaxElectionTimeout;
 
     void IMemberOwner.OnLogFailed(Exception exception)
     {

@@ -1,8 +1,9 @@
 namespace Orleans.Replication.Raft;
 
 /// <content>
-/// Quiescence, as in CockroachDB: a group without traffic sends no heartbeats of its own. Instead, its leader is listed in the <see cref="SharedHeartbeats"/> to each member. For a follower, both kinds of
-/// heartbeats have the same effect: it does not start an election, and does not vote for others. The group wakes with the first write or linearizable read, and when a member does not answer.
+/// Quiescence, as in CockroachDB: a quiescent group sends no heartbeats of its own. Instead, its leader is listed in the <see cref="SharedHeartbeats"/> to each member. For a follower, both kinds of
+/// heartbeats have the same effect: it does not start an election, and does not vote for others. The group wakes with a linearizable read, and when a member does not answer. A write wakes it only
+/// on a member with few groups (<see cref="SharedHeartbeats.ServesBusyGroups"/>).
 /// </content>
 internal sealed partial class DotNextEngine
 {
@@ -22,7 +23,28 @@ internal sealed partial class DotNextEngine
     /// <summary>The number of callers that wait for the next round of the engine's own heartbeats.</summary>
     private int _waitingForRound;
 
-    long? IMemberOwner.QuiescentTerm => Volatile.Read(ref _quiescence) is { } current && IsReadyToLead && Term == current.Term ? current.Term : null;
+    /// <summary>The last entry that all members were found to have and to know as committed.</summary>
+    private long _settledIndex;
+
+    /// <inheritdoc/>
+    Heartbeat? IMemberOwner.NextSharedHeartbeat()
+    {
+        if (Volatile.Read(ref _quiescence) is not { } current)
+            return null;
+
+        // An idle group needs no further check. After a write, a member may be behind, or a disk may be full or hang.
+        var last = LastIndex;
+        var isSettled = last == Volatile.Read(ref _settledIndex);
+        if (!IsReadyToLead || Term != current.Term || (!isSettled && !MayQuiesce()))
+        {
+            Wake();
+            return null;
+        }
+
+        if (!isSettled && Array.TrueForAll(_others, member => member.Log.HasEverything(current.Term)))
+            Volatile.Write(ref _settledIndex, last);
+        return new Heartbeat { Group = _options.Name, Term = current.Term, CommitIndex = CommitIndex };
+    }
 
     /// <inheritdoc/>
     async ValueTask IMemberOwner.QuiesceAsync(CancellationToken cancellationToken)
@@ -54,7 +76,7 @@ internal sealed partial class DotNextEngine
     public void Wake() => Interlocked.Exchange(ref _quiescence, null)?.End();
 
     /// <inheritdoc/>
-    public TimeSpan? HandleSharedHeartbeat(string leader, long term)
+    public TimeSpan? HandleSharedHeartbeat(string leader, long term, long commitIndex)
     {
         if (!Follows(leader, term))
             return null;
@@ -70,7 +92,7 @@ internal sealed partial class DotNextEngine
         Interlocked.MemoryBarrier();
         if (!Follows(leader, term))
             return null;
-        _freshness.Heard(arrivedAt, CommitIndex, AppliedIndex);
+        _freshness.Heard(arrivedAt, commitIndex, AppliedIndex);
         return promise;
     }
 
@@ -82,7 +104,7 @@ internal sealed partial class DotNextEngine
     /// </summary>
     private bool IsConfirmed() => IsReadyToLead && LeaseRule.SinceConfirmed(ConfirmedIn(Term)) < _options.MinElectionTimeout;
 
-    /// <summary>Called when the group is used. Ends its quiescence.</summary>
+    /// <summary>Called when the group needs its own heartbeats. Ends its quiescence for some time.</summary>
     private void Use()
     {
         Interlocked.Exchange(ref _usedAt, _leaseClock.GetTimestamp()); // Visible to other threads before the next line reads.
@@ -91,15 +113,15 @@ internal sealed partial class DotNextEngine
     }
 
     /// <summary>
-    /// True if the group was not used for some time, and every member has the whole log and knows that it is committed. Not while a disk is nearly full: only the group's own heartbeats report when there is
-    /// space again.
+    /// True if the group was not used for some time, and the log reaches every member. Only the group's own heartbeats repeat a message that has failed. They also report when a full disk
+    /// has space again, and make a leader step down if its disk hangs.
     /// </summary>
     private bool MayQuiesce()
     {
         var term = Term;
         return IsReadyToLead && Volatile.Read(ref _waitingForRound) == 0 && _leaseClock.GetElapsedTime(Volatile.Read(ref _usedAt)) > _options.MaxElectionTimeout
-            && CommitIndex == LastIndex && _engaged == Configuration && !HasLowVoter && !IsGroupLow
-            && _others.All(member => member.HasAnsweredWithin(_options.MinElectionTimeout) && member.Log.HasEverything(term));
+            && MayLead && _engaged == Configuration && !HasLowVoter && !IsGroupLow
+            && _others.All(member => member.HasAnsweredWithin(_options.MinElectionTimeout) && member.Log.IsFlowing(term));
     }
 
     /// <summary>The time from the last use of a group to its next use.</summary>

@@ -119,11 +119,11 @@ internal sealed partial class DotNextEngine
     }
 
     /// <summary>
-    /// True if this member follows the sender already, and the engine has heard of the sender a short time ago. Then the message does not have to pass through the engine, which
-    /// would restart its election timer each time.
+    /// True if this member follows the sender already, and the engine has heard of the sender a short time ago or its timer is paused. Then the message does not have to pass through
+    /// the engine, which would restart its election timer each time.
     /// </summary>
     private bool IsFollowing(string leader, long term) =>
-        Term == term && Leader?.Peer.Id == leader && _time.GetElapsedTime(Volatile.Read(ref _heardAt)) < _options.MinElectionTimeout * ClusterTiming.HeartbeatPart / 2;
+        Term == term && Leader?.Peer.Id == leader && (_electionTimer.IsPaused || _time.GetElapsedTime(Volatile.Read(ref _heardAt)) < _options.MinElectionTimeout * ClusterTiming.HeartbeatPart / 2);
 
     /// <summary>
     /// Returns the index from which the leader should try next. It skips all entries of the conflicting term, instead of one entry per round (the optimization at the end of Raft

@@ -147,7 +147,6 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
         var term = Term;
         if (!IsReadyToLead || _isHandingOver)
             throw new NotLeaderException();
-        Use();
         long index;
         try
         {
@@ -159,7 +158,8 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
             throw;
         }
 
-        Use(); // The group may have become quiescent since the first call.
+        if (!_heartbeats.ServesBusyGroups)
+            Use();
         foreach (var member in _others)
             member.Log.SendEntries();
 

@@ -66,6 +66,13 @@ internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfe
             return _term == term && !_isUnavailable && _flushed >= log.LastEntryIndex && _toldCommit >= log.LastEntryIndex;
     }
 
+    /// <summary>True if the member has the whole log, or is receiving entries. False after a failure, and while it needs a snapshot.</summary>
+    public bool IsFlowing(long term)
+    {
+        lock (_gate)
+            return _term == term && !_isUnavailable && (_isSending || _flushed >= log.LastEntryIndex);
+    }
+
     /// <summary>Starts to send the log, if this is a new term.</summary>
     public void Begin(long term)
     {
@@ -155,6 +162,7 @@ internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfe
                     owner.OnLogFailed(e);
                 lock (_gate)
                     _isUnavailable = true;
+                owner.Wake();
             }
         }
     }

@@ -25,10 +25,10 @@ internal interface IMemberOwner
     /// <summary>False if the leader's disk does not finish a write. Then the leader sends no heartbeats, so that another member takes over.</summary>
     bool MayLead { get; }
 
-    /// <summary>The leader's term while its group is quiescent; otherwise null.</summary>
-    long? QuiescentTerm { get; }
+    /// <summary>Returns the group's part of the next message of <see cref="SharedHeartbeats"/>; null if the group is not quiescent any more.</summary>
+    Heartbeat? NextSharedHeartbeat();
 
-    /// <summary>If the group has no traffic, waits until it has. Meanwhile, <see cref="SharedHeartbeats"/> replaces the engine's heartbeats.</summary>
+    /// <summary>If the group does not need its own heartbeats, waits until it does. Meanwhile, <see cref="SharedHeartbeats"/> replaces the engine's heartbeats.</summary>
     ValueTask QuiesceAsync(CancellationToken cancellationToken);
 
     /// <summary>Ends the quiescence of the group.</summary>
@@ -61,6 +61,7 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
 {
     private readonly RaftGroupOptions _options;
     private readonly IMemberOwner _owner;
+    private readonly GroupLog _log;
     private readonly TimeProvider _leaseClock;
     private readonly SnapshotTransfers _snapshots;
     private readonly RaftChannel? _elections;
@@ -89,6 +90,7 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
         _id = MemberIds.Of(peer.Id);
         _owner = owner;
         _options = options;
+        _log = log;
         _snapshots = snapshots;
         _elections = elections;
         _replication = replication;
@@ -106,14 +108,8 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
 
     public RaftPeer Peer { get; }
 
-    /// <summary>The name of the group.</summary>
-    public string Group => _options.Name;
-
     /// <inheritdoc cref="RaftOptions.MinElectionTimeout"/>
     public TimeSpan MinElectionTimeout => _options.MinElectionTimeout;
-
-    /// <inheritdoc cref="IMemberOwner.QuiescentTerm"/>
-    public long? QuiescentTerm => _owner.QuiescentTerm;
 
     /// <summary>The current time of the clock for leases.</summary>
     public long LeaseTime => _leaseClock.GetTimestamp();
@@ -201,15 +197,17 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
         where TEntry : IRaftLogEntry
         where TList : IReadOnlyList<TEntry>
     {
-        if (!_owner.MayLead)
-            throw new MemberUnavailableException(this, "This leader's disk does not finish a write.", null!);
         Log.Begin(term);
         await _owner.QuiesceAsync(token).ConfigureAwait(false);
+        if (!_owner.MayLead)
+            throw new MemberUnavailableException(this, "This leader's disk does not finish a write.", null!);
         var flushed = Log.FlushedIndexIn(term);
 
         // If the member has not answered for some time, it may hang. Then the time limit is short, so that it delays no round of a new leader (SAFETY S6, S8).
         var timeout = HasAnsweredWithin(_options.MinElectionTimeout) ? _options.AppendTimeout : _options.MinElectionTimeout;
-        var response = await AppendAsync(_elections!, new Append { Term = term, CommitIndex = commitIndex, ClockTicks = ClockTicks }, timeout, token).ConfigureAwait(false);
+
+        // The engine has read its commit index before the group was quiescent. With an old index, a member that is behind would take its state for fresh.
+        var response = await AppendAsync(_elections!, new Append { Term = term, CommitIndex = _log.LastCommittedEntryIndex, ClockTicks = ClockTicks }, timeout, token).ConfigureAwait(false);
         if (response.Result != 0)
             Log.OnHeartbeat(term, flushed, response.LastIndex, response.CommitIndex);
         return new Result<ReplicationStatus> { Term = response.Term, Value = new() { Result = (HeartbeatResult)response.Result, LastIndex = response.LastIndex } };
@@ -226,6 +224,9 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
             append.Entries.Add(new Entry { Term = entry.Term, Payload = UnsafeByteOperations.UnsafeWrap(entry.Payload) });
         return AppendAsync(_replication!, append, _options.AppendTimeout, CancellationToken.None);
     }
+
+    /// <inheritdoc cref="IMemberOwner.NextSharedHeartbeat"/>
+    public Heartbeat? NextSharedHeartbeat() => _owner.NextSharedHeartbeat();
 
     /// <inheritdoc cref="IMemberOwner.Wake"/>
     public void Wake() => _owner.Wake();

@@ -6,8 +6,11 @@ namespace Orleans.Replication.Raft;
 /// Sends the heartbeats of all quiescent groups that this member leads (<see cref="IMemberOwner.QuiesceAsync"/>). One message to a peer contains the heartbeats of all these groups, so many idle groups
 /// cost little more than one. For the quiescent groups that this member follows, one timer replaces the election timers of all groups.
 /// </summary>
-internal sealed class SharedHeartbeats(PeerConnections connections, TimeProvider time) : IAsyncDisposable
+internal sealed class SharedHeartbeats(PeerConnections connections, Func<int> countGroups, TimeProvider time) : IAsyncDisposable
 {
+    /// <summary>See <see cref="ServesBusyGroups"/>.</summary>
+    public const int ManyGroups = 4;
+
     private readonly Lock _gate = new();
 
     /// <summary>By member id. The log of another group may have another address of the same member.</summary>
@@ -19,6 +22,12 @@ internal sealed class SharedHeartbeats(PeerConnections connections, TimeProvider
     private Task _watching = Task.CompletedTask;
     private TaskCompletionSource _added = NewSignal();
     private bool _isWatching;
+
+    /// <summary>
+    /// True if groups stay quiescent during writes, because this member has many groups. With few groups, their own heartbeats cost little, and followers detect a lost leader about two heartbeats
+    /// earlier.
+    /// </summary>
+    public bool ServesBusyGroups => countGroups() >= ManyGroups;
 
     /// <summary>Sends heartbeats to a member from now on, until its group is not quiescent any more.</summary>
     public void Add(PeerMember member)
@@ -55,7 +64,7 @@ internal sealed class SharedHeartbeats(PeerConnections connections, TimeProvider
         var response = new RaftResponse { PromiseTicks = long.MaxValue };
         foreach (var heartbeat in heartbeats.Groups)
         {
-            if (findGroup(heartbeat.Group)?.Engine.HandleSharedHeartbeat(peer, heartbeat.Term) is { } promise)
+            if (findGroup(heartbeat.Group)?.Engine.HandleSharedHeartbeat(peer, heartbeat.Term, heartbeat.CommitIndex) is { } promise)
                 response.PromiseTicks = Math.Min(response.PromiseTicks, promise.Ticks);
             else
                 response.RefusedGroups.Add(heartbeat.Group);
@@ -158,18 +167,18 @@ internal sealed class SharedHeartbeats(PeerConnections connections, TimeProvider
             }
         }
 
-        /// <summary>Returns the members whose groups are still quiescent, with the leader's terms. If there are none, the loop ends.</summary>
-        private List<(PeerMember Member, long Term)> FindQuiescent()
+        /// <summary>Returns the members whose groups are still quiescent, with their heartbeats. If there are none, the loop ends.</summary>
+        private List<(PeerMember Member, Heartbeat Heartbeat)> FindQuiescent()
         {
             lock (_gate)
             {
                 _added = NewSignal();
-                var quiescent = new List<(PeerMember, long)>(_members.Count);
+                var quiescent = new List<(PeerMember, Heartbeat)>(_members.Count);
                 _members.RemoveWhere(member =>
                 {
-                    if (member.QuiescentTerm is not { } term)
+                    if (member.NextSharedHeartbeat() is not { } heartbeat)
                         return true;
-                    quiescent.Add((member, term));
+                    quiescent.Add((member, heartbeat));
                     return false;
                 });
                 _isRunning = quiescent.Count > 0;
@@ -177,22 +186,20 @@ internal sealed class SharedHeartbeats(PeerConnections connections, TimeProvider
             }
         }
 
-        private async Task SendAsync(List<(PeerMember Member, long Term)> members, TimeSpan timeout)
+        private async Task SendAsync(List<(PeerMember Member, Heartbeat Heartbeat)> members, TimeSpan timeout)
         {
-            var heartbeats = new Heartbeats();
-            foreach (var (member, term) in members)
-                heartbeats.Groups.Add(new Heartbeat { Group = member.Group, Term = term });
+            var heartbeats = new Heartbeats { Groups = { members.ConvertAll(member => member.Heartbeat) } };
             try
             {
                 // The clock is read before sending, as for every message that can extend a lease (SAFETY S9).
                 var sentAt = members[0].Member.LeaseTime;
                 var response = await channel.CallAsync(new RaftRequest { Heartbeats = heartbeats }, timeout, stopping).ConfigureAwait(false);
-                foreach (var (member, term) in members)
+                foreach (var (member, heartbeat) in members)
                 {
-                    if (response.RefusedGroups.Contains(member.Group))
+                    if (response.RefusedGroups.Contains(heartbeat.Group))
                         member.Wake();
                     else
-                        member.OnSharedHeartbeat(term, sentAt, response);
+                        member.OnSharedHeartbeat(heartbeat.Term, sentAt, response);
                 }
             }
             catch (Exception) when (!stopping.IsCancellationRequested)

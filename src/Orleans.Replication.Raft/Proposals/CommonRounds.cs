@@ -14,26 +14,32 @@ internal sealed class CommonRounds : IDisposable
     private static readonly TimeSpan MaxRound = TimeSpan.FromMilliseconds(10);
 
     /// <summary>
-    /// Maximum time that a new round waits for more commands. The callers of the last round have just received their results, and often send their next command soon. The wait is also at most half the duration of
-    /// the last round.
+    /// Maximum time that a new round waits for more commands. The callers of the last round have just received their results, and often send their next command soon. The wait is also shorter than the last round
+    /// (<see cref="TryWaitForCallers"/>).
     /// </summary>
     private static readonly TimeSpan MaxWaitForCallers = TimeSpan.FromMilliseconds(5);
 
     /// <summary>If too few commands arrive during such a wait, this number of rounds starts without waiting.</summary>
     private const int RoundsWithoutWait = 16;
 
+    /// <summary>How much <see cref="_shortest"/> grows with each round, so that it follows a network or a disk that becomes slower.</summary>
+    private static readonly TimeSpan ShortestGrowth = TimeSpan.FromMicroseconds(2);
+
     private readonly Lock _gate = new();
     private readonly TimeProvider _time;
     private readonly ITimer _timer;
 
-    /// <summary>The next round, if a group waits for it.</summary>
-    private TaskCompletionSource<long>? _next;
+    /// <summary>The groups that wait for the next round, and the number of those that are not slow.</summary>
+    private readonly List<TaskCompletionSource<long>> _waiting = [];
     private int _joining;
 
     /// <summary>The number of the current round, its start, and the number of groups that have not left it. Slow groups do not count.</summary>
     private long _round;
     private long _startedAt;
     private int _open;
+
+    /// <summary>The number of groups in the current round.</summary>
+    private int _groups;
 
     /// <summary>The number of commands that were waiting when the current round started.</summary>
     private int _commands;
@@ -48,9 +54,15 @@ internal sealed class CommonRounds : IDisposable
     private int _wanted = 1;
     private long _endedAt;
     private TimeSpan _duration;
+
+    /// <summary>How long a round takes without load: the shortest of the last rounds.</summary>
+    private TimeSpan _shortest = MaxRound;
     private int _withoutWait;
 
     public CommonRounds(TimeProvider time) => (_time, _timer) = (time, time.CreateTimer(_ => StartLate(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan));
+
+    /// <summary>True if several groups take part in the current round, or have taken part in the last one.</summary>
+    public bool IsShared => _groups > 1;
 
     /// <summary>Waits for the next round. Call this when commands are waiting, and call <see cref="Leave"/> when the group's entry is applied.</summary>
     /// <param name="isSlow">The last result of <see cref="Leave"/>.</param>
@@ -62,30 +74,32 @@ internal sealed class CommonRounds : IDisposable
             if (_open > 0 && _time.GetElapsedTime(_startedAt) < JoiningTime)
             {
                 _open += isSlow ? 0 : 1;
+                _groups++;
                 return Task.FromResult(_round);
             }
 
             _joining += isSlow ? 0 : 1;
-            if (_next is { } waiting)
-                return waiting.Task;
-            _next = new TaskCompletionSource<long>(TaskCreationOptions.RunContinuationsAsynchronously);
-            var joined = _next.Task;
-            if (_open > 0)
+            if (_waiting.Count == 0 && _open == 0 && !TryWaitForCallers())
+            {
+                Start();
+                return Task.FromResult(_round);
+            }
+
+            if (_waiting.Count == 0 && _open > 0)
                 _timer.Change(MaxRound, Timeout.InfiniteTimeSpan);
-            else
-                StartOrWaitForCallers();
-            return joined;
+            _waiting.Add(new());
+            return _waiting[^1].Task;
         }
     }
 
     /// <summary>Called when a command was added to the queue of any group.</summary>
     public void OnQueued()
     {
-        if (Interlocked.Increment(ref _queued) < Volatile.Read(ref _wanted) || Volatile.Read(ref _next) is null)
+        if (Interlocked.Increment(ref _queued) < Volatile.Read(ref _wanted) || _waiting.Count == 0)
             return;
         lock (_gate)
         {
-            if (_next is not null && _queued >= _wanted)
+            if (_waiting.Count > 0 && _queued >= _wanted)
                 Start();
         }
     }
@@ -103,8 +117,8 @@ internal sealed class CommonRounds : IDisposable
             if (!wasSlow && --_open == 0)
             {
                 End();
-                if (_next is not null)
-                    StartOrWaitForCallers();
+                if (_waiting.Count > 0 && !TryWaitForCallers())
+                    Start();
             }
 
             return wasSlow && _time.GetElapsedTime(_startedAt) > MaxRound;
@@ -113,14 +127,19 @@ internal sealed class CommonRounds : IDisposable
 
     public void Dispose() => _timer.Dispose();
 
-    /// <summary>Starts the next round, or sets the timer for it. The last round has ended.</summary>
-    private void StartOrWaitForCallers()
+    private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
+
+    /// <summary>Sets the timer for the next round, if it is worth waiting for more commands. The last round has ended.</summary>
+    private bool TryWaitForCallers()
     {
-        var left = (_duration / 2 < MaxWaitForCallers ? _duration / 2 : MaxWaitForCallers) - _time.GetElapsedTime(_endedAt);
-        if (_withoutWait > 0 || _queued >= _wanted || left <= TimeSpan.Zero)
-            Start();
-        else
-            _timer.Change(TimeSpan.FromMilliseconds(Math.Ceiling(left.TotalMilliseconds)), Timeout.InfiniteTimeSpan); // Timers ignore parts of a millisecond.
+        // If load makes the rounds of several groups slower, fewer and larger entries save more time than the wait costs.
+        var underLoad = IsShared ? _duration - _shortest : TimeSpan.Zero;
+        var normal = _withoutWait > 0 ? TimeSpan.Zero : _duration / 2;
+        var left = Min(underLoad > normal ? underLoad : normal, MaxWaitForCallers) - _time.GetElapsedTime(_endedAt);
+        if (_queued >= _wanted || left <= TimeSpan.Zero)
+            return false;
+        _timer.Change(TimeSpan.FromMilliseconds(Math.Ceiling(left.TotalMilliseconds)), Timeout.InfiniteTimeSpan); // Timers ignore parts of a millisecond.
+        return true;
     }
 
     /// <summary>Called when the time limit of a wait has passed.</summary>
@@ -128,7 +147,7 @@ internal sealed class CommonRounds : IDisposable
     {
         lock (_gate)
         {
-            if (_next is null)
+            if (_waiting.Count == 0)
                 return;
             if (_open == 0 && (_queued - _queuedAtEnd) * 2 < _commands)
                 _withoutWait = RoundsWithoutWait;
@@ -138,20 +157,24 @@ internal sealed class CommonRounds : IDisposable
 
     private void Start()
     {
-        var next = _next!;
-        (_next, _open, _joining) = (null, _joining, 0);
+        (_round, _open, _groups, _joining) = (_round + 1, _joining, _joining, 0);
         _withoutWait = Math.Max(_withoutWait - 1, 0);
         _commands = Interlocked.Exchange(ref _queued, 0);
         _wanted = int.MaxValue;
         _startedAt = _time.GetTimestamp();
         if (_open == 0)
             End();
-        next.SetResult(++_round);
+
+        // The global queue runs its items in order. So all groups append their entries before the connections send them (see Outbox).
+        foreach (var group in _waiting)
+            ThreadPool.UnsafeQueueUserWorkItem(static joined => joined.group.SetResult(joined._round), (group, _round), preferLocal: false);
+        _waiting.Clear();
     }
 
     private void End()
     {
         (_endedAt, _duration) = (_time.GetTimestamp(), _time.GetElapsedTime(_startedAt));
+        _shortest = Min(_duration, _shortest + ShortestGrowth);
         _queuedAtEnd = _queued;
         _wanted = _queuedAtEnd + _commands - (_commands / 4);
     }

@@ -15,6 +15,9 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     /// </summary>
     private static readonly TimeSpan AnnouncementDelay = TimeSpan.FromMilliseconds(5);
 
+    /// <summary>Replaces <see cref="AnnouncementDelay"/> while several groups write. A group then often has no entry for some rounds.</summary>
+    private static readonly TimeSpan SharedAnnouncementDelay = TimeSpan.FromMilliseconds(30);
+
     private readonly RaftGroupOptions _options;
     private readonly IConsensusEngine _engine;
     private readonly Func<CommandEvaluator> _createEvaluator;
@@ -97,16 +100,17 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     {
         _isInFlight = false;
         Volatile.Write(ref _isUnannounced, 1);
-        _announcement.Change(AnnouncementDelay, Timeout.InfiniteTimeSpan);
+        _announcement.Change(_common.IsShared ? SharedAnnouncementDelay : AnnouncementDelay, Timeout.InfiniteTimeSpan);
     }
 
     /// <summary>Called when the commit index has moved. Normally, the next entry sends the commit index to the followers. If there is no entry, a separate message is sent.</summary>
     public void OnCommitted()
     {
+        Volatile.Write(ref _isUnannounced, 1);
         if (_isInFlight)
             _rounds!.OnCommitted();
         else
-            _engine.SendCommitIndex();
+            AnnounceCommits();
     }
 
     /// <summary>Sends the commit index to the followers now, because another member waits for it.</summary>

@@ -14,7 +14,9 @@ internal sealed class TestOwner : ILogOwner, IMemberOwner
 
     public bool MayLead { get; set; } = true;
 
-    public long? QuiescentTerm { get; init; }
+    public Heartbeat? SharedHeartbeat { get; init; }
+
+    public Heartbeat? NextSharedHeartbeat() => SharedHeartbeat;
 
     public ValueTask QuiesceAsync(CancellationToken cancellationToken) => default;
 

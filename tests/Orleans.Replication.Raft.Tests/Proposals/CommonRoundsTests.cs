@@ -100,6 +100,22 @@ public sealed class CommonRoundsTests : IDisposable
         await next.WaitAsync(Patience);
     }
 
+    [Fact]
+    public async Task Groups_wait_longer_for_commands_when_load_makes_their_rounds_slower()
+    {
+        _rounds.Leave(await Join(commands: 1), wasSlow: false);
+        var rounds = await Task.WhenAll(Join(commands: 8), Join(commands: 1));
+        _time.Advance(TimeSpan.FromMilliseconds(4));
+        Array.ForEach(rounds, round => _rounds.Leave(round, wasSlow: false));
+
+        // More than half the duration of the last round.
+        _time.Advance(TimeSpan.FromMilliseconds(3));
+        var next = Join(commands: 1);
+        Assert.False(next.IsCompleted);
+        _time.Advance(TimeSpan.FromMilliseconds(1));
+        await next.WaitAsync(Patience);
+    }
+
     private Task<long> Join(int commands, bool isSlow = false)
     {
         for (var i = 0; i < commands; i++)
