@@ -19,8 +19,12 @@ internal sealed class KnownSilos
 
     /// <summary>The members in the options, which may be invalid before the silo starts.</summary>
     private readonly Lazy<ClusterPeers> _named;
-    private readonly Lock _gate = new();
-    private readonly Dictionary<string, SiloEndPoint> _kept = [];
+
+    /// <summary>
+    /// Only for <see cref="Follow"/>, which calls the transport while it holds this lock. Handlers of the transport's events must not take it: the transport may hold its own lock while it raises them.
+    /// </summary>
+    private readonly Lock _following = new();
+    private readonly ConcurrentDictionary<string, SiloEndPoint> _kept = [];
     private readonly ConcurrentDictionary<string, bool> _admitted = new();
 
     /// <summary>The members that were connected at some time.</summary>
@@ -37,14 +41,7 @@ internal sealed class KnownSilos
     public event Action? Lost;
 
     /// <summary>The number of other members that are not connected; 0 before the silo has started.</summary>
-    public int Missing
-    {
-        get
-        {
-            lock (_gate)
-                return _kept.Keys.Count(peer => !_transport.IsConnected(peer));
-        }
-    }
+    public int Missing => _kept.Keys.Count(peer => !_transport.IsConnected(peer));
 
     /// <summary>True when the peer is a current or a former member. Both may connect.</summary>
     public bool MayConnect(string peerId) => _admitted.ContainsKey(peerId) || _named.Value.Addresses.ContainsKey(peerId);
@@ -54,11 +51,7 @@ internal sealed class KnownSilos
 
     /// <summary>Finds the member whose <see cref="PeerAddress"/> is this address.</summary>
     /// <returns>The peer id of the member; null for an unknown address.</returns>
-    public string? Find(IPAddress address)
-    {
-        lock (_gate)
-            return _kept.Keys.FirstOrDefault(member => PeerAddress.Of(member).Equals(address));
-    }
+    public string? Find(IPAddress address) => _kept.Keys.FirstOrDefault(member => PeerAddress.Of(member).Equals(address));
 
     /// <summary>The endpoints at which the process of a silo listens: Orleans' own one, or those of the transport. Empty when none is known.</summary>
     public IReadOnlyList<EndPoint> EndPointsOf(IPEndPoint silo)
@@ -77,17 +70,14 @@ internal sealed class KnownSilos
     /// </summary>
     public IReadOnlyList<string> AddressesOf(string peerId)
     {
-        lock (_gate)
-        {
-            var addresses = _kept.TryGetValue(peerId, out var kept) && kept.Addresses.Count > 0 ? kept.Addresses : _named.Value.Addresses.GetValueOrDefault(peerId) ?? [];
-            return [.. addresses.Union(peerId == _transport.PeerId ? SiloEndPoint.Announce(_transport) : _transport.GetAddresses(peerId))];
-        }
+        var addresses = _kept.TryGetValue(peerId, out var kept) && kept.Addresses.Count > 0 ? kept.Addresses : _named.Value.Addresses.GetValueOrDefault(peerId) ?? [];
+        return [.. addresses.Union(peerId == _transport.PeerId ? SiloEndPoint.Announce(_transport) : _transport.GetAddresses(peerId))];
     }
 
     /// <summary>Sets the current members.</summary>
     public void Follow(IEnumerable<RaftPeer> peers)
     {
-        lock (_gate)
+        lock (_following)
         {
             var wanted = new Dictionary<string, SiloEndPoint>();
             foreach (var endPoint in peers.Select(peer => peer.EndPoint).OfType<SiloEndPoint>().Where(endPoint => endPoint.Peer != _transport.PeerId))
@@ -98,7 +88,7 @@ internal sealed class KnownSilos
 
             foreach (var gone in _kept.Keys.Where(peer => !wanted.ContainsKey(peer)).ToList())
             {
-                _kept.Remove(gone);
+                _kept.TryRemove(gone, out _);
                 _transport.StopKeepingConnected(gone);
             }
 
@@ -141,11 +131,7 @@ internal sealed class KnownSilos
             Lost?.Invoke();
     }
 
-    private bool Contains(string peerId)
-    {
-        lock (_gate)
-            return _kept.ContainsKey(peerId);
-    }
+    private bool Contains(string peerId) => _kept.ContainsKey(peerId);
 
     private IEnumerable<EndPoint> EndPointsOf(string peerId) => _transport.GetAddresses(peerId).Select(ClusterPeers.TcpEndPointOf).OfType<EndPoint>();
 }
