@@ -77,13 +77,15 @@ public sealed class HolePunchingTests : IAsyncLifetime
 
     private static async Task AssertReplacedAsync(Libp2pHost client, Libp2pHost target)
     {
-        await Eventually.TrueAsync(
-            () => client.Connections.Where(c => c.RemotePeer == target.PeerId).All(c => !c.IsRelayed) && client.IsConnected(target.PeerId),
-            "only a direct connection remains");
+        // The two peers do not see the end of the relayed connection at the same moment.
+        await Eventually.TrueAsync(() => IsOnlyDirect(client, target) && IsOnlyDirect(target, client), "only a direct connection remains on both peers");
         await using var stream = await client.NewStreamAsync(target.PeerId, TestHost.Echo).InTimeAsync("a stream opens");
         await stream.Output.WriteAsync("hello"u8.ToArray());
         Assert.Equal("hello"u8.ToArray(), await stream.Input.ReadExactlyAsync(5));
     }
+
+    private static bool IsOnlyDirect(Libp2pHost host, Libp2pHost peer) =>
+        host.Connections.Where(c => c.RemotePeer == peer.PeerId).ToList() is { Count: > 0 } connections && connections.TrueForAll(c => !c.IsRelayed);
 
     private void AnnounceOnlyTheRelay(Libp2pOptions options) => options.AnnounceAddresses.Add(_relay.AddressOf().Encapsulate(Circuit));
 
