@@ -4,43 +4,67 @@ using System.Net.Sockets;
 namespace Orleans.Replication.Tests.Silos;
 
 /// <summary>
-/// Finds ports on loopback that nobody listens on, and that nobody takes before they are used: below those which the operating system gives to
-/// outgoing connections (from 32768 on Linux, 49152 elsewhere), and never the same twice in a process.
+/// Finds ports on loopback that stay free until they are used. They are below the ports for outgoing connections (from 32768 on Linux, 49152 elsewhere). A process returns no port twice, and test
+/// processes that run at the same time use different blocks of ports.
 /// </summary>
 internal static class FreePorts
 {
     private const int First = 10_000;
-    private const int Range = 20_000;
+    private const int Blocks = 200;
+    private const int PortsPerBlock = 100;
 
-    // Test processes that run at the same time begin at different places.
-    private static int _next = Environment.ProcessId * 211;
+    /// <summary>A process reserves a block by listening on its first port, until the process ends.</summary>
+    private static readonly List<TcpListener> Reserved = [];
+    private static readonly Queue<int> Unused = [];
 
-    /// <summary>Takes some.</summary>
-    public static int[] Take(int count) => [.. Enumerable.Range(0, count).Select(_ => TakeOne())];
+    /// <summary>Takes a number of ports.</summary>
+    public static int[] Take(int count)
+    {
+        lock (Unused)
+            return [.. Enumerable.Range(0, count).Select(_ => TakeOne())];
+    }
 
     private static int TakeOne()
     {
-        for (var attempt = 0; attempt < Range; attempt++)
+        while (true)
         {
-            var port = First + (int)((uint)Interlocked.Increment(ref _next) % Range);
-            if (IsFree(port))
+            if (Unused.Count == 0)
+                ReserveBlock();
+            var port = Unused.Dequeue();
+            using var listener = TryListen(port);
+            if (listener is not null)
                 return port;
         }
-
-        throw new InvalidOperationException($"No port from {First} to {First + Range - 1} is free.");
     }
 
-    private static bool IsFree(int port)
+    private static void ReserveBlock()
     {
-        using var listener = new TcpListener(IPAddress.Loopback, port);
+        for (var i = 0; i < Blocks; i++)
+        {
+            var first = First + ((Environment.ProcessId + i) % Blocks * PortsPerBlock);
+            if (TryListen(first) is not { } listener)
+                continue;
+            Reserved.Add(listener);
+            foreach (var port in Enumerable.Range(first + 1, PortsPerBlock - 1))
+                Unused.Enqueue(port);
+            return;
+        }
+
+        throw new InvalidOperationException($"No port from {First} to {First + (Blocks * PortsPerBlock) - 1} is free.");
+    }
+
+    private static TcpListener? TryListen(int port)
+    {
+        var listener = new TcpListener(IPAddress.Loopback, port);
         try
         {
             listener.Start();
-            return true;
+            return listener;
         }
         catch (SocketException)
         {
-            return false;
+            listener.Dispose();
+            return null;
         }
     }
 }
