@@ -55,14 +55,14 @@ internal sealed class TestMember(TestNetwork network, string id, IReadOnlyList<R
             Time);
         _node = node;
         Starting?.Invoke(node);
-        await node.StartAsync();
+        await Eventually.EndsAsync($"{id} to start", node.StartAsync());
     }
 
     public async Task StopAsync(CancellationToken cancellationToken = default)
     {
         if (Interlocked.Exchange(ref _node, null) is not { } node)
             return;
-        await node.StopAsync(cancellationToken);
+        await Eventually.EndsAsync($"{id} to stop", node.StopAsync(cancellationToken));
         await node.DisposeAsync();
     }
 

@@ -4,6 +4,7 @@ using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Tests.Clustering;
+using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Access;
 
@@ -26,8 +27,8 @@ public sealed class AccessCluster : IAsyncLifetime
     {
         foreach (var client in _clients)
         {
-            await client.StopAsync();
-            await ((IAsyncDisposable)client).DisposeAsync();
+            await client.StopInTimeAsync();
+            await client.DisposeInTimeAsync();
         }
 
         if (_silos is not null)
@@ -51,7 +52,7 @@ public sealed class AccessCluster : IAsyncLifetime
             .AddRaftReplication(configure));
         var host = builder.Build();
         _clients.Add(host);
-        await host.StartAsync(TestContext.Current.CancellationToken);
+        await host.StartInTimeAsync();
         return host.Services;
     }
 }

@@ -24,8 +24,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
         Assert.Equal(1, await state.ApplyAsync(new Add(1), Cancelled));
         var seen = new List<long>();
         var watching = WatchAsync();
-        while (seen.Count == 0)
-            await Task.Delay(10, Cancelled);
+        await Eventually.TrueAsync(() => seen.Count > 0, "the watch has returned the first change");
         var version = (await state.ReadVersionedAsync(cancellationToken: Cancelled)).Version;
         await cluster.Silos.StopAsync(0);
         try
@@ -131,8 +130,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
             options.SilenceTimeout = TimeSpan.FromMilliseconds(500);
         });
         var write = services.GetRequiredService<IReplicationGroup>().GetState(_a).ApplyAsync(new Add(1), Cancelled).AsTask();
-        while (vanishing.Taken == 0)
-            await Task.Delay(10, Cancelled);
+        await Eventually.TrueAsync(() => vanishing.Taken > 0, "the silo has received the write");
 
         (link.Forth.Fault, link.Back.Fault) = (LinkFault.Hold, LinkFault.Hold);
 

@@ -56,7 +56,7 @@ internal sealed class SiloCluster : IAsyncDisposable
         _members[silo].Host = host;
         try
         {
-            await host.StartAsync();
+            await host.StartInTimeAsync();
         }
         catch
         {
@@ -71,8 +71,8 @@ internal sealed class SiloCluster : IAsyncDisposable
         if (_members[silo].Host is not { } host)
             return;
         _members[silo].Host = null;
-        await host.StopAsync();
-        await DisposeAsync(host);
+        await host.StopInTimeAsync();
+        await host.DisposeInTimeAsync();
     }
 
     /// <summary>A silo's libp2p address, with its peer id.</summary>
@@ -96,7 +96,7 @@ internal sealed class SiloCluster : IAsyncDisposable
         var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
         builder.UseOrleansClient(configure);
         _client = builder.Build();
-        await _client.StartAsync();
+        await _client.StartInTimeAsync();
         return _client.Services.GetRequiredService<IClusterClient>();
     }
 
@@ -108,21 +108,13 @@ internal sealed class SiloCluster : IAsyncDisposable
     {
         if (_client is not null)
         {
-            await _client.StopAsync();
-            await DisposeAsync(_client);
+            await _client.StopInTimeAsync();
+            await _client.DisposeInTimeAsync();
         }
         // One after the other, since silos that stop at once get in each other's way in the membership table and try again seconds later.
         for (var i = 0; i < Count; i++)
             await StopAsync(i);
         _folder.Dispose();
-    }
-
-    private static async ValueTask DisposeAsync(IHost host)
-    {
-        if (host is IAsyncDisposable disposable)
-            await disposable.DisposeAsync();
-        else
-            host.Dispose();
     }
 
     private IHost Host(int silo) => _members[silo].Host ?? throw new InvalidOperationException($"Silo {silo} is not running.");

@@ -38,15 +38,15 @@ public sealed class WaitingMessageTests(WaitingMessageTests.ClosedSilo silo) : I
         builder.Logging.SetMinimumLevel(LogLevel.Information).AddProvider(log);
         var host = builder.Build();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
-        var starting = host.StartAsync(stop.Token);
+        var starting = host.StartInTimeAsync(stop.Token);
         await Wait.UntilAsync($"the log has '{expected}'", () => Task.FromResult(log.Messages.Any(message => message.Contains(expected, StringComparison.Ordinal))));
 
         await stop.CancelAsync();
-        await Assert.ThrowsAnyAsync<Exception>(() => starting);
+        Assert.IsNotType<TimeoutException>(await Assert.ThrowsAnyAsync<Exception>(() => starting));
         if (host.Services.GetService<ISiloLifecycleSubject>() is not null)
             await FailedStart.StopAsync(host.Services);
         else
-            await ((IAsyncDisposable)host).DisposeAsync();
+            await host.DisposeInTimeAsync();
     }
 
     /// <summary>A silo that only members may connect to.</summary>

@@ -117,13 +117,13 @@ internal sealed class GroupMember(TestNetwork network, RaftPeer self, IReadOnlyL
             [group],
             NullLoggerFactory.Instance);
         _node = node;
-        await node.StartAsync();
+        await Eventually.EndsAsync($"{PeerId} to start", node.StartAsync());
     }
 
     public async Task StopAsync()
     {
         if (Interlocked.Exchange(ref _node, null) is { } node)
-            await node.DisposeAsync();
+            await Eventually.EndsAsync($"{PeerId} to stop", node.DisposeAsync().AsTask());
     }
 
     public async ValueTask DisposeAsync()

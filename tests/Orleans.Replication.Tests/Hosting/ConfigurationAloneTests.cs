@@ -55,7 +55,7 @@ public sealed class ConfigurationAloneTests
         builder.Services.AddKeyedSingleton<IGrainStorageSerializer>("own", serializer);
         builder.UseOrleans();
         using var host = builder.Build();
-        await host.StartAsync(TestContext.Current.CancellationToken);
+        await host.StartInTimeAsync(TestContext.Current.CancellationToken);
 
         Assert.IsType<RaftMembershipTable>(host.Services.GetRequiredService<IMembershipTable>());
         Assert.IsType<RaftReminderTable>(host.Services.GetRequiredService<IReminderTable>());
@@ -72,6 +72,6 @@ public sealed class ConfigurationAloneTests
         await grains.GetGrain<IPreciousGrain>("1").WhoAsync();
         await grains.GetGrain<IClockGrain>("1").SetAsync(TimeSpan.FromMinutes(1));
         Assert.Single((await host.Services.GetRequiredService<IReminderTable>().ReadRows(0, 0)).Reminders);
-        await host.StopAsync(TestContext.Current.CancellationToken);
+        await host.StopInTimeAsync();
     }
 }

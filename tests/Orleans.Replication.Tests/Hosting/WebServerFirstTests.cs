@@ -26,7 +26,7 @@ public sealed class WebServerFirstTests : IDisposable
         string[] peers = [ThreeSilos.MakePeer(_folder.Sub("0"), FreePorts.Take(1)[0]), .. Enumerable.Range(0, 2).Select(_ => MissingPeer())];
         var (app, url) = Build(peers);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
-        var starting = app.StartAsync(stop.Token);
+        var starting = app.StartInTimeAsync(stop.Token);
         using var http = new HttpClient { BaseAddress = url };
         await Wait.UntilAsync("the process is live", async () => await TryGetAsync(http, "live") is { StatusCode: HttpStatusCode.OK });
 
@@ -51,9 +51,9 @@ public sealed class WebServerFirstTests : IDisposable
         {
             var probe = app.Services.GetServices<IHostedService>().OfType<Probe>().Single();
             probe.Url = url;
-            await app.StartAsync(TestContext.Current.CancellationToken);
+            await app.StartInTimeAsync(TestContext.Current.CancellationToken);
             Assert.Equal((HttpStatusCode.OK, 0L), (probe.AtStart, probe.Total));
-            await app.StopAsync(TestContext.Current.CancellationToken);
+            await app.StopInTimeAsync();
             Assert.Null(probe.AtStop);
         }
     }

@@ -75,7 +75,7 @@ public sealed class JoinTests : IAsyncLifetime
         Assert.Empty(first.Group.GetStatus().Waiting);
         Assert.Single(first.Group.GetStatus().Members);
         await enough.CancelAsync();
-        await Record.ExceptionAsync(() => started);
+        Assert.IsNotType<TimeoutException>(await Record.ExceptionAsync(() => started));
     }
 
     private static List<string> Voters(TestSilo silo) =>

@@ -33,8 +33,7 @@ internal sealed class ShardSilos(int count, int replicas, int maxSilos) : IAsync
         var names = string.Join(", ", _ports[..Math.Max(silos, 1)].Select(port => $"localhost:{port}"));
         var added = Enumerable.Range(_started, silos).Select(i => Create(_folder.Sub($"silo{i}"), _ports[i], names)).ToList();
         _started += silos;
-        using var patience = new CancellationTokenSource(Patience);
-        await Task.WhenAll(added.Select(silo => silo.StartAsync(patience.Token)));
+        await Task.WhenAll(added.Select(silo => silo.StartAsync()));
         _silos.AddRange(added);
         return added[0];
     }

@@ -64,10 +64,9 @@ internal sealed class TestSilo : IAsyncDisposable
 
     public async Task StartAsync(CancellationToken cancellationToken = default)
     {
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, TestContext.Current.CancellationToken);
         try
         {
-            await _host.StartAsync(either.Token);
+            await _host.StartInTimeAsync(cancellationToken);
             _running = true;
         }
         catch (Exception)
@@ -83,7 +82,7 @@ internal sealed class TestSilo : IAsyncDisposable
         if (!_running)
             return;
         _running = false;
-        await _host.StopAsync();
+        await _host.StopInTimeAsync();
     }
 
     public async ValueTask DisposeAsync()
@@ -91,7 +90,7 @@ internal sealed class TestSilo : IAsyncDisposable
         if (_failed)
             return;
         await StopAsync();
-        await ((IAsyncDisposable)_host).DisposeAsync();
+        await _host.DisposeInTimeAsync();
     }
 
     private static TestSilo Build(Action<ISiloBuilder> configure, (string Key, string Value)[] settings)

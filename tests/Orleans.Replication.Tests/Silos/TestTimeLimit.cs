@@ -1,0 +1,28 @@
+using System.Collections.Concurrent;
+using System.Reflection;
+using Orleans.Replication.Tests.Silos;
+using Xunit.v3;
+
+[assembly: TestTimeLimit]
+
+namespace Orleans.Replication.Tests.Silos;
+
+/// <summary>Cancels the token of a test that runs too long. A test that waits with this token then fails with its stack trace and its log, before <c>build/test.sh</c> stops the whole run.</summary>
+[AttributeUsage(AttributeTargets.Assembly)]
+internal sealed class TestTimeLimitAttribute : BeforeAfterTestAttribute
+{
+    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(8);
+    private static readonly ConcurrentDictionary<IXunitTest, Timer> Timers = [];
+
+    public override void Before(MethodInfo methodUnderTest, IXunitTest test)
+    {
+        var context = TestContext.Current;
+        Timers[test] = new Timer(_ => context.CancelCurrentTest(), null, Limit, Timeout.InfiniteTimeSpan);
+    }
+
+    public override void After(MethodInfo methodUnderTest, IXunitTest test)
+    {
+        if (Timers.TryRemove(test, out var timer))
+            timer.Dispose();
+    }
+}
