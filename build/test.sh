@@ -51,7 +51,7 @@ run() {
   # Most tests wait most of the time, for elections and time limits. So more of them run at a time than there are cores.
   # A run in which no test ends for ten minutes is stopped, and names the tests that did not end.
   dotnet test --project "$project" --configuration "$configuration" --no-build --no-ansi --no-progress --filter-not-trait "${left_out[@]}" --max-threads 2.0x \
-    --hangdump --hangdump-type None --hangdump-timeout 10m > "$logs/$name" 2>&1 || status=$?
+    --hangdump --hangdump-type None --hangdump-timeout 10m --results-directory "$logs/$name.results" > "$logs/$name" 2>&1 || status=$?
   echo "$status" > "$logs/$name.status"
   printf '\n== %s\n%s\n' "$name" "$(cat "$logs/$name")"
 }
@@ -80,6 +80,16 @@ explain() {
        inside && lines++ < 30' "$1"
 }
 
+# The tests that were still running when a run was stopped. The runner writes their names only into a file.
+explain_hang() {
+  local file
+  for file in "$1.results"/*_hang.log; do
+    [ -f "$file" ] || continue
+    echo "$(basename "$1") was stopped. These tests did not end:"
+    sed 's/^/  /' "$file"
+  done
+}
+
 passed=0
 failed=0
 skipped=0
@@ -93,6 +103,7 @@ for status in "$logs"/*.status; do
   if [ "$(cat "$status")" -ne 0 ]; then
     broken+=("$(basename "$log")")
     explain "$log"
+    explain_hang "$log"
     # A run that broke without a failed test (it crashed, or found no tests) must not pass for a green one.
     failures=$((failures > 0 ? failures : 1))
   fi
