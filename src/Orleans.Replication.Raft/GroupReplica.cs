@@ -82,7 +82,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         FollowConfiguration();
         var clock = new GroupClock(Engine, () => State.Position, leaseClock);
         var checks = CoalescedTime.Of(time);
-        Clocks = new ClockWatch(options.Name, Engine, clock, State, logger, checks);
+        Clocks = new ClockWatch(options, Engine, clock, State, logger, checks);
         Queue = new ProposalQueue(options, Engine, () => new CommandEvaluator(options, settings, State), clock.Next, logs.Rounds, time, logger, _metrics);
         _router = new ProposalRouter(options, node.Local.Id, Engine, _tenure, Queue, Peers, time);
         Proposer = new Proposer(options, _router, logger, time, _metrics);

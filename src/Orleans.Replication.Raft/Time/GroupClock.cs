@@ -79,12 +79,15 @@ internal static class GroupTime
 /// Compares this member's wall clock with the clocks of a majority of the voters, and the group's time with all clocks. A member with a wrong clock transfers leadership to another
 /// voter (<see cref="LeaderPreference"/>). If no other voter can lead, it stays the leader: the group's time does not depend on one clock.
 /// </summary>
-internal sealed partial class ClockWatch(string group, IConsensusEngine engine, GroupClock clock, StateStore state, ILogger logger, TimeProvider time)
+internal sealed partial class ClockWatch(RaftGroupOptions options, IConsensusEngine engine, GroupClock clock, StateStore state, ILogger logger, TimeProvider time)
 {
     /// <summary>The minimum difference for an alarm. Synchronized clocks differ by milliseconds only.</summary>
     public static readonly TimeSpan MaxOffset = TimeSpan.FromSeconds(5);
 
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
+    /// <summary>The interval for the shards of a set. There are many of them, and all have the same clock.</summary>
+    private static readonly TimeSpan ShardInterval = TimeSpan.FromSeconds(10);
 
     private volatile string? _alarm;
 
@@ -100,7 +103,7 @@ internal sealed partial class ClockWatch(string group, IConsensusEngine engine, 
         var before = Judge();
         while (true)
         {
-            await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(options.Set is null ? Interval : ShardInterval, time, cancellationToken).ConfigureAwait(false);
 
             // Report only what two checks in a row have found. A single result may come from a delayed message.
             var now = Judge();
@@ -135,9 +138,9 @@ internal sealed partial class ClockWatch(string group, IConsensusEngine engine, 
             _ => null,
         };
         if (_alarm is { } alarm && wasFine)
-            LogAlarm(group, alarm);
+            LogAlarm(options.Name, alarm);
         else if (_alarm is null && !wasFine)
-            LogFine(group);
+            LogFine(options.Name);
     }
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "Group '{Group}': {Alarm}")]

@@ -30,6 +30,9 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
     private readonly Dictionary<string, long> _answeredAt = [];
     private long _term;
 
+    /// <summary>Set if the last round has found all shards in order: its time, and the last entry of the group <c>default</c> that it has seen.</summary>
+    private (long At, long Index)? _settled;
+
     /// <summary>The reports of this silo about shards that are not founded yet, by the names of the shards (<see cref="ShardFacts.Prepared"/>).</summary>
     public ConcurrentDictionary<string, FounderReport> Prepared { get; } = [];
 
@@ -162,11 +165,20 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
 
     private async Task BalanceAsync(RaftGroup group, IReadOnlyList<RaftMember> members, CancellationToken cancellationToken)
     {
-        if (group.GetStatus().Term is var term && term != _term)
+        var status = group.GetStatus();
+        if (status.Term != _term)
         {
-            _term = term;
+            _term = status.Term;
             _silence.Clear();
             _answeredAt.Clear();
+        }
+
+        // While nothing changes, ask the silos less often. A connection counts as an answer in between.
+        if (_settled is var (at, index) && index == status.AppliedIndex && time.GetElapsedTime(at) < Patience && members.All(member => member.Id == host.PeerId || transport.IsConnected(member.Id)))
+        {
+            foreach (var member in members)
+                _answeredAt[member.Id] = time.GetTimestamp();
+            return;
         }
 
         var (answered, led, prepared) = await CollectAsync(members, cancellationToken).ConfigureAwait(false);
@@ -174,11 +186,14 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
             _answeredAt[silo] = time.GetTimestamp();
         _silence.Look(members.Select(member => member.Id), answered.Contains);
 
+        _settled = answered.Count == members.Count ? (time.GetTimestamp(), status.AppliedIndex) : null;
         var silos = members.ToDictionary(member => member.Id, member => PresenceOf(member.Id));
         foreach (var (name, set) in options.Value.Shards)
         {
             if (ShardSets.Find(group, name) is not var (map, version))
                 continue;
+            if (map.Shards.Where((shard, i) => StateOf(shard, led.GetValueOrDefault(ShardSets.GroupOf(name, i)), shard.Silos.Length, answered) != ShardStates.Ok).Any())
+                _settled = null;
             var wanted = map with { Replicas = set.Replicas, Leaving = [.. map.Leaving.Where(silos.ContainsKey)] };
             var next = ShardPlan.Next(wanted, new()
             {

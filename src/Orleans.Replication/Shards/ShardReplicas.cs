@@ -34,6 +34,9 @@ internal sealed partial class ShardReplicas(
     private const int MaxAddressesPerSilo = 2;
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
 
+    /// <summary>How often the replicas are checked while all of them match the maps. A change of a map ends this pause.</summary>
+    private static readonly TimeSpan SettledInterval = TimeSpan.FromSeconds(5);
+
     /// <summary>Maximum number of replicas that are opened at the same time.</summary>
     private static readonly ParallelOptions ManyAtATime = new() { MaxDegreeOfParallelism = 4 };
 
@@ -55,6 +58,9 @@ internal sealed partial class ShardReplicas(
     private volatile AccessClient? _access;
     private Task _running = Task.CompletedTask;
     private Task _opening = Task.CompletedTask;
+
+    /// <summary>When all replicas were found to match the current maps; null if some do not.</summary>
+    private long? _settledAt;
 
     /// <summary>The client for shards without a replica on this silo.</summary>
     /// <exception cref="ReplicationUnavailableException">This silo is starting.</exception>
@@ -164,7 +170,10 @@ internal sealed partial class ShardReplicas(
     /// <returns>False if there was a problem with a shard. It does not stop the others.</returns>
     private async Task<bool> FollowMapsAsync()
     {
-        await ReadMapsAsync().ConfigureAwait(false);
+        ReadMaps();
+        if (_settledAt is { } settledAt && time.GetElapsedTime(settledAt) < SettledInterval)
+            return true;
+        _settledAt = _opening.IsCompleted && _shards.All(shard => IsSettled(shard.Key, shard.Value)) ? time.GetTimestamp() : null;
         if (_opening.IsCompleted && FindMissing() is { Count: > 0 } missing)
             _opening = TryAsync(() => Parallel.ForEachAsync(PaceAsync(missing), ManyAtATime, async (name, _) => await TryAsync(() => OpenAsync(name, _shards[name])).ConfigureAwait(false)));
         var silos = host.GetGroup(ReplicationGroups.Default).GetStatus().Members;
@@ -190,29 +199,28 @@ internal sealed partial class ShardReplicas(
         }
     }
 
-    private Task ReadMapsAsync()
+    private void ReadMaps()
     {
-        var shards = new Dictionary<string, Shard>(_shards);
-        var changed = new List<string>();
+        var changed = new Dictionary<string, Shard>();
         foreach (var set in options.Value.Shards.Keys)
         {
             if (ShardSets.Find(host.GetGroup(ReplicationGroups.Default), set, _versions.GetValueOrDefault(set)) is not var (map, version))
                 continue;
             _versions[set] = version;
             for (var i = 0; i < map.Shards.Length; i++)
-            {
-                shards[ShardSets.GroupOf(set, i)] = map.Shards[i];
-                changed.Add(ShardSets.GroupOf(set, i));
-            }
+                changed[ShardSets.GroupOf(set, i)] = map.Shards[i];
         }
 
         if (changed.Count == 0)
-            return Task.CompletedTask;
-        _shards = shards.ToFrozenDictionary();
-        foreach (var name in changed)
+            return;
+        (_shards, _settledAt) = (changed.UnionBy(_shards, shard => shard.Key).ToFrozenDictionary(), null);
+        foreach (var name in changed.Keys)
             Access.Follow(name, FindOthers(name));
-        return Task.CompletedTask;
     }
+
+    private bool IsSettled(string name, Shard shard) => shard.Genesis is not null && (shard.Silos.Contains(host.PeerId)
+        ? host.Find(name)?.Started is { } replica && shard.IsPlacedOn(replica.Engine.Configuration.Configuration.Members)
+        : host.Find(name) is null);
 
     private async Task FollowAsync(string name, Shard shard, IReadOnlyList<RaftMember> silos)
     {
@@ -232,7 +240,7 @@ internal sealed partial class ShardReplicas(
             await host.DeleteShardAsync(name, _stopping.Token).ConfigureAwait(false);
             LogDeleted(name);
         }
-        else if (group.LedMembers is { } members && !shard.IsPlacedOn(members) && _changes.GetValueOrDefault(name) is null or { IsCompleted: true })
+        else if (group.LedMembers is { } members && _changes.GetValueOrDefault(name) is null or { IsCompleted: true })
         {
             _changes[name] = ChangeAsync(group, shard, members, silos);
         }

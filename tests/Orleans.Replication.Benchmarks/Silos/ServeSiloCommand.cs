@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 
 namespace Orleans.Replication.Benchmarks.Silos;
@@ -9,7 +10,7 @@ namespace Orleans.Replication.Benchmarks.Silos;
 /// </summary>
 internal sealed class ServeSiloCommand : Command
 {
-    /// <summary>The line that reports that the silo serves.</summary>
+    /// <summary>The line that reports that the silo serves, and knows a leader of each of its groups.</summary>
     public const string Started = "started";
 
     /// <summary>The start of a line with counters.</summary>
@@ -52,6 +53,8 @@ internal sealed class ServeSiloCommand : Command
         };
         using var host = silo.Build();
         await host.StartAsync(cancellationToken);
+        while (host.Services.GetService<IReplicationHost>()?.Groups.Count(group => group.GetStatus().Leader is not null) <= silo.Shards)
+            await Task.Delay(TimeSpan.FromMilliseconds(100), cancellationToken);
         await Console.Out.WriteLineAsync(Started);
         while (await Console.In.ReadLineAsync(cancellationToken) is not null)
             await Console.Out.WriteLineAsync($"{Counters}{RuntimeCounters.Now()}");

@@ -20,20 +20,13 @@ internal sealed class ThreeLocalSilos : IAsyncDisposable
     }
 
     /// <summary>Starts them, with empty folders below one.</summary>
-    public static Task<ThreeLocalSilos> StartAsync(string folder, CancellationToken cancellationToken) => StartAsync(BenchSilo.Plan(folder, Count), cancellationToken);
-
-    /// <summary>Starts them.</summary>
-    public static async Task<ThreeLocalSilos> StartAsync(IEnumerable<BenchSilo> plan, CancellationToken cancellationToken)
+    public static async Task<ThreeLocalSilos> StartAsync(string folder, CancellationToken cancellationToken)
     {
         var silos = new ThreeLocalSilos();
-        silos._hosts.AddRange(plan.Select(silo => silo.Build()));
+        silos._hosts.AddRange(BenchSilo.Plan(folder, Count).Select(silo => silo.Build()));
         await Task.WhenAll(silos._hosts.Select(host => host.StartAsync(cancellationToken)));
         return silos;
     }
-
-    /// <summary>Waits until every silo knows a leader of each group.</summary>
-    public Task WaitForLeadersAsync(CancellationToken cancellationToken) =>
-        Task.WhenAll(_hosts.SelectMany(host => host.Services.GetRequiredService<IReplicationHost>().Groups).Select(group => group.WaitForLeaderAsync(cancellationToken)));
 
     /// <summary>The grains as code on one silo calls them.</summary>
     public IGrainFactory GrainsOn(int silo) => _hosts[silo].Services.GetRequiredService<IGrainFactory>();
