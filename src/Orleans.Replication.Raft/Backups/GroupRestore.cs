@@ -30,7 +30,7 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
             var incarnation = options.Incarnation ?? Incarnation.Of(digest, options.Voters);
             Build(making, state, info, incarnation);
             var target = GroupFolder.PathOf(options.DataDirectory, info.Group);
-            var movedTo = MakeRoom(target, incarnation);
+            var movedTo = MakeRoom(target, incarnation, options.ReplaceExisting);
             DurableFile.RenameFolder(making, target);
             return new RaftRestoreResult(info, target, incarnation, movedTo);
         }
@@ -73,15 +73,16 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
         DurableFile.SyncFolder(making);
     }
 
-    /// <returns>The new path of the old folder; null if there was no folder with data.</returns>
-    private string? MakeRoom(string target, string incarnation)
+    /// <summary>Checks that a restore may replace a group's folder.</summary>
+    /// <exception cref="RaftStorageException">The folder is in use, or must not be replaced.</exception>
+    public static void RequireRoom(string target, string incarnation, bool replace)
     {
         if (!Directory.Exists(target))
-            return null;
+            return;
         using (GroupFolder.TakeLock(target))
         {
             var isEmpty = !Directory.EnumerateDirectories(target).Any() && !File.Exists(Path.Combine(target, "members"));
-            if (!isEmpty && !options.ReplaceExisting)
+            if (!isEmpty && !replace)
             {
                 throw new RaftStorageException(
                     $"'{target}' contains data, and nothing was restored. Use an empty data folder, or allow this command to move the existing one.");
@@ -94,7 +95,15 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
                     + "another incarnation, the same on each voter. To repair this member only, move its folder away and start it: it gets the data from its peers.");
             }
         }
+    }
 
+    /// <summary>Moves a group's folder aside, after the checks of <see cref="RequireRoom"/>.</summary>
+    /// <returns>The new path of the old folder; null if there was no folder with data.</returns>
+    public static string? MakeRoom(string target, string incarnation, bool replace)
+    {
+        if (!Directory.Exists(target))
+            return null;
+        RequireRoom(target, incarnation, replace);
         var aside = $"{target}{PathNames.AsideMark}{incarnation}";
         for (var i = 2; Directory.Exists(aside); i++)
             aside = string.Create(CultureInfo.InvariantCulture, $"{target}{PathNames.AsideMark}{incarnation}-{i}");
@@ -120,6 +129,33 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
         if (!holds)
             throw new ArgumentException(problem);
     }
+}
+
+/// <summary>
+/// A file that records that a set of groups was restored, with the number of its groups. A member has only some of these groups. The file shows that the others exist too, so they must not be founded
+/// without data.
+/// </summary>
+internal static class RestoredSet
+{
+    public static void Write(string dataDirectory, string set, int count)
+    {
+        PrivateFile.CreateFolder(GroupFolder.GroupsIn(dataDirectory));
+        DurableFile.WriteText(PathOf(dataDirectory, set), count.ToString(CultureInfo.InvariantCulture));
+    }
+
+    /// <returns>The number of groups; null if the set was not restored.</returns>
+    /// <exception cref="RaftStorageException">The file is damaged.</exception>
+    public static int? ReadCount(string dataDirectory, string set)
+    {
+        var path = PathOf(dataDirectory, set);
+        if (!File.Exists(path))
+            return null;
+        return int.TryParse(File.ReadAllText(path), CultureInfo.InvariantCulture, out var count)
+            ? count
+            : throw new RaftStorageException($"'{path}' is damaged. Write the number of shards of set '{set}' into it.");
+    }
+
+    private static string PathOf(string dataDirectory, string set) => Path.Combine(GroupFolder.GroupsIn(dataDirectory), ".restored-" + PathNames.RequireGroup(set));
 }
 
 /// <summary>

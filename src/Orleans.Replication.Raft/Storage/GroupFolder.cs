@@ -277,6 +277,19 @@ internal sealed class GroupFolder : IDisposable
         }
     }
 
+    /// <summary>Returns the status of a folder that was created from a backup. Null for any other folder, and for one that is missing or cannot be read.</summary>
+    public static MembersFile? FindRestored(string dataDirectory, string group)
+    {
+        try
+        {
+            return MembersFile.Read(MembersPath(PathOf(dataDirectory, group))) is { Base: > 0 } members ? members : null;
+        }
+        catch (RaftStorageException)
+        {
+            return null;
+        }
+    }
+
     /// <summary>Deletes a group's folder. The group must be closed. If the process ends meanwhile, either the whole folder is still there, or <see cref="DeleteRemoved"/> deletes the rest.</summary>
     public static void Remove(string dataDirectory, string group)
     {

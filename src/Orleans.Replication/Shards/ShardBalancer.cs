@@ -77,6 +77,7 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
         {
             Name = group.Name,
             Term = status.Term,
+            Incarnation = status.Incarnation ?? string.Empty,
             Leader = host.PeerId,
             WaitsFor = members is null ? "A change of the members is not committed yet." : string.Empty,
             Members = { (members ?? status.Members).Select(member => new MemberStatus { PeerId = member.Id, Role = member.Role.ToString() }) },
@@ -87,8 +88,11 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
     /// <exception cref="RaftException">The replica of the group <c>default</c> is out of service.</exception>
     public async Task<ShardsReply> DescribeAsync(CancellationToken cancellationToken)
     {
+        if (options.Value.Shards.Count == 0)
+            return new ShardsReply { Silos = { host.PeerId } };
         var group = host.GetGroup(ReplicationGroups.Default);
-        var (answered, led, _) = await CollectAsync(group.GetStatus().Members, cancellationToken).ConfigureAwait(false);
+        var silos = group.GetStatus().Members;
+        var (answered, led, _) = await CollectAsync(silos, cancellationToken).ConfigureAwait(false);
         var reply = new ShardsReply { Silos = { answered } };
         foreach (var set in options.Value.Shards.Keys.Order(StringComparer.Ordinal))
         {
@@ -105,7 +109,7 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
                     Silos = { map.Shards[i].Silos },
                     Leader = status?.Leader ?? string.Empty,
                     Members = { status?.Members ?? [] },
-                    State = StateOf(map.Shards[i], status, Math.Min(map.Replicas, answered.Count), answered),
+                    State = StateOf(map.Shards[i], status, Math.Min(map.Replicas, silos.Count), answered),
                 });
             }
         }
@@ -184,6 +188,7 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
             {
                 Silos = silos.ToDictionary(silo => silo.Key, silo => silo.Value == SiloPresence.Active && map.Leaving.Contains(silo.Key) ? SiloPresence.Leaving : silo.Value),
                 Groups = [.. Enumerable.Range(0, map.Shards.Length).Select(shard => ReadMembers(led.GetValueOrDefault(ShardSets.GroupOf(name, shard))))],
+                Incarnations = [.. Enumerable.Range(0, map.Shards.Length).Select(shard => led.GetValueOrDefault(ShardSets.GroupOf(name, shard))?.Incarnation)],
                 Prepared = [.. Enumerable.Range(0, map.Shards.Length).Select(shard => prepared[ShardSets.GroupOf(name, shard)])],
                 MaxMoves = Math.Max(1, MaxMoves / options.Value.Shards.Count),
             });

@@ -26,7 +26,8 @@ internal sealed record ShardMap(int Replicas, ImmutableArray<Shard> Shards)
 /// <param name="Leader">The silo that should lead the shard; empty while the shard has no replicas. The shard remains available when another silo leads it.</param>
 /// <param name="Genesis">
 /// The agreement that founds the shard's group; null until all of <paramref name="Silos"/> have a folder for it. Never changes, so there is only one group. Only the folders in the agreement can found the
-/// group, and any other replica joins it. Before that, the shard has no data, and can be given to other silos.
+/// group, and any other replica joins it. Before that, the shard has no data, and can be given to other silos. The only exception is a restored or recovered shard: it gets an agreement
+/// without folders, which has the new incarnation and cannot found a group.
 /// </param>
 internal sealed record Shard(ImmutableArray<string> Silos, string Leader, Genesis? Genesis)
 {

@@ -12,6 +12,7 @@ namespace Orleans.Replication.Shards;
 /// <item>Replicas on lost silos are replaced first, then replicas on silos that leave. Then replicas move from the silo with the most to the silo with the fewest, while the difference is two or more. So
 /// a balanced map does not change.</item>
 /// <item>A shard is founded when all its silos are ready, and no silo of the cluster has data of it. If one of its silos stops before that, the shard is given to running silos.</item>
+/// <item>A restored shard is never founded again. The map takes over its voters.</item>
 /// <item>Leaders are spread in the same way. A silo that is away for a short time loses its leaders, but keeps its replicas.</item>
 /// </list>
 /// </summary>
@@ -38,6 +39,7 @@ internal sealed class ShardPlan
     public static ShardMap Next(ShardMap map, ShardFacts facts)
     {
         var plan = new ShardPlan(map, facts);
+        plan.FollowRestoredShards();
         plan.CorrectMoves();
         plan.PlaceNewShards();
         plan.FoundShards();
@@ -46,6 +48,22 @@ internal sealed class ShardPlan
         plan.SpreadLeaders();
         return plan._shards.AsSpan().SequenceEqual(map.Shards.AsSpan()) ? map : map with { Shards = [.. plan._shards] };
     }
+
+    /// <summary>Takes over the voters of each shard whose group has another incarnation than the map. An operator has restored or recovered that group, possibly on other silos.</summary>
+    private void FollowRestoredShards()
+    {
+        for (var i = 0; i < _facts.Incarnations.Count; i++)
+        {
+            if (_facts.Groups[i] is not { } group || _facts.Incarnations[i] is not { Length: > 0 } incarnation || _shards[i].Genesis is not { } genesis || genesis.Incarnation == incarnation)
+                continue;
+            Place(i, [.. group.Keys.Where(silo => IsVoter(group, silo))]);
+            MarkRestored(i, _shards[i].Silos, incarnation);
+        }
+    }
+
+    /// <summary>Gives a shard an agreement without folders. No replica can found a group with it.</summary>
+    private void MarkRestored(int shard, IEnumerable<string> silos, string incarnation) =>
+        _shards[shard] = _shards[shard] with { Genesis = new([.. silos.Order(StringComparer.Ordinal).Select(silo => new Founder(silo, string.Empty))], incarnation) };
 
     /// <summary>Corrects moves in progress after a silo was lost or has begun to leave.</summary>
     private void CorrectMoves()
@@ -110,6 +128,12 @@ internal sealed class ShardPlan
                 if (founders.Exists(member => member.Restored.Length > 0))
                     founders.RemoveAll(member => member.Restored.Length == 0);
             }
+            else if (reports.FindAll(report => report.Restored.Length > 0) is { Count: > 0 } restored)
+            {
+                // The silos with the backup found the group by themselves. Some of them may not have joined the cluster yet.
+                MarkRestored(i, restored.Select(report => report.Peer), Incarnation.Unknown);
+                continue;
+            }
             else
             {
                 founders = [.. reports.Where(report => report.Folder.Length > 0 && _shards[i].Silos.Contains(report.Peer))];
@@ -121,7 +145,7 @@ internal sealed class ShardPlan
         }
     }
 
-    /// <summary>Gives a new shard to these silos.</summary>
+    /// <summary>Gives a new or restored shard to these silos.</summary>
     private void Place(int shard, List<string> silos)
     {
         foreach (var removed in _shards[shard].Silos.Except(silos).ToList())
@@ -254,6 +278,9 @@ internal sealed record ShardFacts
 
     /// <summary>The members of each shard's group, in the order of <see cref="ShardMap.Shards"/>, with all changes committed. Null for a group without a leader, and for a new shard.</summary>
     public required IReadOnlyList<IReadOnlyDictionary<string, RaftMemberRole>?> Groups { get; init; }
+
+    /// <summary>The incarnation of each shard's group, in the same order. Null for a group without a leader.</summary>
+    public IReadOnlyList<string?> Incarnations { get; init; } = [];
 
     /// <summary>
     /// The reports of the silos about each shard that is not founded yet, in the same order. A silo without a folder for the shard reports an empty <see cref="FounderReport.Folder"/>. A silo without a report

@@ -227,7 +227,7 @@ internal sealed partial class ShardReplicas(
         if (host.Find(name) is not { } group)
             return;
         group.LeaderPriority = shard.Leader == host.PeerId ? LeaderPreference.HighestPriority : 0;
-        if (!isHere && group.HasLeft)
+        if (!isHere && group.HasLeft && !IsOtherIncarnation(group, shard) && GroupFolder.FindRestored(options.Value.DataDirectory, name) is not { Admitted: false })
         {
             await host.DeleteShardAsync(name, _stopping.Token).ConfigureAwait(false);
             LogDeleted(name);
@@ -237,6 +237,9 @@ internal sealed partial class ShardReplicas(
             _changes[name] = ChangeAsync(group, shard, members, silos);
         }
     }
+
+    /// <summary>True if the map does not describe this group, for example directly after a restore. Then the map must not change its members or delete its replicas.</summary>
+    private static bool IsOtherIncarnation(RaftGroup group, Shard shard) => group.GetStatus().Incarnation is { Length: > 0 } incarnation && incarnation != shard.Genesis!.Incarnation;
 
     /// <summary>
     /// Reports this silo's folder for a new shard to the <see cref="ShardBalancer"/>. A silo that is not in the map reports too: it may have data of the shard that the map does not know. After a failure, tries
@@ -250,7 +253,10 @@ internal sealed partial class ShardReplicas(
             return;
         try
         {
-            balancer.Prepared[name] = host.PrepareShard(name, create: isHere);
+            report = host.PrepareShard(name, create: isHere);
+            if (report is { State: FounderState.Ready, Restored.Length: 0 } && RestoredSet.ReadCount(options.Value.DataDirectory, ShardSets.SetOf(options.Value, name)!) is not null)
+                report = report with { Restored = Incarnation.Unknown };
+            balancer.Prepared[name] = report;
             _failedAt.TryRemove(name, out _);
         }
         catch (Exception error) when (error is RaftStorageException or IOException or UnauthorizedAccessException)
@@ -292,6 +298,8 @@ internal sealed partial class ShardReplicas(
             return [.. shard.Genesis.Founders.Select(founder => known.Find(silo => silo.Id == founder.Member) ?? new RaftPeer(founder.Member, new SiloEndPoint(founder.Member, [])))];
         }
 
+        if (GroupFolder.FindRestored(options.Value.DataDirectory, name) is { } restored)
+            return FindRestoredVoters(restored, shard, known);
         var listed = known.Where(silo => shard.Silos.Contains(silo.Id)).ToList();
 
         // The only replica of a shard cannot get the data from another silo. It needs the data on its own disk.
@@ -303,10 +311,24 @@ internal sealed partial class ShardReplicas(
             : throw new ReplicationUnavailableException($"The data of shard '{name}' is lost: this silo had the only replica, and its folder is missing. Restore the shard from a backup.");
     }
 
+    /// <summary>Returns the voters for a restored replica. Its folder has the first voters without their addresses, so the list must contain them, even if the map does not.</summary>
+    /// <exception cref="ReplicationUnavailableException">The group is not founded yet, and one of its voters is not in the cluster.</exception>
+    private List<RaftPeer> FindRestoredVoters(MembersFile restored, Shard shard, List<RaftPeer> known)
+    {
+        var ids = known.ConvertAll(silo => silo.Id);
+        if (restored is { Admitted: false, Genesis: null } && restored.Voters.Except(ids).FirstOrDefault() is { } missing)
+            throw new ReplicationUnavailableException($"The restored shard '{restored.Group}' waits for silo {missing}, which has not joined the cluster yet. Start all silos of the restore.");
+        return
+        [
+            .. restored.Voters.Union(shard.Silos.Intersect(ids)).Where(id => id != host.PeerId).DefaultIfEmpty(host.PeerId)
+                .Select(id => known.Find(silo => silo.Id == id) ?? new RaftPeer(id, new SiloEndPoint(id, []))),
+        ];
+    }
+
     /// <summary>Makes the next change of the members, if there is one. <see cref="RaftGroup"/> refuses a change that is not possible now. Then the next round tries again.</summary>
     private async Task ChangeAsync(RaftGroup group, Shard shard, IReadOnlyList<RaftMember> members, IReadOnlyList<RaftMember> silos)
     {
-        if (shard.NextChange(members.ToDictionary(member => member.Id, member => member.Role), silo => silo == host.PeerId || transport.IsConnected(silo)) is not var (kind, id))
+        if (shard.NextChange(members.ToDictionary(member => member.Id, member => member.Role), silo => silo == host.PeerId || transport.IsConnected(silo)) is not var (kind, id) || IsOtherIncarnation(group, shard))
             return;
         try
         {

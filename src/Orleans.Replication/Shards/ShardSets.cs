@@ -68,6 +68,13 @@ internal static class ShardSets
     {
         foreach (var (name, set) in options.Shards)
         {
+            if (RestoredSet.ReadCount(options.DataDirectory, name) is { } restored && restored != set.Count)
+            {
+                throw new ReplicationConfigurationException(
+                    $"{nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.Shards)}: set '{name}' was restored from a backup with {restored} shards, and its {nameof(set.Count)} is {set.Count}. "
+                    + $"Write {restored}, or restore another backup.");
+            }
+
             ShardMap? map;
             while ((map = Find(group, name)?.Map) is null)
                 await TryCreateAsync(group, name, set, cancellationToken).ConfigureAwait(false);

@@ -80,8 +80,12 @@ internal sealed class ShardTable() : ProviderTable<ShardMap>(TableName)
     protected override bool RunsOnFullDisk(in ShardMap command) => true;
 
     /// <summary>True if this map may follow the current one. It must have the same number of shards, and the same agreement for each shard that is founded: another one would found a second group.</summary>
+    /// <remarks>The agreement for a restored shard is allowed. It has no folders, so it cannot found a group.</remarks>
     private static bool IsNext(ShardMap map, ShardMap next) =>
-        next.Shards.Length == map.Shards.Length && map.Shards.Zip(next.Shards).All(shard => shard.First.Genesis?.Equals(shard.Second.Genesis) ?? true);
+        next.Shards.Length == map.Shards.Length
+        && map.Shards.Zip(next.Shards).All(shard => shard.First.Genesis is not { } genesis || genesis.Equals(shard.Second.Genesis) || IsRestored(shard.Second.Genesis));
+
+    private static bool IsRestored(Genesis? genesis) => genesis is { Restored.Length: > 0 } && genesis.Founders.All(founder => founder.Folder.Length == 0);
 
     private static ShardMap Read(ref FieldReader reader)
     {

@@ -156,6 +156,38 @@ public sealed class ShardPlanTests
         Assert.Equal(new Genesis([new("d", "d1"), new("e", "e1"), new("f", "f1")], "group"), shard.Genesis);
     }
 
+    [Theory]
+    [InlineData("backup")]
+    [InlineData(Incarnation.Unknown)]
+    public void Empty_folders_do_not_found_a_shard_that_was_restored_on_other_silos(string restored)
+    {
+        var next = ShardPlan.Next(new ShardMap(1, [new(["a"], "a", Genesis: null)]), new()
+        {
+            Silos = "ab".ToDictionary(silo => silo.ToString(), _ => SiloPresence.Active),
+            Groups = [null],
+            Prepared = [[new("a", FounderState.Ready) { Folder = "a1" }, new("b", FounderState.Ready) { Restored = restored }]],
+            MaxMoves = 1,
+        });
+        Assert.False(next.Shards[0].Genesis!.Includes(new("a", "a1")));
+    }
+
+    [Fact]
+    public void The_map_takes_over_the_voters_of_a_restored_shard()
+    {
+        var facts = new ShardFacts
+        {
+            Silos = "abcdef".ToDictionary(silo => silo.ToString(), _ => SiloPresence.Active),
+            Groups = ["def".ToDictionary(silo => silo.ToString(), _ => RaftMemberRole.Voter)],
+            Incarnations = ["backup"],
+            Prepared = [[]],
+            MaxMoves = 1,
+        };
+        var next = ShardPlan.Next(new ShardMap(3, [new(["a", "b", "c"], "a", new([new("a", "a1"), new("b", "b1"), new("c", "c1")]))]), facts);
+        Assert.Equal(["d", "e", "f"], next.Shards[0].Silos.Order());
+        Assert.Equal("backup", next.Shards[0].Genesis!.Incarnation);
+        Assert.Same(next, ShardPlan.Next(next, facts));
+    }
+
     /// <summary>Silos start, stop, return, leave and are lost at random, while replicas move. A failure reports the seed of the cluster.</summary>
     [Fact]
     public void Random_clusters_follow_the_rules_in_every_step_and_end_balanced() =>
