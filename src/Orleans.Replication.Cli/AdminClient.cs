@@ -8,15 +8,17 @@ namespace Orleans.Replication.Cli;
 internal sealed class AdminClient : IAsyncDisposable
 {
     private readonly PeerIdentity _identity;
+    private readonly string? _identityFile;
     private readonly Libp2pHost _host;
     private readonly PeerId _silo;
     private readonly string _token;
     private readonly Hello _hello;
     private readonly TimeSpan _timeout;
 
-    private AdminClient(PeerIdentity identity, Libp2pHost host, PeerId silo, string token, Hello hello, TimeSpan timeout)
+    private AdminClient(PeerIdentity identity, string? identityFile, Libp2pHost host, PeerId silo, string token, Hello hello, TimeSpan timeout)
     {
         _identity = identity;
+        _identityFile = identityFile;
         _host = host;
         _silo = silo;
         _token = token;
@@ -37,7 +39,7 @@ internal sealed class AdminClient : IAsyncDisposable
             throw new ArgumentException($"The identity file '{identityFile}' does not exist. Create it with 'orleans-replication keygen --data DIR', and add its peer id to the silo's Administrators.");
         var identity = identityFile is null ? PeerIdentity.Generate() : PeerIdentity.LoadOrCreate(identityFile);
         var host = new Libp2pHost(new Libp2pOptions { Identity = identity, Gater = new PeerAllowList(at.PeerId!.Value) });
-        var client = new AdminClient(identity, host, at.PeerId.Value, token, new Hello { Version = Hello.CurrentVersion, Group = group }, timeout);
+        var client = new AdminClient(identity, identityFile, host, at.PeerId.Value, token, new Hello { Version = Hello.CurrentVersion, Group = group }, timeout);
         try
         {
             if (identity.PeerId == at.PeerId.Value)
@@ -60,13 +62,17 @@ internal sealed class AdminClient : IAsyncDisposable
         }
     }
 
+    /// <summary>Connects to another silo, with the same identity file, token and time limit.</summary>
+    /// <exception cref="AdminException">The silo cannot be reached.</exception>
+    public Task<AdminClient> ConnectToAsync(Multiaddr at, CancellationToken cancellationToken) => ConnectAsync(at, _identityFile, _token, Group, _timeout, cancellationToken);
+
     /// <summary>Sends a request, and waits for the response.</summary>
     /// <exception cref="AdminException">The silo refused or failed, or the connection was lost.</exception>
-    public Task<AdminResponse> AskAsync(AdminRequest request, CancellationToken cancellationToken) => AskAsync(request, null, cancellationToken);
+    public Task<AdminResponse> AskAsync(AdminRequest request, CancellationToken cancellationToken) => AskAsync(request, Group, null, cancellationToken);
 
-    /// <summary>Sends a request, and writes the received bytes to <paramref name="destination"/>.</summary>
+    /// <summary>Sends a request for a group, and writes the received bytes to <paramref name="destination"/>.</summary>
     /// <exception cref="AdminException">The silo refused or failed, or the connection was lost.</exception>
-    public async Task<AdminResponse> AskAsync(AdminRequest request, Stream? destination, CancellationToken cancellationToken)
+    public async Task<AdminResponse> AskAsync(AdminRequest request, string group, Stream? destination, CancellationToken cancellationToken)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         try
@@ -76,7 +82,7 @@ internal sealed class AdminClient : IAsyncDisposable
             var stream = await connections.ConnectAsync(new PeerEndPoint(_silo), deadline.Token).ConfigureAwait(false);
             var exchange = new RpcExchange<AdminResponse>(_host.PeerId.ToString(), _silo.ToString(), stream);
             await using var closing = exchange.ConfigureAwait(false);
-            var response = await exchange.AskAsync(_token, _hello, request, deadline.Token).ConfigureAwait(false);
+            var response = await exchange.AskAsync(_token, new Hello(_hello) { Group = group }, request, deadline.Token).ConfigureAwait(false);
             while (response.KindCase == AdminResponse.KindOneofCase.Chunk)
             {
                 if (destination is not null)

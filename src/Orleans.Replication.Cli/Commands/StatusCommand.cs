@@ -5,13 +5,14 @@ using Orleans.Replication.Administration.Wire;
 namespace Orleans.Replication.Cli;
 
 /// <summary><c>status</c>: shows the status of a silo's groups.</summary>
-internal sealed class StatusCommand() : RemoteCommand("status", "Shows the groups of a silo: the silo's role, the term, the leader, the progress of the log, and problems.")
+internal sealed class StatusCommand() : RemoteCommand("status", "Shows the groups of a silo: the silo's role, the term, the leader, the progress of the log, and problems. Also names the shards of the cluster that are not ok.")
 {
     protected override bool IsForAllGroups => true;
 
     protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var reply = (await client.AskAsync(new AdminRequest { Status = new StatusRequest() }, cancellationToken).ConfigureAwait(false)).Status;
+        var (shards, shardsError) = client.Group.Length == 0 ? await AskForShardsAsync(client, cancellationToken).ConfigureAwait(false) : ([], null);
         report.Write(
             new
             {
@@ -32,6 +33,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                     DiskAlarm = Nothing(group.DiskAlarm),
                     Members = group.Members.Select(member => new { member.PeerId, Addresses = member.Addresses.ToArray(), member.Role }),
                 }),
+                Shards = shards.Select(shard => new { shard.Name, shard.State }),
+                ShardsError = shardsError,
             },
             people =>
             {
@@ -53,8 +56,27 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                     people.Line($"Group '{apart.Name}': {apart.Divergence}");
                 foreach (var wrong in reply.Groups.Where(group => group.Clock.Length > 0))
                     people.Line($"Group '{wrong.Name}': {wrong.Clock}");
+                if (shardsError is not null)
+                    people.Line($"The states of the shards are unknown: {shardsError}");
+                if (shards.Count > 0)
+                    people.Line($"{shards.Count(shard => shard.State == "ok")} of {shards.Count} shards in the cluster are ok.");
+                foreach (var state in shards.Where(shard => shard.State != "ok").GroupBy(shard => shard.State, shard => shard.Name))
+                    people.Line($"Shards with the state '{state.Key}': {string.Join(", ", state)}.");
             });
         return ExitCodes.Done;
+    }
+
+    /// <summary>Asks for the shards of the whole cluster. A failure must not hide the status of the silo's own groups.</summary>
+    private static async Task<(IReadOnlyList<ShardStatus> Shards, string? Error)> AskForShardsAsync(AdminClient client, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return ((await client.AskAsync(new AdminRequest { Shards = new ShardsRequest() }, cancellationToken).ConfigureAwait(false)).Shards.Shards, null);
+        }
+        catch (AdminException error)
+        {
+            return ([], error.Message);
+        }
     }
 
     private static string? Nothing(string text) => text.Length == 0 ? null : text;

@@ -6,7 +6,7 @@ namespace Orleans.Replication.Cli;
 /// <summary><c>verify</c>: checks the checksums of a backup, or of the data folder of a stopped silo.</summary>
 internal sealed class VerifyCommand : OperatorCommand
 {
-    private readonly Argument<string> _path = new("PATH") { Description = "A backup, or the data folder of a stopped silo." };
+    private readonly Argument<string> _path = new("PATH") { Description = "A backup, the folder with the backup of a shard set, or the data folder of a stopped silo." };
     private readonly Option<string?> _group = new("--group") { Description = "The group to verify in a data folder. Default: all groups.", HelpName = "NAME" };
     private readonly Option<DirectoryInfo?> _scratch = new("--scratch") { Description = "The folder to unpack a backup into during the verification. Default: the system's temporary folder.", HelpName = "DIR" };
 
@@ -21,9 +21,10 @@ internal sealed class VerifyCommand : OperatorCommand
     protected override async Task<int> RunAsync(ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var path = arguments.GetRequiredValue(_path);
-        var found = Directory.Exists(path)
-            ? GroupsIn(path, arguments.GetValue(_group)).Select(group => (What: $"group '{group}'", Result: RaftGroupFolder.Verify(path, group, cancellationToken))).ToList()
-            : [("backup", await RaftBackup.VerifyAsync(path, arguments.GetValue(_scratch)?.FullName, cancellationToken).ConfigureAwait(false))];
+        var scratch = arguments.GetValue(_scratch)?.FullName;
+        var found = SetBackup.IsIn(path) ? await SetBackup.VerifyAsync(path, scratch, cancellationToken).ConfigureAwait(false)
+            : Directory.Exists(path) ? GroupsIn(path, arguments.GetValue(_group)).Select(group => (What: $"group '{group}'", Result: RaftGroupFolder.Verify(path, group, cancellationToken))).ToList()
+            : [("backup", await RaftBackup.VerifyAsync(path, scratch, cancellationToken).ConfigureAwait(false))];
         report.Write(
             found.Select(item => new
             {

@@ -35,6 +35,9 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
     /// <summary>Set at the end of a successful drill. Otherwise, the data and the logs are kept.</summary>
     public bool IsDone { get; set; }
 
+    /// <summary>A path in the folder of the drill. The data folder of a silo has the silo's name.</summary>
+    public string this[string name] => Path.Combine(_folder.FullName, name);
+
     /// <summary>Starts new silos, and waits until they serve.</summary>
     public async Task AddAsync(int silos, CancellationToken cancellationToken)
     {
@@ -89,6 +92,10 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
             Token, ["shards", leaves ? "--leave" : "--stay", peerId, "--at", $"{silo.Address}/p2p/{peerId}"], network?.Name(_all.IndexOf(silo)));
         return run.ExitCode == 0;
     }
+
+    /// <summary>Runs a command of the operators' tool against a running silo.</summary>
+    public async Task<ToolRun> AskAsync(KeyValueSilo silo, string[] command, CancellationToken cancellationToken) =>
+        await ToolRun.StartAsync(Token, [.. command, "--at", $"{silo.Address}/p2p/{await Keygen.RunAsync(this[silo.Name], cancellationToken)}"], network?.Name(_all.IndexOf(silo)));
 
     /// <summary>Asks all silos for their status. Null for a silo that does not answer.</summary>
     public Task<SiloStatus?[]> LookAsync(CancellationToken cancellationToken) => Task.WhenAll(Silos.Select(silo => silo.Client.GetStatusAsync(cancellationToken)));

@@ -14,6 +14,8 @@ internal sealed record ToolRun(int ExitCode, string Output, string Errors)
         AppContext.BaseDirectory, "..", "..", "..", "..", "..", "src", "Orleans.Replication.Cli", "bin",
         new DirectoryInfo(AppContext.BaseDirectory).Parent!.Name, new DirectoryInfo(AppContext.BaseDirectory).Name, "orleans-replication.dll");
 
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);
+
     /// <summary>The output of a run with <c>--json</c>.</summary>
     public JsonElement Json => JsonDocument.Parse(Output).RootElement;
 
@@ -31,9 +33,12 @@ internal sealed record ToolRun(int ExitCode, string Output, string Errors)
         if (token is not null)
             start.Environment["ORLEANS_REPLICATION_TOKEN"] = token;
         using var process = Process.Start(start)!;
+        using var deadline = new CancellationTokenSource(Patience);
+        using var killing = deadline.Token.Register(process.Kill);
         var errors = process.StandardError.ReadToEndAsync(cancellationToken);
         var output = await process.StandardOutput.ReadToEndAsync(cancellationToken);
         await process.WaitForExitAsync(cancellationToken);
+        Assert.False(deadline.IsCancellationRequested, $"Waited {Patience} for the tool: {string.Join(' ', arguments)}");
         return new ToolRun(process.ExitCode, output, await errors);
     }
 
