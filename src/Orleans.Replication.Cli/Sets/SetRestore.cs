@@ -32,6 +32,9 @@ internal sealed class SetRestore(string folder, RaftRestoreOptions options)
         var incarnation = options.Incarnation ?? Incarnation.Of(Encoding.UTF8.GetBytes(string.Concat(backup.Checksums)), _silos);
         var shards = Enumerable.Range(0, backup.Count).Select(i => (Name: SetBackup.GroupOf(backup.Set, i), Voters: VotersOf(i, backup.Replicas))).ToList();
         var pending = shards.FindAll(shard => !IsDone(shard.Name, shard.Voters, cluster, incarnation));
+
+        // A silo that was started before its restore may have received replicas of restored shards. Their groups count on them.
+        pending.RemoveAll(shard => !shard.Voters.Contains(options.Member) && GroupRestore.ReadIncarnation(GroupFolder.PathOf(_data, shard.Name)) == incarnation);
         foreach (var shard in pending)
             GroupRestore.RequireRoom(GroupFolder.PathOf(_data, shard.Name), incarnation, options.ReplaceExisting);
 
@@ -73,6 +76,6 @@ internal sealed class SetRestore(string folder, RaftRestoreOptions options)
 /// <summary>The result of a <see cref="SetRestore"/>.</summary>
 /// <param name="Set">The name of the set.</param>
 /// <param name="Incarnation">The new incarnation of all shards.</param>
-/// <param name="Shards">The shards that this silo has now.</param>
+/// <param name="Shards">This silo's share of the shards.</param>
 /// <param name="MovedTo">The new paths of the previous shard folders.</param>
 internal sealed record SetRestoreResult(string Set, string Incarnation, IReadOnlyList<string> Shards, IReadOnlyList<string> MovedTo);

@@ -111,7 +111,8 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
         return aside;
     }
 
-    private static string? ReadIncarnation(string target)
+    /// <summary>Returns the incarnation of a group's folder; null if it has none, or is missing or damaged.</summary>
+    public static string? ReadIncarnation(string target)
     {
         try
         {

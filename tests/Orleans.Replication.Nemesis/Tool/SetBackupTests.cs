@@ -55,6 +55,18 @@ public sealed class SetBackupTests(ShardsTests.SiloWithShards fixture) : IClassF
     }
 
     [Fact]
+    public async Task A_silo_that_is_restored_late_keeps_the_replicas_that_it_has_received()
+    {
+        (await AskAsync("backup", _backup, "--set", "orders")).Done();
+        var other = _data + "-other";
+        var silos = $"{await Keygen.RunAsync(_data, Cancelled)},{await Keygen.RunAsync(other, Cancelled)}";
+        (await ToolRun.StartAsync("restore", _backup, "--data", other, "--silos", silos)).Done();
+        Directory.Move(Path.Combine(other, "groups"), Path.Combine(_data, "groups"));
+        (await ToolRun.StartAsync("restore", _backup, "--data", _data, "--silos", silos, "--replace")).Done();
+        Assert.Equal(["orders.0", "orders.1", "orders.2"], Directory.GetDirectories(Path.Combine(_data, "groups")).Select(Path.GetFileName).Order());
+    }
+
+    [Fact]
     public async Task Existing_shards_are_replaced_only_on_request_and_only_for_the_same_cluster()
     {
         (await AskAsync("backup", _backup, "--set", "orders")).Done();
