@@ -10,7 +10,7 @@ namespace Orleans.Replication.Raft;
 /// <summary>Runs the Raft groups of one member, with their folders and their connections. Groups can be added and removed while the node runs.</summary>
 public sealed class RaftNode : IAsyncDisposable
 {
-    /// <summary>The maximum number of connections for each listener. A peer needs three at most. The transport limits them too.</summary>
+    /// <summary>The maximum number of connections for each listener. A peer normally needs three. The transport limits them too.</summary>
     private const int MaxConnections = 4 << 10;
 
     /// <summary>Maximum number of groups that stop at the same time. A stopping group mostly waits for a peer or for the disk.</summary>

@@ -42,7 +42,7 @@ public sealed class LeadershipTransferTests
     public async Task A_leader_without_heartbeats_of_its_own_is_replaced_long_before_an_election_timeout()
     {
         await using var cluster = await StartWithLongTimeoutsAsync();
-        var leader = await Eventually.GetAsync("a quiescent group", () => cluster.Members.FirstOrDefault(member => member.Group.Replica!.Engine is IMemberOwner { QuiescentTerm: not null }));
+        var leader = await Eventually.GetAsync("a quiescent group", () => cluster.Members.FirstOrDefault(member => member.Group.Replica!.Engine is IMemberOwner owner && owner.NextSharedHeartbeat() is not null));
         await ReplaceAsync(cluster, leader, () => leader.Group.TransferLeadershipAsync());
     }
 
@@ -145,7 +145,7 @@ public sealed class LeadershipTransferTests
         Assert.Empty((await SendAsync(successor, leader, heartbeat)).Refused);
         await HoldAsync(successor, leader, term, successor, hasSteppedDown: true);
         Assert.NotEmpty((await SendAsync(successor, leader, heartbeat)).Refused);
-        Assert.Null(Engine(successor).HandleSharedHeartbeat(leader.Id, term));
+        Assert.Null(Engine(successor).HandleSharedHeartbeat(leader.Id, new() { Term = term }, new(TimeProvider.System)));
     }
 
     [Fact]

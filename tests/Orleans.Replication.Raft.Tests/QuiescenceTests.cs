@@ -8,10 +8,12 @@ namespace Orleans.Replication.Raft.Tests;
 /// <summary>Tests groups without traffic. Their leaders send one message for all groups instead of heartbeats.</summary>
 public sealed class QuiescenceTests
 {
-    [Fact]
-    public async Task An_idle_group_keeps_its_leader_and_its_lease()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_idle_group_keeps_its_leader_and_its_lease(bool manyGroups)
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await StartAsync(manyGroups);
         var leader = await BecomeQuiescentAsync(cluster);
         var term = leader.Group.GetStatus().Term;
 
@@ -22,10 +24,12 @@ public sealed class QuiescenceTests
         Assert.All(cluster.Followers, follower => Assert.True(follower.Group.GetStaleness() < TimeSpan.FromSeconds(1)));
     }
 
-    [Fact]
-    public async Task An_idle_group_wakes_with_a_read_or_a_write()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_idle_group_wakes_with_a_read_or_a_write(bool manyGroups)
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await StartAsync(manyGroups);
         for (var i = 0; i < 3; i++)
         {
             var leader = await BecomeQuiescentAsync(cluster);
@@ -36,10 +40,12 @@ public sealed class QuiescenceTests
         }
     }
 
-    [Fact]
-    public async Task An_idle_group_replaces_a_leader_that_hangs()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_idle_group_replaces_a_leader_that_hangs(bool manyGroups)
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await StartAsync(manyGroups);
         var leader = await BecomeQuiescentAsync(cluster);
         cluster.Network.Hang(leader.Id);
         var next = await cluster.WaitForLeaderAsync(member => member != leader);
@@ -49,20 +55,24 @@ public sealed class QuiescenceTests
         Assert.Equal("value", await leader.ReadLinearizableAsync("key"));
     }
 
-    [Fact]
-    public async Task An_idle_leader_steps_down_without_a_majority()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_idle_leader_steps_down_without_a_majority(bool manyGroups)
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await StartAsync(manyGroups);
         var leader = await BecomeQuiescentAsync(cluster);
         foreach (var follower in cluster.Followers.ToList())
             await follower.StopAsync();
         await Eventually.TrueAsync("the leader to step down", () => !leader.IsLeader);
     }
 
-    [Fact]
-    public async Task A_member_that_restarts_finds_the_leader_of_an_idle_group()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_member_that_restarts_finds_the_leader_of_an_idle_group(bool manyGroups)
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await StartAsync(manyGroups);
         var leader = await BecomeQuiescentAsync(cluster);
         var term = leader.Group.GetStatus().Term;
         var follower = cluster.Followers.First();
@@ -97,10 +107,12 @@ public sealed class QuiescenceTests
     }
 
     /// <summary>Shared heartbeats extend the leader's lease, so they need the same promise as all others (SAFETY S9).</summary>
-    [Fact]
-    public async Task A_member_of_an_idle_group_does_not_vote_while_it_receives_heartbeats()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_member_of_an_idle_group_does_not_vote_while_it_receives_heartbeats(bool manyGroups)
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await StartAsync(manyGroups);
         await BecomeQuiescentAsync(cluster);
 
         // The promises of the last heartbeat before that have ended.
@@ -114,10 +126,10 @@ public sealed class QuiescenceTests
         await using var cluster = await TestCluster.StartAsync(3);
         var leader = await BecomeQuiescentAsync(cluster);
         var engine = cluster.Followers.First().Group.Replica!.Engine;
-        Assert.NotNull(engine.HandleSharedHeartbeat(leader.Id, engine.Term, commitIndex: 0));
-        Assert.Null(engine.HandleSharedHeartbeat(leader.Id, engine.Term - 1, commitIndex: 0));
-        Assert.Null(engine.HandleSharedHeartbeat(leader.Id, engine.Term + 1, commitIndex: 0));
-        Assert.Null(engine.HandleSharedHeartbeat(cluster.Followers.Last().Id, engine.Term, commitIndex: 0));
+        Assert.NotNull(Beat(engine, leader.Id, engine.Term));
+        Assert.Null(Beat(engine, leader.Id, engine.Term - 1));
+        Assert.Null(Beat(engine, leader.Id, engine.Term + 1));
+        Assert.Null(Beat(engine, cluster.Followers.Last().Id, engine.Term));
     }
 
     /// <summary>The promise of a heartbeat extends the leader's lease, so it must not follow a vote for another member (SAFETY S9).</summary>
@@ -133,14 +145,13 @@ public sealed class QuiescenceTests
         var engine = (DotNextEngine)cluster.Followers.First().Group.Replica!.Engine;
         var term = engine.Term;
         clock.InterruptThisThread(() => engine.AuditTrail.UpdateTermAsync(term + 1, resetLastVote: true, TestContext.Current.CancellationToken).AsTask().Wait());
-        Assert.Null(engine.HandleSharedHeartbeat(leader.Id, term, commitIndex: 0));
+        Assert.Null(Beat(engine, leader.Id, term));
     }
 
     [Fact]
     public async Task With_many_groups_a_group_stays_quiescent_during_writes_and_replaces_a_lost_leader()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
-        await AddManyGroupsAsync(cluster);
+        await using var cluster = await StartAsync(manyGroups: true);
         var leader = await BecomeQuiescentAsync(cluster);
         using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(30));
         for (var inRow = 0; inRow < 20; inRow = IsQuiescent(leader) ? inRow + 1 : 0)
@@ -165,7 +176,7 @@ public sealed class QuiescenceTests
         var age = TimeSpan.FromMilliseconds(200);
         await Task.Delay(2 * age);
 
-        Assert.NotNull(engine.HandleSharedHeartbeat(leader.Id, engine.Term, engine.LastIndex + 1));
+        Assert.NotNull(Beat(engine, leader.Id, engine.Term, engine.LastIndex + 1));
         Assert.False(engine.Staleness < age);
         cluster.Network.Resume();
     }
@@ -183,8 +194,10 @@ public sealed class QuiescenceTests
         disks[leader].Hang();
         try
         {
-            // The time limit of the command ends before the group's own next heartbeat could replace the leader.
-            await cluster.Followers.First().Group.ProposeAsync(KeyValueTable.Put("key", "value"));
+            var writing = cluster.Followers.First().Group.ProposeAsync(KeyValueTable.Put("key", "value"));
+            await Eventually.TrueAsync("the write to hang", () => !((IMemberOwner)leader.Group.Replica!.Engine).MayLead);
+            Assert.False(IsQuiescent(leader));
+            await writing;
         }
         finally
         {
@@ -192,13 +205,39 @@ public sealed class QuiescenceTests
         }
     }
 
+    /// <summary>The next replica in the same folder does not know of these repetitions, and would vote during the leader's lease (SAFETY S9).</summary>
+    [Fact]
+    public async Task A_closed_replica_accepts_no_repetition_of_a_heartbeat()
+    {
+        await using var cluster = await TestCluster.StartAsync(3, options => options with { MinElectionTimeout = TimeSpan.FromSeconds(2), MaxElectionTimeout = TimeSpan.FromSeconds(4) });
+        var (leader, engine) = (cluster.Leader, cluster.Followers.First().Group.Replica!.Engine);
+        cluster.Network.Isolate(leader.Id, cluster.Ids);
+        var series = new HeartbeatSeries(LeaseClock.Of(TimeProvider.System));
+        Assert.NotNull(Beat(engine, leader.Id, engine.Term, series: series));
+        await engine.StopAsync(CancellationToken.None);
+
+        Assert.False(series.TryExtend(series.Now));
+        Assert.Null(Beat(engine, leader.Id, engine.Term));
+    }
+
     /// <summary>Waits until the leader does not send heartbeats of its own any more.</summary>
     private static Task<TestMember> BecomeQuiescentAsync(TestCluster cluster) =>
         Eventually.GetAsync("a quiescent group", () => cluster.Members.FirstOrDefault(member => member.IsRunning && IsQuiescent(member)));
 
+    private static TimeSpan? Beat(IConsensusEngine engine, string leader, long term, long commitIndex = 0, HeartbeatSeries? series = null) =>
+        engine.HandleSharedHeartbeat(leader, new() { Term = term, CommitIndex = commitIndex }, series ?? new(LeaseClock.Of(TimeProvider.System)));
+
     private static bool IsQuiescent(TestMember member) => (member.Group.Replica?.Engine as IMemberOwner)?.NextSharedHeartbeat() is not null;
 
-    /// <summary>Adds groups to each member, so that writes do not wake the group <c>default</c>.</summary>
+    private static async Task<TestCluster> StartAsync(bool manyGroups)
+    {
+        var cluster = await TestCluster.StartAsync(3);
+        if (manyGroups)
+            await AddManyGroupsAsync(cluster);
+        return cluster;
+    }
+
+    /// <summary>Adds groups to each member, so that writes do not wake the group <c>default</c>, and its heartbeats are repeated without a list.</summary>
     private static Task<RaftGroup[]> AddManyGroupsAsync(TestCluster cluster) => Task.WhenAll(
         from member in cluster.Members
         from number in Enumerable.Range(1, SharedHeartbeats.ManyGroups - 1)

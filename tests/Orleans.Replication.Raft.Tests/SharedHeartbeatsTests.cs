@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Microsoft.Extensions.Time.Testing;
 using Orleans.Replication.Raft.Tests.Cluster;
 using Orleans.Replication.Raft.Tests.DotNextFaults;
 using Orleans.Replication.Raft.Tests.Members;
@@ -12,10 +13,9 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
     private static readonly TimeSpan Long = TimeSpan.FromDays(1);
 
     private readonly TestNetwork _network = new();
-    private readonly PatientClock _clock = new();
     private readonly SharedHeartbeats _heartbeats;
 
-    public SharedHeartbeatsTests() => _heartbeats = new(ScriptedPeer.Connect(_network.Dialler("me", "raft")), () => 1, _clock);
+    public SharedHeartbeatsTests() => _heartbeats = new(ScriptedPeer.Connect(_network.Dialler("me", "raft")), () => SharedHeartbeats.ManyGroups, TimeProvider.System);
 
     public ValueTask DisposeAsync() => _heartbeats.DisposeAsync();
 
@@ -41,11 +41,58 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
     {
         await using var cluster = await TestCluster.StartAsync(1);
         var engine = (DotNextEngine)cluster.Leader.Group.Replica!.Engine;
-        _heartbeats.Watch(new ElectionTimer(engine), Long);
-        await Eventually.TrueAsync("the first check", () => !_clock.Timers.IsEmpty);
+        _heartbeats.Watch(new ElectionTimer(engine), new(TimeProvider.System), Long);
+        await Task.Delay(100);
 
-        _heartbeats.Watch(new ElectionTimer(engine), TimeSpan.FromSeconds(3));
-        await Eventually.TrueAsync("an earlier check", () => _clock.Timers.Any(timer => timer <= TimeSpan.FromSeconds(1)));
+        var series = new HeartbeatSeries(TimeProvider.System);
+        _heartbeats.Watch(new ElectionTimer(engine), series, TimeSpan.FromMilliseconds(300));
+        await Eventually.TrueAsync("the heartbeats to count as lost", () => !series.TryExtend(series.Last));
+    }
+
+    [Fact]
+    public async Task A_leader_repeats_a_list_until_a_group_changes()
+    {
+        var repeats = new ConcurrentQueue<bool>();
+        await using var peer = new ScriptedVoter(_network, "peer", request =>
+        {
+            repeats.Enqueue(request.Heartbeats.Repeat);
+            return new() { Result = 1 };
+        });
+        _heartbeats.Add(Member("group", TimeSpan.FromMilliseconds(600)));
+        await Eventually.TrueAsync("a repetition", () => repeats.LastOrDefault());
+        repeats.Clear();
+        _heartbeats.OnChanged();
+        await Eventually.TrueAsync("a list, and then a repetition", () => repeats.Contains(false) && repeats.Last());
+    }
+
+    [Fact]
+    public async Task S9_A_refused_repetition_does_not_extend_the_lease()
+    {
+        await using var peer = new ScriptedVoter(_network, "peer", _ => new() { Result = 1, PromiseTicks = 1 });
+        var member = Member("group", TimeSpan.FromMilliseconds(600));
+        _heartbeats.Add(member);
+        await Eventually.TrueAsync("a confirmation", () => member.ConfirmedIn(1) != Confirmation.None);
+        peer.Become(_ => new() { RefusedGroups = { "group" } });
+        var refusing = TimeSpan.FromSeconds(1);
+        await Task.Delay(refusing * 1.1);
+        var (age, _) = member.ConfirmedIn(1);
+        Assert.True(age >= refusing);
+    }
+
+    [Fact]
+    public void S9_A_repetition_either_prevents_a_vote_or_is_refused()
+    {
+        var time = new FakeTimeProvider();
+        var promise = new VotePromise(new() { Voters = [], Tables = [] }, time);
+        foreach (var arrivesFirst in (bool[])[true, false])
+        {
+            var series = new HeartbeatSeries(time);
+            time.Advance(promise.Renew(term: 1, series) * 2);
+            if (arrivesFirst)
+                Assert.True(series.TryExtend(series.Now));
+            Assert.Equal(arrivesFirst, promise.Binds);
+            Assert.False(series.TryExtend(series.Now));
+        }
     }
 
     private static PeerMember Member(string group, TimeSpan electionTimeout) => new(
@@ -56,18 +103,5 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
         snapshots: null!,
         elections: null,
         replication: null,
-        TimeProvider.System);
-
-    /// <summary>The real clock, but its long timers never end. So a loop that waits for the next heartbeat of a group with a long election timeout only continues when it is woken.</summary>
-    private sealed class PatientClock : TimeProvider
-    {
-        /// <summary>The times of all timers so far.</summary>
-        public ConcurrentQueue<TimeSpan> Timers { get; } = [];
-
-        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
-        {
-            Timers.Enqueue(dueTime);
-            return base.CreateTimer(callback, state, dueTime < TimeSpan.FromSeconds(10) ? dueTime : Timeout.InfiniteTimeSpan, period);
-        }
-    }
+        LeaseClock.Of(TimeProvider.System));
 }

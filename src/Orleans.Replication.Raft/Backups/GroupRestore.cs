@@ -161,12 +161,12 @@ internal static class RestoredSet
 
 /// <summary>
 /// Identifies the history of a group. A group gets its first incarnation when it is founded (<see cref="Genesis"/>). It gets a new one when it is restored from a backup, or
-/// recovered from one survivor, because later votes and acknowledged writes are then lost. Members report their incarnation in every Hello. Members with another incarnation are
+/// recovered from one survivor, because later votes and acknowledged writes are then lost. Members report their incarnation whenever they open a channel. Members with another incarnation are
 /// refused before any other message is read (SAFETY 13). Otherwise, they could win an election with their longer logs, and bring back lost data or mix the two histories.
 /// </summary>
 internal static class Incarnation
 {
-    /// <summary>The value that a member without history sends in its Hello. The member gets the group's incarnation when it is admitted.</summary>
+    /// <summary>The value that a member without history sends. The member gets the group's incarnation when it is admitted.</summary>
     public const string Unknown = "?";
 
     private const int MaxChars = 64;
@@ -184,9 +184,9 @@ internal static class Incarnation
     /// <summary>True if an incarnation can have this name.</summary>
     public static bool IsName(string name) => name.Length is > 0 and <= MaxChars && name.All(c => char.IsAsciiLetterOrDigit(c) || c == '-');
 
-    /// <summary>Checks the incarnation in a peer's Hello.</summary>
+    /// <summary>Checks the incarnation of a peer's channel.</summary>
     /// <param name="own">This member's incarnation; null if it has no history.</param>
-    /// <param name="said">The incarnation in the Hello.</param>
+    /// <param name="said">The incarnation that the peer has sent.</param>
     /// <param name="asksOnly">True for a connection on which a peer only sends requests and proposals, and no log entries or votes.</param>
     public static bool IsSame(string? own, string said, bool asksOnly) => own is null || own == said || (asksOnly && said == Unknown);
 }

@@ -311,6 +311,10 @@ internal sealed partial class DotNextEngine
             await RevertToNormalModeAsync(cancellationToken).ConfigureAwait(false);
         else
             await EnableStandbyModeAsync(cancellationToken).ConfigureAwait(false);
+
+        // The engine may have a new timer, which is not paused.
+        _electionTimer.Resume();
+        EndRepetitions();
     }
 
     /// <summary>Call this after entries of a leader were appended. If the configuration has changed, it must be used before the entries are acknowledged.</summary>

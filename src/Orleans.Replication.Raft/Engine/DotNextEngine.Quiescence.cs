@@ -3,11 +3,11 @@ namespace Orleans.Replication.Raft;
 /// <content>
 /// Quiescence, as in CockroachDB: a quiescent group sends no heartbeats of its own. Instead, its leader is listed in the <see cref="SharedHeartbeats"/> to each member. For a follower, both kinds of
 /// heartbeats have the same effect: it does not start an election, and does not vote for others. The group wakes with a linearizable read, and when a member does not answer. A write wakes it only
-/// on a member with few groups (<see cref="SharedHeartbeats.ServesBusyGroups"/>).
+/// on a member with few groups (<see cref="SharedHeartbeats.HasManyGroups"/>).
 /// </content>
 internal sealed partial class DotNextEngine
 {
-    /// <summary>How often a quiescent group sends its own heartbeats, in addition to the shared ones. They contain clocks and disk alarms.</summary>
+    /// <summary>How often a quiescent group sends its own heartbeats, in addition to the shared ones. They contain clocks and disk alarms. All groups send them together.</summary>
     private static readonly TimeSpan OwnHeartbeatInterval = TimeSpan.FromSeconds(10);
 
     private readonly SharedHeartbeats _heartbeats;
@@ -43,6 +43,8 @@ internal sealed partial class DotNextEngine
 
         if (!isSettled && Array.TrueForAll(_others, member => member.Log.HasEverything(current.Term)))
             Volatile.Write(ref _settledIndex, last);
+        else if (!isSettled)
+            _heartbeats.OnChanged();
         return new Heartbeat { Group = _options.Name, Term = current.Term, CommitIndex = CommitIndex };
     }
 
@@ -66,37 +68,51 @@ internal sealed partial class DotNextEngine
         // A caller may have used the group after the first check, and before it could see that the group is quiescent.
         if (!MayQuiesce())
             Wake();
-        await current.Ended.WaitAsync(OwnHeartbeatInterval, CoalescedTime.Of(_time), cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await current.Ended.WaitAsync(CoalescedTime.UntilNextTick(OwnHeartbeatInterval), _time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (cancellationToken.IsCancellationRequested)
             Wake();
         cancellationToken.ThrowIfCancellationRequested();
     }
 
     /// <inheritdoc/>
-    public void Wake() => Interlocked.Exchange(ref _quiescence, null)?.End();
+    public void Wake()
+    {
+        if (Interlocked.Exchange(ref _quiescence, null) is not { } ended)
+            return;
+        _heartbeats.OnChanged();
+        ended.End();
+    }
 
     /// <inheritdoc/>
-    public TimeSpan? HandleSharedHeartbeat(string leader, long term, long commitIndex)
+    public TimeSpan? HandleSharedHeartbeat(string leader, Heartbeat heartbeat, HeartbeatSeries series)
     {
-        if (!Follows(leader, term))
+        var term = heartbeat.Term;
+        if (!Follows(leader, term) || _promise.NeedsDisk)
             return null;
 
         // The engine does not see these heartbeats. So its election timer is paused, until there are no more of them.
-        var arrivedAt = _freshness.Now;
+        _heartbeats.Watch(_electionTimer, series, _options.MinElectionTimeout);
         if (!_electionTimer.TryPause())
             return null;
-        _heartbeats.Watch(_electionTimer, _options.MinElectionTimeout);
 
         // A vote may change the term at the same moment. If it does so before the second check, the heartbeat is refused. If it does so later, the promise prevents the vote (SAFETY S9).
-        var promise = _promise.Renew(term);
+        var promise = _promise.Renew(term, series);
         Interlocked.MemoryBarrier();
         if (!Follows(leader, term))
             return null;
-        _freshness.Heard(arrivedAt, commitIndex, AppliedIndex);
+        _freshness.Heard(series, heartbeat.CommitIndex, AppliedIndex);
         return promise;
     }
 
-    private bool Follows(string leader, long term) => _health.Fault is null && term != Volatile.Read(ref _endedTerm) && _mayFollow && Term == term && Leader?.Peer.Id == leader;
+    /// <summary>Called after a change that shared heartbeats must not ignore, on the leader and on followers. Their next message contains the list of groups again.</summary>
+    private void EndRepetitions()
+    {
+        _promise.EndSeries();
+        _heartbeats.OnChanged();
+    }
+
+    private bool Follows(string leader, long term) =>
+        _health.Fault is null && !_stopping.IsCancellationRequested && term != Volatile.Read(ref _endedTerm) && _mayFollow && Term == term && Leader?.Peer.Id == leader;
 
     /// <summary>
     /// True if this member is the leader, and a majority has confirmed that a short time ago. Then no other member may start an election. The engine has the same rule, but does not know of shared
@@ -124,7 +140,7 @@ internal sealed partial class DotNextEngine
             && _others.All(member => member.HasAnsweredWithin(_options.MinElectionTimeout) && member.Log.IsFlowing(term));
     }
 
-    /// <summary>The time from the last use of a group to its next use.</summary>
+    /// <summary>A time in which the group only needs shared heartbeats.</summary>
     private sealed class Quiescence(long term)
     {
         private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -33,7 +33,7 @@ internal sealed partial class DotNextEngine
         {
             // The transport may call this method on the thread that receives the messages of all groups. Only log entries may be handled on that thread, because another thread
             // writes them. Other requests continue on the thread pool.
-            if (request.KindCase != RaftRequest.KindOneofCase.Append)
+            if (request.KindCase != RaftRequest.KindOneofCase.Append || _promise.NeedsDisk)
                 await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
             var response = request.KindCase switch
             {
@@ -193,6 +193,7 @@ internal sealed partial class DotNextEngine
         var result = await AppendEntriesAsync(
             MemberIds.Of(sender), term, new NoEntries(), prevLogIndex: 0, prevLogTerm: 0, CommitLater, EngineVersion,
             cancellationToken).ConfigureAwait(false);
+        _promise.EndSeries(); // The engine has resumed its election timer, and a repetition would not pause it again.
         return result.Term <= term && result.Value.Result != HeartbeatResult.Rejected;
     }
 

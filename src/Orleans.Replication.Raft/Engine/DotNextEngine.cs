@@ -65,6 +65,7 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
         AuditTrail = (IPersistentState)(object)_log;
         snapshots.Used = _log.ForgetBeforeSnapshot;
         base.LeaderChanged += (_, _) => LeadershipChanged?.Invoke();
+        LeadershipChanged += EndRepetitions;
         health.Failed += StandAside;
     }
 
@@ -136,6 +137,9 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
         if (_stopping.IsCancellationRequested)
             return;
         await _stopping.CancelAsync().ConfigureAwait(false);
+
+        // A replica that is opened again only waits for one promise before it votes. So no repetition may renew the promises of this one (SAFETY S9).
+        EndRepetitions();
         await base.StopAsync(cancellationToken).ConfigureAwait(false);
         await Task.WhenAll([_watching, _standingAside, _beating, _recovering, .. _removals]).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
@@ -158,7 +162,9 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
             throw;
         }
 
-        if (!_heartbeats.ServesBusyGroups)
+        if (_heartbeats.HasManyGroups)
+            _heartbeats.OnChanged();
+        else
             Use();
         foreach (var member in _others)
             member.Log.SendEntries();
@@ -383,6 +389,7 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
 
     private async Task StandAsideAsync()
     {
+        EndRepetitions();
         try
         {
             await EnableStandbyModeAsync(_stopping.Token).ConfigureAwait(false);

@@ -127,7 +127,7 @@ internal interface IConsensusEngine : IAsyncDisposable
 
     /// <summary>Handles a heartbeat of a leader whose group is quiescent.</summary>
     /// <returns>How long this member will not vote; null if it does not follow this leader in this term.</returns>
-    TimeSpan? HandleSharedHeartbeat(string leader, long term, long commitIndex);
+    TimeSpan? HandleSharedHeartbeat(string leader, Heartbeat heartbeat, HeartbeatSeries series);
 
     /// <summary>The current configuration of this replica: the last one in its log, committed or not.</summary>
     LoggedConfiguration Configuration { get; }

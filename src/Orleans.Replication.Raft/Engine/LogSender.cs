@@ -5,7 +5,7 @@ namespace Orleans.Replication.Raft;
 
 /// <summary>
 /// Sends the leader's log to one member, with one message at a time. New entries are sent at once; entries that arrive meanwhile follow together in the next message. The engine
-/// only elects the leader and sends heartbeats. So a member that is slow or far behind delays nobody else (SAFETY S6, S7).
+/// only elects the leader and sends heartbeats. So a member that is slow or far behind delays no other member (SAFETY S6, S7).
 /// </summary>
 internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfers snapshots, IMemberOwner owner, TimeProvider time)
 {
@@ -206,7 +206,7 @@ internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfe
         }
     }
 
-    /// <summary>Starts or continues the transfer of a snapshot, if the log does not contain the next entry any more. Does not wait, because the snapshot has its own connection.</summary>
+    /// <summary>Starts or continues the transfer of a snapshot, if the log does not contain the next entry any more. Does not wait, because snapshots have their own connection.</summary>
     private void SendSnapshot(long term, long minIndex) => snapshots.Ensure(term, minIndex, index =>
     {
         Acknowledge(term, index, toldCommit: 0);

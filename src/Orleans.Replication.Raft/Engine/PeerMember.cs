@@ -76,6 +76,9 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     /// <summary>The last message that this member has accepted: the leader's term, the time of sending, and the member's promise.</summary>
     private (long Term, long SentAt, TimeSpan Promise)? _confirmed;
 
+    /// <summary>The last shared heartbeat that this member has accepted, with its repetitions.</summary>
+    private (long Term, HeartbeatSeries Series, TimeSpan Promise)? _shared;
+
     /// <summary>The wall clock time in the member's last answer, and when the answer arrived.</summary>
     private (DateTimeOffset Time, long At)? _clock;
 
@@ -111,9 +114,6 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     /// <inheritdoc cref="RaftOptions.MinElectionTimeout"/>
     public TimeSpan MinElectionTimeout => _options.MinElectionTimeout;
 
-    /// <summary>The current time of the clock for leases.</summary>
-    public long LeaseTime => _leaseClock.GetTimestamp();
-
     public EndPoint EndPoint { get; }
 
     public ClusterMemberId Id => _id;
@@ -141,7 +141,13 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     public bool IsFilledByState => Volatile.Read(ref _isFilledByState);
 
     /// <summary>True if the member has answered any request within the given time.</summary>
-    public bool HasAnsweredWithin(TimeSpan time) => Environment.TickCount64 - Volatile.Read(ref _answeredAt) is >= 0 and var ago && ago <= time.TotalMilliseconds;
+    public bool HasAnsweredWithin(TimeSpan time)
+    {
+        if (Environment.TickCount64 - Volatile.Read(ref _answeredAt) is >= 0 and var ago && ago <= time.TotalMilliseconds)
+            return true;
+        lock (_gate)
+            return _shared?.Series.Age <= time;
+    }
 
     ref IRaftClusterMember.ReplicationState IRaftClusterMember.State => ref _state;
 
@@ -149,10 +155,15 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     public Confirmation ConfirmedIn(long term)
     {
         lock (_gate)
-            return _confirmed is { } last && last.Term == term ? new(_leaseClock.GetElapsedTime(last.SentAt), last.Promise) : Confirmation.None;
+        {
+            var newest = _confirmed?.Term == term ? _confirmed : null;
+            if (_shared is { } shared && shared.Term == term && !(newest?.SentAt > shared.Series.Last))
+                newest = (term, shared.Series.Last, shared.Promise);
+            return newest is { } last ? new(_leaseClock.GetElapsedTime(last.SentAt), last.Promise) : Confirmation.None;
+        }
     }
 
-    /// <summary>True if this member has accepted a message that the leader of this term sent after the given time, by the clock for leases.</summary>
+    /// <summary>True if this member has accepted a message that the leader of this term sent after the given time, by the clock for leases. Shared heartbeats do not count.</summary>
     public bool HasConfirmedSince(long term, long time)
     {
         lock (_gate)
@@ -232,10 +243,11 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     public void Wake() => _owner.Wake();
 
     /// <summary>Called when the member has accepted the group's heartbeat in a message of <see cref="SharedHeartbeats"/>.</summary>
-    public void OnSharedHeartbeat(long term, long sentAt, RaftResponse response)
+    public void OnSharedHeartbeat(long term, HeartbeatSeries series, RaftResponse response)
     {
         OnAnswer(response);
-        Confirm(term, sentAt, response);
+        lock (_gate)
+            _shared = (term, series, new TimeSpan(response.PromiseTicks));
     }
 
     /// <summary>Not used: <see cref="LogSender"/> sends the snapshots.</summary>

@@ -1,212 +1,197 @@
-using System.Runtime.InteropServices;
-
 namespace Orleans.Replication.Raft;
 
 /// <summary>
-/// Sends the heartbeats of all quiescent groups that this member leads (<see cref="IMemberOwner.QuiesceAsync"/>). One message to a peer contains the heartbeats of all these groups, so many idle groups
-/// cost little more than one. For the quiescent groups that this member follows, one timer replaces the election timers of all groups.
+/// Sends the heartbeats of all quiescent groups that this member leads (<see cref="IMemberOwner.QuiesceAsync"/>). One message to a peer lists all these groups. While none of them changes, the next
+/// messages only repeat that list (<see cref="HeartbeatSeries"/>). So many idle groups cost little more than one. For the quiescent groups that this member follows, the same timer replaces their
+/// election timers.
 /// </summary>
-internal sealed class SharedHeartbeats(PeerConnections connections, Func<int> countGroups, TimeProvider time) : IAsyncDisposable
+internal sealed class SharedHeartbeats : IAsyncDisposable
 {
-    /// <summary>See <see cref="ServesBusyGroups"/>.</summary>
+    /// <summary>See <see cref="HasManyGroups"/>.</summary>
     public const int ManyGroups = 4;
 
+    private readonly PeerConnections _connections;
+    private readonly Func<int> _countGroups;
+    private readonly TimeProvider _time;
+    private readonly ITimer _timer;
     private readonly Lock _gate = new();
 
     /// <summary>By member id. The log of another group may have another address of the same member.</summary>
     private readonly Dictionary<string, PeerHeartbeats> _peers = [];
-    private readonly CancellationTokenSource _stopping = new();
 
-    /// <summary>The paused election timers, each with the time of its group's last heartbeat.</summary>
-    private readonly Dictionary<ElectionTimer, (long HeardAt, TimeSpan ElectionTimeout)> _paused = [];
-    private Task _watching = Task.CompletedTask;
-    private TaskCompletionSource _added = NewSignal();
-    private bool _isWatching;
+    /// <summary>The paused election timers, each with the heartbeats that keep it paused.</summary>
+    private readonly Dictionary<ElectionTimer, (HeartbeatSeries Series, TimeSpan ElectionTimeout)> _paused = [];
+    private long _changes;
+    private bool _isDisposed;
+
+    public SharedHeartbeats(PeerConnections connections, Func<int> countGroups, TimeProvider time) =>
+        (_connections, _countGroups, _time, _timer) = (connections, countGroups, time, time.CreateTimer(_ => Tick(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan));
 
     /// <summary>
-    /// True if groups stay quiescent during writes, because this member has many groups. With few groups, their own heartbeats cost little, and followers detect a lost leader about two heartbeats
-    /// earlier.
+    /// True if groups stay quiescent during writes, and unchanged lists are not sent again. With few groups, that would save little. And with a group's own heartbeats, followers detect a lost
+    /// leader about two heartbeats earlier.
     /// </summary>
-    public bool ServesBusyGroups => countGroups() >= ManyGroups;
+    public bool HasManyGroups => _countGroups() >= ManyGroups;
 
     /// <summary>Sends heartbeats to a member from now on, until its group is not quiescent any more.</summary>
     public void Add(PeerMember member)
     {
         lock (_gate)
         {
-            if (_stopping.IsCancellationRequested)
+            if (_isDisposed)
                 return;
             if (!_peers.TryGetValue(member.Peer.Id, out var peer))
-                _peers[member.Peer.Id] = peer = new PeerHeartbeats(new RaftChannel(connections.CreateChannel(member.Peer, Purpose.Heartbeats, () => new())), time, _stopping.Token);
+                _peers[member.Peer.Id] = peer = new PeerHeartbeats(this, new RaftChannel(_connections.CreateChannel(member.Peer, Purpose.Heartbeats, () => new())));
             peer.Add(member);
+            OnChanged();
+            _timer.Change(TimeSpan.Zero, Timeout.InfiniteTimeSpan);
         }
     }
 
-    /// <summary>Call this for each heartbeat that a follower receives, after its election timer was paused. Resumes the timer when there are no more heartbeats.</summary>
-    public void Watch(ElectionTimer timer, TimeSpan electionTimeout)
+    /// <summary>Call this after the result of <see cref="IMemberOwner.NextSharedHeartbeat"/> may have changed. The next messages then ask each group again.</summary>
+    public void OnChanged() => Interlocked.Increment(ref _changes);
+
+    /// <summary>Call this for each heartbeat that a follower receives, before it pauses its election timer. Resumes the timer when there are no more heartbeats.</summary>
+    public void Watch(ElectionTimer timer, HeartbeatSeries series, TimeSpan electionTimeout)
     {
         lock (_gate)
         {
-            CollectionsMarshal.GetValueRefOrAddDefault(_paused, timer, out var isWatched) = (time.GetTimestamp(), electionTimeout);
-            if (isWatched || _stopping.IsCancellationRequested)
-                return;
-            _added.TrySetResult();
-            if (_isWatching)
-                return;
-            _isWatching = true;
-            _watching = WatchAsync();
+            if (!_paused.TryGetValue(timer, out var before) || before.ElectionTimeout != electionTimeout)
+                _timer.Change(TimeSpan.Zero, Timeout.InfiniteTimeSpan);
+            _paused[timer] = (series, electionTimeout);
         }
-    }
-
-    /// <summary>Passes the heartbeats of a peer to their groups.</summary>
-    public static RaftResponse Answer(string peer, Heartbeats heartbeats, Func<string, GroupReplica?> findGroup, TimeProvider time)
-    {
-        var response = new RaftResponse { PromiseTicks = long.MaxValue };
-        foreach (var heartbeat in heartbeats.Groups)
-        {
-            if (findGroup(heartbeat.Group)?.Engine.HandleSharedHeartbeat(peer, heartbeat.Term, heartbeat.CommitIndex) is { } promise)
-                response.PromiseTicks = Math.Min(response.PromiseTicks, promise.Ticks);
-            else
-                response.RefusedGroups.Add(heartbeat.Group);
-        }
-
-        response.ClockTicks = time.GetUtcNow().UtcTicks;
-        return response;
     }
 
     public async ValueTask DisposeAsync()
     {
-        List<PeerHeartbeats> peers;
+        lock (_gate)
+            _isDisposed = true;
+        await _timer.DisposeAsync().ConfigureAwait(false);
+        foreach (var peer in _peers.Values)
+            await peer.DisposeAsync().ConfigureAwait(false);
+    }
+
+    private static TimeSpan Min(TimeSpan a, TimeSpan b) => a < b ? a : b;
+
+    private void Tick()
+    {
+        PeerHeartbeats[] peers;
         lock (_gate)
         {
-            _stopping.Cancel();
             peers = [.. _peers.Values];
-        }
-
-        await _watching.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        foreach (var peer in peers)
-            await peer.DisposeAsync().ConfigureAwait(false);
-        _stopping.Dispose();
-    }
-
-    private static TaskCompletionSource NewSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-    /// <summary>Waits until the next heartbeat is due, or until a group was added. Its election timeout may be shorter.</summary>
-    private static async Task WaitAsync(Task added, TimeSpan electionTimeout, TimeProvider time, CancellationToken stopping)
-    {
-        await added.WaitAsync(CoalescedTime.UntilNextTick(electionTimeout * ClusterTiming.HeartbeatPart), time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        stopping.ThrowIfCancellationRequested();
-    }
-
-    private async Task WatchAsync()
-    {
-        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        while (FindShortestTimeout() is { } shortest)
-        {
-            await WaitAsync(_added.Task, shortest, time, _stopping.Token).ConfigureAwait(false);
-            var now = time.GetTimestamp();
-            List<ElectionTimer> lost;
-            lock (_gate)
+            var shortest = peers.Aggregate(TimeSpan.MaxValue, (others, peer) => Min(others, peer.ShortestTimeout));
+            foreach (var (timer, (series, electionTimeout)) in _paused)
             {
-                lost = [.. _paused.Where(paused => time.GetElapsedTime(paused.Value.HeardAt, now) > paused.Value.ElectionTimeout / 2).Select(paused => paused.Key)];
-                lost.ForEach(timer => _paused.Remove(timer));
+                shortest = Min(shortest, electionTimeout);
+                if (series.Age > electionTimeout / 2 && _paused.Remove(timer))
+                {
+                    // A repetition would not pause the timer again.
+                    series.End();
+                    timer.Resume();
+                }
             }
 
-            // Remove a timer before it runs. If a heartbeat arrives in between, it adds the timer again.
-            lost.ForEach(timer => timer.Resume());
+            if (shortest < TimeSpan.MaxValue)
+                _timer.Change(CoalescedTime.UntilNextTick(shortest * ClusterTiming.HeartbeatPart), Timeout.InfiniteTimeSpan);
         }
+
+        foreach (var peer in peers)
+            peer.Send();
     }
 
-    /// <returns>Null if no timer is paused. Then the watch ends.</returns>
-    private TimeSpan? FindShortestTimeout()
+    /// <summary>The heartbeats to one peer, one message at a time.</summary>
+    private sealed class PeerHeartbeats(SharedHeartbeats all, RaftChannel channel) : IAsyncDisposable
     {
-        lock (_gate)
-        {
-            _added = NewSignal();
-            _isWatching = _paused.Count > 0;
-            return _isWatching ? _paused.Values.Min(paused => paused.ElectionTimeout) : null;
-        }
-    }
-
-    /// <summary>The heartbeats to one peer.</summary>
-    private sealed class PeerHeartbeats(RaftChannel channel, TimeProvider time, CancellationToken stopping) : IAsyncDisposable
-    {
-        private readonly Lock _gate = new();
         private readonly HashSet<PeerMember> _members = [];
-        private Task _running = Task.CompletedTask;
-        private TaskCompletionSource _added = NewSignal();
-        private bool _isRunning;
+        private int _isSending;
+
+        /// <summary>The last list that the peer has answered, with the number of changes before it was made.</summary>
+        private (HeartbeatSeries Series, long Changes)? _repeatable;
+
+        /// <summary>The shortest election timeout of the groups; <see cref="TimeSpan.MaxValue"/> if there are none.</summary>
+        public TimeSpan ShortestTimeout { get; private set; } = TimeSpan.MaxValue;
 
         public void Add(PeerMember member)
         {
-            lock (_gate)
-            {
-                _members.Add(member);
-                _added.TrySetResult();
-                if (_isRunning)
-                    return;
-                _isRunning = true;
-                _running = RunAsync();
-            }
+            _members.Add(member);
+            ShortestTimeout = Min(ShortestTimeout, member.MinElectionTimeout);
         }
 
-        public async ValueTask DisposeAsync()
+        /// <summary>Sends the next message, unless the last one has no answer yet. It ends when the channel is disposed.</summary>
+        public void Send()
         {
-            await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            await channel.DisposeAsync().ConfigureAwait(false);
+            if (ShortestTimeout < TimeSpan.MaxValue && Interlocked.Exchange(ref _isSending, 1) == 0)
+                _ = SendAsync();
         }
 
-        private async Task RunAsync()
-        {
-            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-            while (FindQuiescent() is { Count: > 0 } members)
-            {
-                var shortest = members.Min(member => member.Member.MinElectionTimeout);
-                await SendAsync(members, shortest).ConfigureAwait(false);
-                await WaitAsync(_added.Task, shortest, time, stopping).ConfigureAwait(false);
-            }
-        }
+        public ValueTask DisposeAsync() => channel.DisposeAsync();
 
-        /// <summary>Returns the members whose groups are still quiescent, with their heartbeats. If there are none, the loop ends.</summary>
-        private List<(PeerMember Member, Heartbeat Heartbeat)> FindQuiescent()
+        private async Task SendAsync()
         {
-            lock (_gate)
-            {
-                _added = NewSignal();
-                var quiescent = new List<(PeerMember, Heartbeat)>(_members.Count);
-                _members.RemoveWhere(member =>
-                {
-                    if (member.NextSharedHeartbeat() is not { } heartbeat)
-                        return true;
-                    quiescent.Add((member, heartbeat));
-                    return false;
-                });
-                _isRunning = quiescent.Count > 0;
-                return quiescent;
-            }
-        }
-
-        private async Task SendAsync(List<(PeerMember Member, Heartbeat Heartbeat)> members, TimeSpan timeout)
-        {
-            var heartbeats = new Heartbeats { Groups = { members.ConvertAll(member => member.Heartbeat) } };
             try
             {
-                // The clock is read before sending, as for every message that can extend a lease (SAFETY S9).
-                var sentAt = members[0].Member.LeaseTime;
-                var response = await channel.CallAsync(new RaftRequest { Heartbeats = heartbeats }, timeout, stopping).ConfigureAwait(false);
-                foreach (var (member, heartbeat) in members)
-                {
-                    if (response.RefusedGroups.Contains(heartbeat.Group))
-                        member.Wake();
-                    else
-                        member.OnSharedHeartbeat(heartbeat.Term, sentAt, response);
-                }
+                if (!await TryRepeatAsync().ConfigureAwait(false))
+                    await SendListAsync().ConfigureAwait(false);
             }
-            catch (Exception) when (!stopping.IsCancellationRequested)
+            catch (Exception)
             {
                 // Each group sends its own heartbeats again, and finds out what is wrong.
-                foreach (var (member, _) in members)
+                _repeatable = null;
+                FindQuiescent().ForEach(quiescent => quiescent.Member.Wake());
+            }
+            finally
+            {
+                Volatile.Write(ref _isSending, 0);
+            }
+        }
+
+        private async ValueTask<bool> TryRepeatAsync()
+        {
+            if (_repeatable is not var (series, changes) || changes != Volatile.Read(ref all._changes) || !all.HasManyGroups)
+                return false;
+
+            // The clock is read before sending, as for every message that can extend a lease (SAFETY S9).
+            var sentAt = series.Now;
+            var response = await channel.CallAsync(new() { Heartbeats = new() { Repeat = true } }, ShortestTimeout, CancellationToken.None).ConfigureAwait(false);
+            return response.Result == 1 && series.TryExtend(sentAt);
+        }
+
+        private async Task SendListAsync()
+        {
+            _repeatable = null;
+            var changes = Volatile.Read(ref all._changes);
+            if (FindQuiescent() is not { Count: > 0 } members)
+                return;
+            var series = new HeartbeatSeries(LeaseClock.Of(all._time));
+            var heartbeats = new Heartbeats { Groups = { members.ConvertAll(member => member.Heartbeat) } };
+            var response = await channel.CallAsync(new() { Heartbeats = heartbeats }, ShortestTimeout, CancellationToken.None).ConfigureAwait(false);
+            foreach (var (member, heartbeat) in members)
+            {
+                if (response.RefusedGroups.Contains(heartbeat.Group))
                     member.Wake();
+                else
+                    member.OnSharedHeartbeat(heartbeat.Term, series, response);
+            }
+
+            _repeatable = (series, changes);
+        }
+
+        /// <summary>Returns the members whose groups are still quiescent, with their heartbeats. Removes the others.</summary>
+        private List<(PeerMember Member, Heartbeat Heartbeat)> FindQuiescent()
+        {
+            lock (all._gate)
+            {
+                var quiescent = new List<(PeerMember Member, Heartbeat)>(_members.Count);
+                foreach (var member in _members)
+                {
+                    if (member.NextSharedHeartbeat() is { } heartbeat)
+                        quiescent.Add((member, heartbeat));
+                    else
+                        _members.Remove(member);
+                }
+
+                ShortestTimeout = quiescent.Aggregate(TimeSpan.MaxValue, (others, one) => Min(others, one.Member.MinElectionTimeout));
+                return quiescent;
             }
         }
     }

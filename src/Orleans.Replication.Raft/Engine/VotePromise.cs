@@ -36,6 +36,9 @@ internal sealed class VotePromise
     private long _leaderTerm;
     private Reservation? _reservation;
 
+    /// <summary>The heartbeats whose repetitions renew the last promise, with the length of that promise.</summary>
+    private (HeartbeatSeries Series, TimeSpan Length)? _repeated;
+
     /// <param name="options">The group's options.</param>
     /// <param name="clock">The clock for leases.</param>
     /// <param name="path">The file that stores the length of the promise. Null keeps it in memory only.</param>
@@ -48,19 +51,31 @@ internal sealed class VotePromise
         _boundUntil = After(_recorded > TimeSpan.Zero ? _recorded : options.MinElectionTimeout);
     }
 
-    /// <summary>True while a promise is valid, so that this member may not vote.</summary>
-    public bool Binds => _clock.GetTimestamp() < Volatile.Read(ref _boundUntil);
+    /// <summary>True while a promise is valid, so that this member may not vote. Also ends the series of heartbeats, which could otherwise renew the promise after a vote.</summary>
+    public bool Binds
+    {
+        get
+        {
+            EndSeries();
+            return _clock.GetTimestamp() < Volatile.Read(ref _boundUntil);
+        }
+    }
+
+    /// <summary>True if the next <see cref="Renew"/> may write to disk.</summary>
+    public bool NeedsDisk => _options.MinElectionTimeout != _recorded;
 
     /// <summary>While leadership is transferred: the only candidate that this member may vote for, in spite of its promise. Otherwise null.</summary>
     public string? ReservedFor => Volatile.Read(ref _reservation) is { } last && _clock.GetTimestamp() < last.Until ? last.Candidate : null;
 
     /// <summary>Renews the promise, because a message of a leader has arrived.</summary>
     /// <param name="term">The leader's term.</param>
+    /// <param name="series">For a shared heartbeat: its repetitions, which renew the promise too.</param>
     /// <returns>The length of the new promise.</returns>
-    public TimeSpan Renew(long term)
+    public TimeSpan Renew(long term, HeartbeatSeries? series = null)
     {
         lock (_gate)
         {
+            EndSeries();
             if (term > _leaderTerm)
             {
                 _leaderTerm = term;
@@ -73,7 +88,21 @@ internal sealed class VotePromise
             if (length > _recorded || (length < _recorded && After(length) >= _boundUntil))
                 length = Record(length);
             Volatile.Write(ref _boundUntil, Math.Max(_boundUntil, After(length)));
+            _repeated = series is null ? null : (series, length);
             return length;
+        }
+    }
+
+    /// <summary>Refuses further repetitions of the last shared heartbeat. The promise of the last repetition stays valid.</summary>
+    public void EndSeries()
+    {
+        lock (_gate)
+        {
+            if (_repeated is not var (series, length))
+                return;
+            series.End();
+            Volatile.Write(ref _boundUntil, Math.Max(_boundUntil, series.Last + TicksOf(length)));
+            _repeated = null;
         }
     }
 
@@ -91,7 +120,9 @@ internal sealed class VotePromise
         }
     }
 
-    private long After(TimeSpan length) => _clock.GetTimestamp() + (long)(length.TotalSeconds * _clock.TimestampFrequency);
+    private long After(TimeSpan length) => _clock.GetTimestamp() + TicksOf(length);
+
+    private long TicksOf(TimeSpan length) => (long)(length.TotalSeconds * _clock.TimestampFrequency);
 
     /// <returns>The length that may be promised. If the disk refuses the write, it is not longer than the length on disk.</returns>
     private TimeSpan Record(TimeSpan length)

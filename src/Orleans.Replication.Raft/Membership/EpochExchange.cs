@@ -12,6 +12,9 @@ internal sealed class EpochExchange(RaftGroupOptions options, GroupFolder folder
     /// <summary>How often a member without a leader sends its epoch. Its peers may refuse it because they know a later epoch, and then it must learn that.</summary>
     private static readonly TimeSpan IntervalWithoutLeader = TimeSpan.FromSeconds(5);
 
+    /// <summary>True if a peer has not answered the last announcement.</summary>
+    private volatile bool _mustRepeat;
+
     /// <summary>Runs until the token is cancelled.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
     {
@@ -41,7 +44,7 @@ internal sealed class EpochExchange(RaftGroupOptions options, GroupFolder folder
                 last = engine.LastIndex;
             }
 
-            if ((isNew || engine.Leader is null) && await AnnounceAsync(cancellationToken).ConfigureAwait(false) is { } loss)
+            if ((isNew || _mustRepeat || engine.Leader is null) && await AnnounceAsync(cancellationToken).ConfigureAwait(false) is { } loss)
                 health.Fail(loss, FaultKind.Damage);
         }
     }
@@ -52,6 +55,7 @@ internal sealed class EpochExchange(RaftGroupOptions options, GroupFolder folder
     {
         if (!folder.IsAdmitted)
             return null;
+        _mustRepeat = false;
         var losses = await Task.WhenAll(peers.Channels.Select(peer => AnnounceAsync(peer.Key, peer.Value, cancellationToken))).ConfigureAwait(false);
         return losses.FirstOrDefault(loss => loss is not null);
     }
@@ -91,7 +95,8 @@ internal sealed class EpochExchange(RaftGroupOptions options, GroupFolder folder
         }
         catch (PeerUnavailableException)
         {
-            // It learns the epoch with the next connection.
+            // An open channel does not send the epoch again.
+            _mustRepeat = true;
             return null;
         }
     }

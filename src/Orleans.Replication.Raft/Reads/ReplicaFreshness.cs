@@ -9,9 +9,10 @@ internal sealed class ReplicaFreshness(TimeProvider clock)
     private readonly Lock _gate = new();
     private (long At, long CommitIndex)? _awaited;
     private (long At, long CommitIndex)? _last;
+    private (HeartbeatSeries Series, long CommitIndex)? _repeated;
     private long? _freshAt;
 
-    /// <summary>The current time, for <see cref="Heard"/>.</summary>
+    /// <summary>The current time, for <see cref="Heard(long, long, long)"/>.</summary>
     public long Now => clock.GetTimestamp();
 
     /// <summary>Call this after a message of the leader was accepted.</summary>
@@ -25,6 +26,16 @@ internal sealed class ReplicaFreshness(TimeProvider clock)
             Settle(appliedIndex);
             _last = (at, commitIndex);
             _awaited ??= _last;
+        }
+    }
+
+    /// <summary>Call this after a shared heartbeat was accepted. Its repetitions count as messages with the same commit index.</summary>
+    public void Heard(HeartbeatSeries series, long commitIndex, long appliedIndex)
+    {
+        lock (_gate)
+        {
+            Heard(series.Last, commitIndex, appliedIndex);
+            _repeated = (series, commitIndex);
         }
     }
 
@@ -44,5 +55,7 @@ internal sealed class ReplicaFreshness(TimeProvider clock)
             (_freshAt, _last, _awaited) = (last.At, null, null);
         else if (_awaited is { } awaited && awaited.CommitIndex <= appliedIndex)
             (_freshAt, _awaited) = (awaited.At, _last);
+        if (_repeated is var (series, commitIndex) && commitIndex <= appliedIndex && !(_freshAt > series.Last))
+            _freshAt = series.Last;
     }
 }

@@ -132,7 +132,7 @@ internal sealed class SnapshotSender(
 }
 
 /// <summary>
-/// Sends snapshots to one member, one at a time. Uses its own connection, so that heartbeats are not delayed. Holds no lock of the log (SAFETY S6). Only a single part has a time
+/// Sends snapshots to one member, one at a time. Snapshots have their own connection, so that heartbeats are not delayed. Holds no lock of the log (SAFETY S6). Only a single part has a time
 /// limit (SAFETY S7). The snapshot, and the log after it, are kept until the member has caught up with the log.
 /// </summary>
 internal sealed partial class SnapshotTransfers(RaftGroupOptions options, SnapshotStore snapshots, RaftPeer peer, RaftChannel? channel, ILogger logger, TimeProvider time)
@@ -204,7 +204,7 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
         }
     }
 
-    /// <summary>Cancels the transfer, waits for its end, and closes the connection.</summary>
+    /// <summary>Cancels the transfer, waits for its end, and closes the channel.</summary>
     public async ValueTask DisposeAsync()
     {
         Cancel();

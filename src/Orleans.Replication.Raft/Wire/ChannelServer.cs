@@ -26,33 +26,41 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
     public async Task ServeAsync(ConnectionContext connection, string peer, CancellationToken cancellationToken)
     {
         using var closed = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, connection.ConnectionClosed);
-        if (await TryAcceptAsync(connection, peer, closed.Token).ConfigureAwait(false))
-            await new ServedConnection(this, peer).RunAsync(connection, closed).ConfigureAwait(false);
+        if (await AcceptAsync(connection, peer, closed.Token).ConfigureAwait(false) is (true, var first))
+            await new ServedConnection(this, peer).RunAsync(connection, first, closed).ConfigureAwait(false);
     }
 
-    /// <summary>Reads the Hello. A peer that belongs to no group can send only one small request, so that a removed member learns of its removal.</summary>
-    private async Task<bool> TryAcceptAsync(ConnectionContext connection, string peer, CancellationToken cancellationToken)
+    /// <summary>Reads the Hello. A peer that belongs to no group can send only small requests, for a short time. They are all refused, so that a removed member learns of its removal.</summary>
+    /// <returns>Whether the connection is accepted, and its first request if that was read already.</returns>
+    private async Task<(bool IsAccepted, ChannelRequest? First)> AcceptAsync(ConnectionContext connection, string peer, CancellationToken cancellationToken)
     {
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(HelloTimeout);
         var messages = new MessageStream(connection.Transport, WireVersion.OverheadBytes);
-        var refusal = Handshake.CheckConnection(await messages.ReadAsync(Hello.Parser, deadline.Token).ConfigureAwait(false), peer, clusterId);
-        var isNormal = false;
-        if (refusal is null)
+        if (Handshake.CheckConnection(await messages.ReadAsync(Hello.Parser, deadline.Token).ConfigureAwait(false), peer, clusterId) is { } refusal)
         {
-            if (isMember(peer))
-                return true;
-            if (await messages.ReadAsync(ChannelRequest.Parser, deadline.Token).ConfigureAwait(false) is not { Open: { } open } request)
-                return false;
-            var replica = findGroup(open.Group);
-            refusal = Handshake.RefuseNonMember(open, peer, replica);
-            (refusal.Id, isNormal) = (request.Id, replica is null);
+            await RefuseAsync(refusal, id: 0, isNormal: false).ConfigureAwait(false);
+            return default;
         }
 
-        refusals.Add(peer, refusal.Refused, isNormal);
-        messages.Write(refusal);
-        await messages.FlushAsync(deadline.Token).ConfigureAwait(false);
-        return false;
+        ChannelRequest? request = null;
+        while (!isMember(peer))
+        {
+            if (request?.Open is { } open && findGroup(open.Group) is var replica)
+                await RefuseAsync(Handshake.RefuseNonMember(open, peer, replica), request.Id, isNormal: replica is null).ConfigureAwait(false);
+            if ((request = await messages.ReadAsync(ChannelRequest.Parser, deadline.Token).ConfigureAwait(false)) is null)
+                return default;
+        }
+
+        return (true, request);
+
+        ValueTask RefuseAsync(ChannelResponse response, ulong id, bool isNormal)
+        {
+            refusals.Add(peer, response.Refused, isNormal);
+            response.Id = id;
+            messages.Write(response);
+            return messages.FlushAsync(deadline.Token);
+        }
     }
 
     /// <summary>One accepted connection.</summary>
@@ -60,6 +68,9 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
     {
         /// <summary>The maximum number of requests whose answers are not sent yet. Only a peer that does not read its answers reaches it.</summary>
         private const int MaxUnanswered = 64 << 10;
+
+        /// <summary>Limits the size of refusals, which quote the description of a channel.</summary>
+        private const int MaxOpenBytes = 2 << 10;
 
         private readonly ChannelServer _server;
         private readonly string _peer;
@@ -74,11 +85,11 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
         public ServedConnection(ChannelServer server, string peer) =>
             (_server, _peer, _outbox) = (server, peer, new(() => Volatile.Read(ref _unanswered) > 1, _ => Interlocked.Decrement(ref _unanswered) >= 0));
 
-        public async Task RunAsync(ConnectionContext connection, CancellationTokenSource closed)
+        public async Task RunAsync(ConnectionContext connection, ChannelRequest? first, CancellationTokenSource closed)
         {
             var messages = new MessageStream(connection.Transport, WireVersion.MaxMessageBytes);
-            Task[] loops = [_outbox.RunAsync(messages, closed.Token), ReceiveAsync(messages, closed.Token)];
-            var first = await Task.WhenAny(loops).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            Task[] loops = [_outbox.RunAsync(messages, closed.Token), ReceiveAsync(messages, first, closed.Token)];
+            var ended = await Task.WhenAny(loops).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
             connection.Abort();
             await closed.CancelAsync().ConfigureAwait(false);
             await Task.WhenAll(loops).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -86,12 +97,12 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
                 channel.Close();
             EndOne();
             await _ended.Task.ConfigureAwait(false);
-            await first.ConfigureAwait(false);
+            await ended.ConfigureAwait(false);
         }
 
-        private async Task ReceiveAsync(MessageStream messages, CancellationToken cancellationToken)
+        private async Task ReceiveAsync(MessageStream messages, ChannelRequest? first, CancellationToken cancellationToken)
         {
-            while (await messages.ReadAsync(ChannelRequest.Parser, cancellationToken).ConfigureAwait(false) is { } request)
+            for (; (first ?? await messages.ReadAsync(ChannelRequest.Parser, cancellationToken).ConfigureAwait(false)) is { } request; first = null)
             {
                 _channels.TryGetValue(request.Channel, out var channel);
                 if (request.Close)
@@ -107,6 +118,8 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
         {
             if (open is null)
                 return null;
+            if (open.CalculateSize() > MaxOpenBytes)
+                throw new ProtocolViolationException($"The description of a channel has more than {MaxOpenBytes} bytes.");
             var channel = _channels[number] = new ServedChannel(_server, _peer, number, open, closed: () => _channels.TryRemove(number, out _));
             channel.Start();
             return channel;

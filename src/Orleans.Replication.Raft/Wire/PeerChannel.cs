@@ -4,7 +4,7 @@ namespace Orleans.Replication.Raft;
 
 /// <summary>
 /// Sends one kind of requests of one group to one peer, over a <see cref="SharedConnection"/>. The channel opens with its first request, which needs no additional round trip. It opens again
-/// after it was reset, after the peer has closed it, and on each new connection. A failure of a channel does not affect the other channels.
+/// after it was reset, after the peer has closed it, and on each new connection. A failure of a channel does not end the requests of other channels.
 /// </summary>
 internal sealed class PeerChannel(PeerLink link, Purpose purpose, Func<OpenChannel> describe, Func<Task> release, TimeProvider time) : IAsyncDisposable
 {
@@ -34,7 +34,7 @@ internal sealed class PeerChannel(PeerLink link, Purpose purpose, Func<OpenChann
             var opening = Open();
             var hasWorked = opening.Connection.HasAnswered;
             var pending = Send(request, opening);
-            await ((Task)pending.Task).WaitAsync(left, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await opening.Connection.WaitAsync(pending, left, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             var response = pending.Task.IsCompleted ? await pending.Task.ConfigureAwait(false) : null;
             if (response is null)
                 opening.Connection.Withdraw(pending);
@@ -101,7 +101,7 @@ internal sealed class PeerChannel(PeerLink link, Purpose purpose, Func<OpenChann
     {
         ({ Refused.Length: > 0 }, _) => new($"Peer {PeerId} refuses: {response.Refused}") { NothingSent = true },
         ({ }, _) => new($"Peer {PeerId} could not answer: {response.Failed}"),
-        (_, null or TimeoutException) => new($"Peer {PeerId} did not answer within {timeout}.") { NothingSent = !pending.IsSent },
+        (_, null) => new($"Peer {PeerId} did not answer within {timeout}.") { NothingSent = !pending.IsSent },
         (_, var failure) => new($"Peer {PeerId} cannot be reached: {failure.Message}", failure) { NothingSent = !pending.IsSent, ConnectionLost = pending.IsSent && failure is IOException },
     };
 

@@ -2,7 +2,7 @@ using Microsoft.AspNetCore.Connections;
 
 namespace Orleans.Replication.Raft;
 
-/// <summary>The connections of this member to its peers. All groups share them: there is one for each peer and <see cref="Traffic"/>, however many groups there are.</summary>
+/// <summary>The connections of this member to its peers. All groups share them: there is one for each address of a peer and each <see cref="Traffic"/>, however many groups there are.</summary>
 internal sealed class PeerConnections(RaftNodeOptions node, TimeProvider time)
 {
     private readonly Lock _gate = new();

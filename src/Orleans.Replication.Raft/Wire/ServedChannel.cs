@@ -22,6 +22,7 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
     private Task<ChannelResponse?> _refusal = null!;
     private CancellationTokenRegistration _replicaStopped;
     private SnapshotReceiver? _snapshots;
+    private HeartbeatReceiver? _heartbeats;
     private int _requests;
 
     /// <summary>Starts to check the channel. The check may wait for the disk, so it does not run on the thread that receives the messages of all groups.</summary>
@@ -44,7 +45,7 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
             return (open.Purpose, request) switch
             {
                 (Purpose.Group, { Group: { } group }) => new() { Group = await GroupRequests.AnswerAsync(_replica!, peer, group, _closing.Token).ConfigureAwait(false) },
-                (Purpose.Heartbeats, { Raft.Heartbeats: { } heartbeats }) => new() { Raft = SharedHeartbeats.Answer(peer, heartbeats, server.FindGroup, server.Time) },
+                (Purpose.Heartbeats, { Raft.Heartbeats: { } heartbeats }) => new() { Raft = (_heartbeats ??= new(peer, server.FindGroup, server.Time)).Answer(heartbeats) },
                 (not (Purpose.Group or Purpose.Heartbeats), { Raft: { } raft }) =>
                     new() { Raft = await _replica!.Engine.HandleAsync(peer, raft, _snapshots!, _closing.Token, open.Purpose is Purpose.Learner or Purpose.LearnerSnapshot).ConfigureAwait(false) },
                 _ => throw new ProtocolViolationException($"The request does not belong on a channel for {open.Purpose}."),

@@ -9,8 +9,8 @@ namespace Orleans.Replication.Raft;
 /// </summary>
 internal sealed class SharedConnection(TimeProvider time)
 {
-    /// <summary>The minimum time without any answer after which a connection is replaced. Not every transport detects a broken connection.</summary>
-    public static readonly TimeSpan MaxSilence = TimeSpan.FromSeconds(1);
+    /// <summary>How long the peer has to answer a probe. Without an answer, the connection is replaced, because not every transport detects a broken connection.</summary>
+    public static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(2);
 
     private readonly Lock _gate = new();
     private readonly Dictionary<ulong, PendingRequest> _pending = [];
@@ -18,15 +18,16 @@ internal sealed class SharedConnection(TimeProvider time)
     private Outbox<ChannelRequest> _outbox = null!;
     private ulong _lastId;
 
-    /// <summary>When the first request after the last answer was added; null if there is none.</summary>
-    private long? _silentSince;
+    /// <summary>When the last answer has arrived; null before the first one.</summary>
+    private long? _answeredAt;
+    private bool _isProbing;
     private volatile Exception? _failure;
 
     /// <summary>False after the connection has ended. All its requests have failed then.</summary>
     public bool IsOpen => _failure is null;
 
     /// <summary>True if the peer has answered a request on this connection.</summary>
-    public bool HasAnswered { get; private set; }
+    public bool HasAnswered => _answeredAt is not null;
 
     /// <summary>Connects, and runs until the connection has ended and is released. Never throws. Requests can be sent as soon as this method has returned its task.</summary>
     public async Task RunAsync(IConnectionFactory connections, EndPoint peer, Hello hello)
@@ -48,12 +49,12 @@ internal sealed class SharedConnection(TimeProvider time)
             if ((failure = _failure) is null)
             {
                 _pending.Add(pending.Request.Id = ++_lastId, pending);
-                _silentSince ??= time.GetTimestamp();
+                pending.AddedAt = time.GetTimestamp();
             }
         }
 
         if (failure is null)
-            _outbox.Add(pending.Request);
+            _outbox.Add(pending.Request, pending.IsLarge);
         else
             pending.Fail(failure);
     }
@@ -63,18 +64,23 @@ internal sealed class SharedConnection(TimeProvider time)
     {
         lock (_gate)
         {
-            // An earlier request has a longer time limit. It may be a large message on a slow link.
-            if (!_pending.Remove(pending.Request.Id) || _silentSince is not { } since || time.GetElapsedTime(since) < MaxSilence || _pending.Keys.Any(id => id < pending.Request.Id))
+            if (!_pending.Remove(pending.Request.Id) || _answeredAt > pending.AddedAt || _isProbing)
                 return;
+            _isProbing = true;
         }
 
-        Close(new TimeoutException());
+        _ = ProbeAsync();
     }
+
+    /// <summary>Waits until a request has ended, its time limit has passed, or the token is cancelled. The result of the returned task has no meaning.</summary>
+    public Task WaitAsync(PendingRequest pending, TimeSpan timeout, CancellationToken cancellationToken) =>
+        pending.IsLarge ? WaitForLargeAsync(pending, timeout, cancellationToken) : pending.Task.WaitAsync(timeout, time, cancellationToken);
 
     /// <summary>Closes a channel on both sides. Its requests fail.</summary>
     public void CloseChannel(ulong channel)
     {
-        _outbox.Add(new ChannelRequest { Channel = channel, Close = true });
+        // The caller may hold a lock, so it must not send.
+        ThreadPool.UnsafeQueueUserWorkItem(outbox => outbox.Add(new() { Channel = channel, Close = true }), _outbox, preferLocal: false);
         Fail(pending => pending.Request.Channel == channel, new OperationCanceledException("The channel was closed."));
     }
 
@@ -116,13 +122,50 @@ internal sealed class SharedConnection(TimeProvider time)
             lock (_gate)
             {
                 _pending.Remove(response.Id, out pending);
-                (_silentSince, HasAnswered) = (null, true);
+                _answeredAt = time.GetTimestamp();
+                if (pending is { IsLarge: true })
+                {
+                    foreach (var (id, other) in _pending)
+                        other.HasAdvanced |= id > response.Id;
+                }
             }
 
             pending?.TrySetResult(response);
         }
 
         throw new EndOfStreamException("The connection was closed.");
+    }
+
+    /// <summary>
+    /// A large request may wait behind those of other groups, here and in the buffers of the transport. So its time limit starts again if an earlier large request was answered meanwhile. Otherwise, many
+    /// groups on a slow link would all reach their time limits, and none would make progress.
+    /// </summary>
+    private async Task WaitForLargeAsync(PendingRequest pending, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        do
+        {
+            pending.HasAdvanced = false;
+            await ((Task)pending.Task).WaitAsync(timeout, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+        while (pending.HasAdvanced && !pending.Task.IsCompleted && !cancellationToken.IsCancellationRequested);
+    }
+
+    /// <summary>Finds out whether only one group is slow, or the connection is broken. The probe is a request without a channel, which the peer refuses at once. Ends with the connection.</summary>
+    private async Task ProbeAsync()
+    {
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        var probe = new PendingRequest(new());
+        Send(probe);
+        await ((Task)probe.Task).WaitAsync(ProbeTimeout, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        lock (_gate)
+        {
+            // The probe may wait behind an earlier, large request on a slow link. That request has its own time limit.
+            _isProbing = false;
+            if (!_pending.Remove(probe.Request.Id) || _answeredAt > probe.AddedAt || _pending.Values.Any(other => other.IsLarge && other.SentAt < probe.AddedAt))
+                return;
+        }
+
+        Close(new TimeoutException($"Nothing was received on the connection for {ProbeTimeout}."));
     }
 
     /// <summary>Closes the connection if the task fails.</summary>
@@ -144,7 +187,7 @@ internal sealed class SharedConnection(TimeProvider time)
         {
             if (!_pending.TryGetValue(request.Id, out var pending))
                 return request.Close;
-            pending.IsSent = true;
+            pending.SentAt = time.GetTimestamp();
             return true;
         }
     }
@@ -163,14 +206,28 @@ internal sealed class SharedConnection(TimeProvider time)
 }
 
 /// <summary>A request that waits for its answer. The result is null if the request has failed.</summary>
-/// <remarks>The answer arrives on the thread that receives the messages of all groups. Only replication may continue on that thread, because it never waits for a disk or runs code of users.</remarks>
+/// <remarks>The answer arrives on the thread that receives the messages of all groups. Only the senders of entries and heartbeats continue on that thread, because they never block.</remarks>
 internal sealed class PendingRequest(ChannelRequest request)
-    : TaskCompletionSource<ChannelResponse?>(request.Raft?.Append is null ? TaskCreationOptions.RunContinuationsAsynchronously : TaskCreationOptions.None)
+    : TaskCompletionSource<ChannelResponse?>(request.Raft is { Append: not null } or { Heartbeats: not null } ? TaskCreationOptions.None : TaskCreationOptions.RunContinuationsAsynchronously)
 {
+    private const int LargeBytes = 16 << 10;
+
     public ChannelRequest Request => request;
 
+    /// <summary>True if smaller requests may overtake this one.</summary>
+    public bool IsLarge { get; } = request.Raft?.Heartbeats is null && request.CalculateSize() > LargeBytes;
+
+    /// <summary>Set when an earlier large request is answered.</summary>
+    public bool HasAdvanced { get; set; }
+
+    /// <summary>When the request was added to the connection.</summary>
+    public long AddedAt { get; set; }
+
+    /// <summary>When the request was written; null while it waits for that.</summary>
+    public long? SentAt { get; set; }
+
     /// <summary>True if the peer may have received the request.</summary>
-    public bool IsSent { get; set; }
+    public bool IsSent => SentAt is not null;
 
     /// <summary>The reason why there is no answer. An <see cref="IOException"/> if the connection has failed.</summary>
     public Exception? Failure { get; private set; }

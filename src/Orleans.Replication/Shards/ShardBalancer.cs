@@ -12,7 +12,7 @@ using Hello = Orleans.Replication.Rpc.Hello;
 namespace Orleans.Replication.Shards;
 
 /// <summary>
-/// Changes the <see cref="ShardMap"/>s on the silo that leads the group <c>default</c>. Once a second, it asks all silos which shards they lead, and writes the next map of <see cref="ShardPlan"/>. A silo that does
+/// Changes the <see cref="ShardMap"/>s on the silo that leads the group <c>default</c>. It regularly asks all silos which shards they lead, and writes the next map of <see cref="ShardPlan"/>. A silo that does
 /// not answer is away at first. It is lost after <see cref="RaftOptions.DeadVoterGracePeriod"/>. This time starts again when another silo becomes the leader.
 /// </summary>
 internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport transport, IOptions<RaftReplicationOptions> options, TimeProvider time, ILogger<ShardBalancer> logger)
@@ -182,6 +182,7 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
         {
             foreach (var member in members)
                 _answeredAt[member.Id] = time.GetTimestamp();
+            _silence.Look(members.Select(member => member.Id), _ => true);
             return;
         }
 

@@ -213,8 +213,9 @@ internal sealed partial class ShardReplicas(
 
         if (changed.Count == 0)
             return;
+        var before = _shards;
         (_shards, _settledAt) = (changed.UnionBy(_shards, shard => shard.Key).ToFrozenDictionary(), null);
-        foreach (var name in changed.Keys)
+        foreach (var name in changed.Keys.Where(name => before.GetValueOrDefault(name)?.Silos.SequenceEqual(changed[name].Silos) != true))
             Access.Follow(name, FindOthers(name));
     }
 

@@ -12,7 +12,7 @@ namespace Orleans.Replication.Benchmarks.Groups;
 internal sealed class GroupsCommand : Command
 {
     private const int Silos = 3;
-    private static readonly TimeSpan SettlingTime = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan SettlingTime = TimeSpan.FromSeconds(90);
 
     private readonly WorkOption _work = new();
     private readonly Option<double> _seconds = new("--seconds") { Description = "How long the idle silos are measured.", DefaultValueFactory = _ => 30 };
@@ -32,7 +32,9 @@ internal sealed class GroupsCommand : Command
         try
         {
             foreach (var cluster in clusters)
-                await cluster.StartTwiceAsync(cancellationToken);
+                await cluster.FoundAsync(cancellationToken);
+            foreach (var cluster in clusters)
+                await cluster.RestartAsync(cancellationToken);
 
             // After the start, leaders still move to their silos, and the compiler still optimizes code.
             await Task.Delay(SettlingTime, cancellationToken);
@@ -49,6 +51,9 @@ internal sealed class GroupsCommand : Command
         {
             foreach (var cluster in clusters)
                 await cluster.KillAsync();
+
+            // Do not leave this to the next run: ext4 creates files slowly after many were deleted.
+            _work.Empty(arguments);
         }
     }
 
@@ -59,12 +64,13 @@ internal sealed class GroupsCommand : Command
         private TimeSpan _firstStart;
         private TimeSpan _restart;
 
-        public async Task StartTwiceAsync(CancellationToken cancellationToken)
+        public async Task FoundAsync(CancellationToken cancellationToken)
         {
             _firstStart = await StartAsync(cancellationToken);
             await KillAsync();
-            _restart = await StartAsync(cancellationToken);
         }
+
+        public async Task RestartAsync(CancellationToken cancellationToken) => _restart = await StartAsync(cancellationToken);
 
         public async Task<string[]> MeasureAsync(TimeSpan time, CancellationToken cancellationToken)
         {

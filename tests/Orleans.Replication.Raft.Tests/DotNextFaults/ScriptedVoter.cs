@@ -94,7 +94,7 @@ internal sealed class ScriptedVoter : IAsyncDisposable
             await messages.ReadAsync(Hello.Parser, _stopping.Token);
             while (await messages.ReadAsync(ChannelRequest.Parser, _stopping.Token) is { } request)
             {
-                if (request.Close || Answer(request.Raft) is not { } response)
+                if (request.Raft is null || Answer(request.Raft) is not { } response)
                     continue;
                 messages.Write(new ChannelResponse { Id = request.Id, Raft = response });
                 await messages.FlushAsync(_stopping.Token);

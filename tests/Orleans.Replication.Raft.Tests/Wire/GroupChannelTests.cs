@@ -123,9 +123,12 @@ public sealed class GroupChannelTests
         {
             await channel.CallAsync(Proposal(1000), Long, CancellationToken.None);
             connections.Sticking = true;
-            using var patience = new CancellationTokenSource(SharedConnection.MaxSilence * 2);
+            using var patience = new CancellationTokenSource(TimeSpan.FromMilliseconds(100));
             await Assert.ThrowsAnyAsync<OperationCanceledException>(() => channel.CallAsync(Proposal(1000), Long, patience.Token));
             connections.Sticking = false;
+
+            // This request waits behind the incomplete one, until the connection is replaced.
+            await Record.ExceptionAsync(() => channel.CallAsync(Proposal(1000), Long, CancellationToken.None));
         }
 
         await channel.CallAsync(Proposal(1000), Long, CancellationToken.None);

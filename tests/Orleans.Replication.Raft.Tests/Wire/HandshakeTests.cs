@@ -143,6 +143,17 @@ public sealed class HandshakeTests
         Assert.Empty((await CallAsync(messages, Status(1))).Refused);
     }
 
+    /// <summary>A removed member asks about each of its groups.</summary>
+    [Fact]
+    public async Task A_peer_that_is_in_no_group_learns_that_with_each_request()
+    {
+        await using var cluster = await TestCluster.StartAsync(1);
+        await using var connection = await DialAsync(cluster, "member-2", "group");
+        var messages = await GreetAsync(connection, Good);
+        for (var channel = 1u; channel <= 3; channel++)
+            Assert.Equal(Answer.NotMember, (await CallAsync(messages, Status(channel))).Group.Answer);
+    }
+
     private static async Task<TestCluster> StartWithoutMember2Async()
     {
         var cluster = await TestCluster.StartAsync(3);

@@ -92,12 +92,14 @@ internal sealed class ScriptedConnection(MessageStream messages, CancellationTok
     /// <summary>Cancelled at the end of the test.</summary>
     public CancellationToken Stopping => stopping;
 
-    /// <summary>Returns the next request that needs an answer; null at the end of the connection.</summary>
+    /// <summary>Returns the next request of a channel, and answers probes. Returns null at the end of the connection.</summary>
     public async Task<ChannelRequest?> ReadAsync()
     {
         while (await messages.ReadAsync(ChannelRequest.Parser, stopping) is { } request)
         {
-            if (!request.Close)
+            if (request.Channel == 0)
+                await AnswerAsync(request, Handshake.Refuse(ServedChannel.IsClosed));
+            else if (!request.Close)
                 return request;
         }
 

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using Google.Protobuf;
 using Orleans.Replication.Raft.Tests.Cluster;
 
 namespace Orleans.Replication.Raft.Tests.Wire;
@@ -43,8 +44,9 @@ public sealed class SharedConnectionTests
         var connections = ScriptedPeer.Connect(peer.Dialler);
         await using RaftChannel patient = Channel(connections), hasty = Channel(connections), last = Channel(connections);
         var waiting = CallAsync(patient, 1, Long);
-        await Assert.ThrowsAsync<PeerUnavailableException>(() => CallAsync(hasty, 2, SharedConnection.MaxSilence * 1.5));
+        await Assert.ThrowsAsync<PeerUnavailableException>(() => CallAsync(hasty, 2, Short));
         await hasty.DisposeAsync();
+        await Task.Delay(SharedConnection.ProbeTimeout * 1.5);
 
         Assert.Equal((3, 1), (await CallAsync(last, 3, Long), await waiting));
         Assert.Equal(1, peer.Connections);
@@ -55,11 +57,10 @@ public sealed class SharedConnectionTests
     {
         await using var peer = new ScriptedPeer(_network, async (number, connection) =>
         {
+            if (number == 1)
+                await Task.Delay(Timeout.Infinite, connection.Stopping);
             while (await connection.ReadAsync() is { } request)
-            {
-                if (number > 1)
-                    await connection.EchoAsync(request);
-            }
+                await connection.EchoAsync(request);
         });
         await using var channel = new RaftChannel(ScriptedPeer.Channel(peer.Dialler));
         for (var attempt = 0; attempt < 200 && peer.Connections < 2; attempt++)
@@ -98,6 +99,31 @@ public sealed class SharedConnectionTests
         var blocked = Task.WhenAny(CallAsync(entries, 1, Long), CallAsync(snapshots, 2, Long));
         Assert.Equal(3, await CallAsync(votes, 3, Long));
         Assert.False(blocked.IsCompleted);
+    }
+
+    [Fact]
+    public async Task Large_requests_of_many_groups_on_a_slow_link_all_succeed_and_let_small_ones_pass()
+    {
+        const int Groups = 50;
+        await using var peer = new ScriptedPeer(_network, async (_, connection) =>
+        {
+            for (var position = 0; await connection.ReadAsync() is { } request; position++)
+            {
+                await Task.Delay(Short);
+                await connection.AnswerAsync(request, new() { Raft = new() { Term = position } });
+            }
+        });
+        var connections = ScriptedPeer.Connect(peer.Dialler);
+        var large = new RaftRequest { Append = new() { Entries = { new Entry { Payload = ByteString.CopyFrom(new byte[1 << 20]) } } } };
+        var catchingUp = Task.WhenAll(Enumerable.Range(0, Groups).Select(async _ =>
+        {
+            await using var channel = Channel(connections);
+            await channel.CallAsync(large, Short * Groups * 0.6, CancellationToken.None);
+        }));
+
+        await using var small = Channel(connections);
+        Assert.InRange(await CallAsync(small, 1, Long), 0, Groups / 2);
+        await catchingUp;
     }
 
     private static RaftChannel Channel(PeerConnections connections, Purpose purpose = Purpose.Election) => new(connections.CreateChannel(ScriptedPeer.Peer, purpose, () => new()));
