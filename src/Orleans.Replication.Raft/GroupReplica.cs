@@ -15,7 +15,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     private readonly DiskWatch _diskWatch;
     private readonly GroupMetrics _metrics;
     private readonly ProposalRouter _router;
-    private readonly LeaderTenure _tenure = new();
+    private readonly LeaderTenure _tenure;
     private readonly Admission _admission;
     private readonly Roster _roster;
     private readonly Autopilot _autopilot;
@@ -84,6 +84,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         var checks = CoalescedTime.Of(time);
         Clocks = new ClockWatch(options, Engine, clock, State, logger, checks);
         Queue = new ProposalQueue(options, Engine, () => new CommandEvaluator(options, settings, State), clock.Next, logs.Rounds, time, logger, _metrics);
+        _tenure = new LeaderTenure(() => (Engine.Leader, Engine.Term));
         _router = new ProposalRouter(options, node.Local.Id, Engine, _tenure, Queue, Peers, time);
         Proposer = new Proposer(options, _router, logger, time, _metrics);
         applier.Listener = Proposer;
@@ -212,8 +213,9 @@ internal sealed partial class GroupReplica : IAsyncDisposable
 
     public async Task StartAsync(CancellationToken cancellationToken)
     {
+        // The tenure comes first, so that it does not cancel the router's requests to the new leader.
+        Engine.LeadershipChanged += _tenure.OnLeadershipChanged;
         Engine.LeadershipChanged += _router.OnLeadershipChanged;
-        Engine.LeadershipChanged += _tenure.End;
         Engine.LeadershipChanged += LogLeader;
         Engine.Committed += Queue.OnCommitted;
         Engine.Committed += FindRemovedMembers;
@@ -266,7 +268,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         EndWatches("is stopped.");
         await Task.WhenAll(_admitting, _asking, _steering, _comparing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Engine.LeadershipChanged -= _router.OnLeadershipChanged;
-        Engine.LeadershipChanged -= _tenure.End;
+        Engine.LeadershipChanged -= _tenure.OnLeadershipChanged;
         Engine.LeadershipChanged -= LogLeader;
         Engine.Committed -= Queue.OnCommitted;
         Engine.Committed -= FindRemovedMembers;

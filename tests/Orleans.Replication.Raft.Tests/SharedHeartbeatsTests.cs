@@ -41,11 +41,11 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
     {
         await using var cluster = await TestCluster.StartAsync(1);
         var engine = (DotNextEngine)cluster.Leader.Group.Replica!.Engine;
-        _heartbeats.Watch(new ElectionTimer(engine), new(TimeProvider.System), Long);
+        _heartbeats.TryPause(new ElectionTimer(engine), new(TimeProvider.System), Long);
         await Task.Delay(100);
 
         var series = new HeartbeatSeries(TimeProvider.System);
-        _heartbeats.Watch(new ElectionTimer(engine), series, TimeSpan.FromMilliseconds(300));
+        _heartbeats.TryPause(new ElectionTimer(engine), series, TimeSpan.FromMilliseconds(300));
         await Eventually.TrueAsync("the heartbeats to count as lost", () => !series.TryExtend(series.Last));
     }
 

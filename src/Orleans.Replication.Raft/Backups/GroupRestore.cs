@@ -187,6 +187,6 @@ internal static class Incarnation
     /// <summary>Checks the incarnation of a peer's channel.</summary>
     /// <param name="own">This member's incarnation; null if it has no history.</param>
     /// <param name="said">The incarnation that the peer has sent.</param>
-    /// <param name="asksOnly">True for a connection on which a peer only sends requests and proposals, and no log entries or votes.</param>
+    /// <param name="asksOnly">True for a channel on which a peer only sends requests and proposals, and no log entries or votes.</param>
     public static bool IsSame(string? own, string said, bool asksOnly) => own is null || own == said || (asksOnly && said == Unknown);
 }

@@ -88,7 +88,7 @@ internal sealed class ElectionTimer(RaftCluster<PeerMember> engine)
     private volatile FollowerState? _follower;
     private volatile bool _isPaused;
 
-    /// <summary>True from <see cref="TryPause"/> until <see cref="Resume"/>.</summary>
+    /// <summary>True from <see cref="TryPause"/> until the timer may run again.</summary>
     public bool IsPaused => _isPaused;
 
     /// <summary>Stops the timer. Can be repeated.</summary>
@@ -101,6 +101,9 @@ internal sealed class ElectionTimer(RaftCluster<PeerMember> engine)
             _follower = follower = new FollowerState(state);
         return _isPaused = follower.TryPause();
     }
+
+    /// <summary>Call this when the engine itself may have started its timer.</summary>
+    public void OnRestarted() => _isPaused = false;
 
     /// <summary>Starts a paused timer again, with its full time.</summary>
     public void Resume()

@@ -313,7 +313,7 @@ internal sealed partial class DotNextEngine
             await EnableStandbyModeAsync(cancellationToken).ConfigureAwait(false);
 
         // The engine may have a new timer, which is not paused.
-        _electionTimer.Resume();
+        _electionTimer.OnRestarted();
         EndRepetitions();
     }
 

@@ -91,8 +91,7 @@ internal sealed partial class DotNextEngine
             return null;
 
         // The engine does not see these heartbeats. So its election timer is paused, until there are no more of them.
-        _heartbeats.Watch(_electionTimer, series, _options.MinElectionTimeout);
-        if (!_electionTimer.TryPause())
+        if (!_heartbeats.TryPause(_electionTimer, series, _options.MinElectionTimeout))
             return null;
 
         // A vote may change the term at the same moment. If it does so before the second check, the heartbeat is refused. If it does so later, the promise prevents the vote (SAFETY S9).

@@ -193,7 +193,10 @@ internal sealed partial class DotNextEngine
         var result = await AppendEntriesAsync(
             MemberIds.Of(sender), term, new NoEntries(), prevLogIndex: 0, prevLogTerm: 0, CommitLater, EngineVersion,
             cancellationToken).ConfigureAwait(false);
-        _promise.EndSeries(); // The engine has resumed its election timer, and a repetition would not pause it again.
+
+        // The engine has started its election timer again. Only a new list of heartbeats can pause it.
+        _electionTimer.OnRestarted();
+        _promise.EndSeries();
         return result.Term <= term && result.Value.Result != HeartbeatResult.Rejected;
     }
 

@@ -182,13 +182,26 @@ internal sealed class NotLeaderException(Exception? innerException = null)
 /// requests to the next leader.
 /// </summary>
 [SuppressMessage("Design", "CA1001", Justification = "A source without a timer or a linked token holds no resources, and the leader may change after the owner was disposed.")]
-internal sealed class LeaderTenure
+internal sealed class LeaderTenure(Func<(string? Leader, long Term)> readLeader)
 {
+    private readonly Lock _gate = new();
     private CancellationTokenSource _present = new();
+    private (string? Leader, long Term) _known;
 
     /// <summary>Cancelled when the leader changes. Get this token before reading the leader, so that no change in between is missed.</summary>
     public CancellationToken Token => Volatile.Read(ref _present).Token;
 
-    /// <summary>Cancels the requests to the last leader. Call this when the leader has changed or was lost.</summary>
-    public void End() => _ = Interlocked.Exchange(ref _present, new()).CancelAsync();
+    /// <summary>
+    /// Cancels the requests to the last leader, if it was replaced or lost. The event has other reasons too. Requests must continue then: a cancelled one does not notice that its command has ended
+    /// the leader's process.
+    /// </summary>
+    public void OnLeadershipChanged()
+    {
+        lock (_gate)
+        {
+            var before = _known;
+            if ((_known = readLeader()) != before || _known.Leader is null)
+                _ = Interlocked.Exchange(ref _present, new()).CancelAsync();
+        }
+    }
 }

@@ -208,10 +208,10 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
         where TEntry : IRaftLogEntry
         where TList : IReadOnlyList<TEntry>
     {
-        Log.Begin(term);
-        await _owner.QuiesceAsync(token).ConfigureAwait(false);
         if (!_owner.MayLead)
             throw new MemberUnavailableException(this, "This leader's disk does not finish a write.", null!);
+        Log.Begin(term);
+        await _owner.QuiesceAsync(token).ConfigureAwait(false);
         var flushed = Log.FlushedIndexIn(term);
 
         // If the member has not answered for some time, it may hang. Then the time limit is short, so that it delays no round of a new leader (SAFETY S6, S8).

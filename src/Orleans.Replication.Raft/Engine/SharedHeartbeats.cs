@@ -51,14 +51,17 @@ internal sealed class SharedHeartbeats : IAsyncDisposable
     /// <summary>Call this after the result of <see cref="IMemberOwner.NextSharedHeartbeat"/> may have changed. The next messages then ask each group again.</summary>
     public void OnChanged() => Interlocked.Increment(ref _changes);
 
-    /// <summary>Call this for each heartbeat that a follower receives, before it pauses its election timer. Resumes the timer when there are no more heartbeats.</summary>
-    public void Watch(ElectionTimer timer, HeartbeatSeries series, TimeSpan electionTimeout)
+    /// <summary>Pauses a follower's election timer, until no more heartbeats arrive in this series or a later one.</summary>
+    /// <returns>False if the timer cannot be paused.</returns>
+    public bool TryPause(ElectionTimer timer, HeartbeatSeries series, TimeSpan electionTimeout)
     {
+        // Timers are paused and resumed under the lock, so every paused timer is in the list.
         lock (_gate)
         {
             if (!_paused.TryGetValue(timer, out var before) || before.ElectionTimeout != electionTimeout)
                 _timer.Change(TimeSpan.Zero, Timeout.InfiniteTimeSpan);
             _paused[timer] = (series, electionTimeout);
+            return timer.TryPause();
         }
     }
 
@@ -102,7 +105,9 @@ internal sealed class SharedHeartbeats : IAsyncDisposable
     /// <summary>The heartbeats to one peer, one message at a time.</summary>
     private sealed class PeerHeartbeats(SharedHeartbeats all, RaftChannel channel) : IAsyncDisposable
     {
+        /// <summary>Used only by the code that sends. New members wait in <see cref="_added"/>, which the lock guards.</summary>
         private readonly HashSet<PeerMember> _members = [];
+        private readonly HashSet<PeerMember> _added = [];
         private int _isSending;
 
         /// <summary>The last list that the peer has answered, with the number of changes before it was made.</summary>
@@ -113,7 +118,7 @@ internal sealed class SharedHeartbeats : IAsyncDisposable
 
         public void Add(PeerMember member)
         {
-            _members.Add(member);
+            _added.Add(member);
             ShortestTimeout = Min(ShortestTimeout, member.MinElectionTimeout);
         }
 
@@ -137,7 +142,8 @@ internal sealed class SharedHeartbeats : IAsyncDisposable
             {
                 // Each group sends its own heartbeats again, and finds out what is wrong.
                 _repeatable = null;
-                FindQuiescent().ForEach(quiescent => quiescent.Member.Wake());
+                foreach (var member in _members)
+                    member.Wake();
             }
             finally
             {
@@ -179,20 +185,25 @@ internal sealed class SharedHeartbeats : IAsyncDisposable
         /// <summary>Returns the members whose groups are still quiescent, with their heartbeats. Removes the others.</summary>
         private List<(PeerMember Member, Heartbeat Heartbeat)> FindQuiescent()
         {
+            // A group may measure its disk, so do not ask it under the lock. If it is added again meanwhile, the next list contains it.
             lock (all._gate)
             {
-                var quiescent = new List<(PeerMember Member, Heartbeat)>(_members.Count);
-                foreach (var member in _members)
-                {
-                    if (member.NextSharedHeartbeat() is { } heartbeat)
-                        quiescent.Add((member, heartbeat));
-                    else
-                        _members.Remove(member);
-                }
-
-                ShortestTimeout = quiescent.Aggregate(TimeSpan.MaxValue, (others, one) => Min(others, one.Member.MinElectionTimeout));
-                return quiescent;
+                _members.UnionWith(_added);
+                _added.Clear();
             }
+
+            var quiescent = new List<(PeerMember, Heartbeat)>(_members.Count);
+            foreach (var member in _members)
+            {
+                if (member.NextSharedHeartbeat() is { } heartbeat)
+                    quiescent.Add((member, heartbeat));
+                else
+                    _members.Remove(member);
+            }
+
+            lock (all._gate)
+                ShortestTimeout = _members.Concat(_added).Aggregate(TimeSpan.MaxValue, (others, member) => Min(others, member.MinElectionTimeout));
+            return quiescent;
         }
     }
 }

@@ -11,6 +11,9 @@ namespace Orleans.Replication.Raft;
 /// <param name="time">The clock.</param>
 internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?> findGroup, Func<string, bool> isMember, RefusalLog refusals, TimeProvider time)
 {
+    /// <summary>The maximum number of requests on the connection of a peer that belongs to no group.</summary>
+    private const int MaxRefusedRequests = 1024;
+
     private static readonly TimeSpan HelloTimeout = TimeSpan.FromSeconds(5);
 
     public CurrentChannels Current { get; } = new();
@@ -44,11 +47,11 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
         }
 
         ChannelRequest? request = null;
-        while (!isMember(peer))
+        for (var count = 0; !isMember(peer); count++)
         {
             if (request?.Open is { } open && findGroup(open.Group) is var replica)
-                await RefuseAsync(Handshake.RefuseNonMember(open, peer, replica), request.Id, isNormal: replica is null).ConfigureAwait(false);
-            if ((request = await messages.ReadAsync(ChannelRequest.Parser, deadline.Token).ConfigureAwait(false)) is null)
+                await RefuseAsync(Handshake.RefuseNonMember(Handshake.RequireSmall(open), peer, replica), request.Id, isNormal: replica is null).ConfigureAwait(false);
+            if (count == MaxRefusedRequests || (request = await messages.ReadAsync(ChannelRequest.Parser, deadline.Token).ConfigureAwait(false)) is null)
                 return default;
         }
 
@@ -68,9 +71,6 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
     {
         /// <summary>The maximum number of requests whose answers are not sent yet. Only a peer that does not read its answers reaches it.</summary>
         private const int MaxUnanswered = 64 << 10;
-
-        /// <summary>Limits the size of refusals, which quote the description of a channel.</summary>
-        private const int MaxOpenBytes = 2 << 10;
 
         private readonly ChannelServer _server;
         private readonly string _peer;
@@ -118,9 +118,7 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
         {
             if (open is null)
                 return null;
-            if (open.CalculateSize() > MaxOpenBytes)
-                throw new ProtocolViolationException($"The description of a channel has more than {MaxOpenBytes} bytes.");
-            var channel = _channels[number] = new ServedChannel(_server, _peer, number, open, closed: () => _channels.TryRemove(number, out _));
+            var channel = _channels[number] = new ServedChannel(_server, _peer, number, Handshake.RequireSmall(open), closed: () => _channels.TryRemove(number, out _));
             channel.Start();
             return channel;
         }

@@ -1,8 +1,14 @@
 namespace Orleans.Replication.Raft;
 
-/// <summary>Decides whether a peer may open a connection, and a channel of a group (SAFETY 13). Each method returns the refusal for the peer, or null if there is none.</summary>
+/// <summary>Decides whether a peer may open a connection, and a channel of a group (SAFETY 13). Each check returns the refusal for the peer, or null if there is none.</summary>
 internal static class Handshake
 {
+    private const int MaxOpenBytes = 2 << 10;
+
+    /// <summary>Limits the description of a channel, because refusals and log messages quote it.</summary>
+    public static OpenChannel RequireSmall(OpenChannel open) =>
+        open.CalculateSize() <= MaxOpenBytes ? open : throw new ProtocolViolationException($"The description of a channel has more than {MaxOpenBytes} bytes.");
+
     /// <param name="hello">The first message of the connection.</param>
     /// <param name="peer">The id of the peer, as authenticated by the transport.</param>
     /// <param name="clusterId">The name of this member's cluster.</param>
@@ -36,10 +42,10 @@ internal static class Handshake
         return reason.Length == 0 ? null : Refuse(reason, new GroupResponse { Answer = Answer.Refused, Reason = reason, KnownEpoch = replica.Epochs.For(peer).Receiver });
     }
 
-    /// <summary>Creates the refusal for a peer that is not a member. The peer learns only that, and from which configuration on.</summary>
+    /// <summary>Creates the refusal for a peer that is not a member. The peer learns only that, and from which configuration on. A configuration of another incarnation does not remove it.</summary>
     public static ChannelResponse RefuseNonMember(OpenChannel open, string peer, GroupReplica? replica) => Refuse(
         $"'{peer}' is not a member of group '{open.Group}' here",
-        replica is { Engine: { IsAdmitted: true, CommittedConfiguration: var committed } } && committed.Configuration.Find(peer) is null
+        replica is { Engine: { IsAdmitted: true, CommittedConfiguration: var committed } } && committed.Configuration.Find(peer) is null && IsSameIncarnation(open, replica)
             ? new GroupResponse { Answer = Answer.NotMember, ConfigurationIndex = committed.Index }
             : null);
 

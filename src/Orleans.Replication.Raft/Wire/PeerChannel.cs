@@ -34,7 +34,13 @@ internal sealed class PeerChannel(PeerLink link, Purpose purpose, Func<OpenChann
             var opening = Open();
             var hasWorked = opening.Connection.HasAnswered;
             var pending = Send(request, opening);
-            await opening.Connection.WaitAsync(pending, left, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            do
+            {
+                pending.HasAdvanced = false;
+                await ((Task)pending.Task).WaitAsync(left, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+            while (pending.HasAdvanced && !pending.Task.IsCompleted && !cancellationToken.IsCancellationRequested);
+
             var response = pending.Task.IsCompleted ? await pending.Task.ConfigureAwait(false) : null;
             if (response is null)
                 opening.Connection.Withdraw(pending);

@@ -72,10 +72,6 @@ internal sealed class SharedConnection(TimeProvider time)
         _ = ProbeAsync();
     }
 
-    /// <summary>Waits until a request has ended, its time limit has passed, or the token is cancelled. The result of the returned task has no meaning.</summary>
-    public Task WaitAsync(PendingRequest pending, TimeSpan timeout, CancellationToken cancellationToken) =>
-        pending.IsLarge ? WaitForLargeAsync(pending, timeout, cancellationToken) : pending.Task.WaitAsync(timeout, time, cancellationToken);
-
     /// <summary>Closes a channel on both sides. Its requests fail.</summary>
     public void CloseChannel(ulong channel)
     {
@@ -126,7 +122,7 @@ internal sealed class SharedConnection(TimeProvider time)
                 if (pending is { IsLarge: true })
                 {
                     foreach (var (id, other) in _pending)
-                        other.HasAdvanced |= id > response.Id;
+                        other.HasAdvanced |= id > response.Id && !(other.SentAt < pending.SentAt);
                 }
             }
 
@@ -134,20 +130,6 @@ internal sealed class SharedConnection(TimeProvider time)
         }
 
         throw new EndOfStreamException("The connection was closed.");
-    }
-
-    /// <summary>
-    /// A large request may wait behind those of other groups, here and in the buffers of the transport. So its time limit starts again if an earlier large request was answered meanwhile. Otherwise, many
-    /// groups on a slow link would all reach their time limits, and none would make progress.
-    /// </summary>
-    private async Task WaitForLargeAsync(PendingRequest pending, TimeSpan timeout, CancellationToken cancellationToken)
-    {
-        do
-        {
-            pending.HasAdvanced = false;
-            await ((Task)pending.Task).WaitAsync(timeout, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-        while (pending.HasAdvanced && !pending.Task.IsCompleted && !cancellationToken.IsCancellationRequested);
     }
 
     /// <summary>Finds out whether only one group is slow, or the connection is broken. The probe is a request without a channel, which the peer refuses at once. Ends with the connection.</summary>
@@ -217,7 +199,10 @@ internal sealed class PendingRequest(ChannelRequest request)
     /// <summary>True if smaller requests may overtake this one.</summary>
     public bool IsLarge { get; } = request.Raft?.Heartbeats is null && request.CalculateSize() > LargeBytes;
 
-    /// <summary>Set when an earlier large request is answered.</summary>
+    /// <summary>
+    /// Set when an earlier large request is answered. This request may have waited behind it, here or in the buffers of the transport, so its time limit starts again. Otherwise, many groups on a
+    /// slow link would all reach their time limits, and none would make progress.
+    /// </summary>
     public bool HasAdvanced { get; set; }
 
     /// <summary>When the request was added to the connection.</summary>

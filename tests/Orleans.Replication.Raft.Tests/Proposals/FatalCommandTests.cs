@@ -58,6 +58,21 @@ public sealed class FatalCommandTests
         Assert.Equal(CommandStatus.Ok, (await proposal).Status);
     }
 
+    /// <summary>Regression: the admission of a member cancelled its request, so the loss of that leader was not counted.</summary>
+    [Fact]
+    public void Requests_to_a_leader_are_cancelled_only_when_the_leader_changes()
+    {
+        var leader = ("first", 1L);
+        var tenure = new LeaderTenure(() => leader);
+        tenure.OnLeadershipChanged();
+        var token = tenure.Token;
+        tenure.OnLeadershipChanged();
+        Assert.False(token.IsCancellationRequested);
+        leader = ("second", 2);
+        tenure.OnLeadershipChanged();
+        Assert.True(token.IsCancellationRequested);
+    }
+
     private static Task<TestCluster> StartAsync(int members, List<HoldingTable> tables, ManualResetEventSlim end) => TestCluster.StartAsync(members, options =>
     {
         var table = new HoldingTable(end);

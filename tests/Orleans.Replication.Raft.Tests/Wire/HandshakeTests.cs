@@ -154,6 +154,18 @@ public sealed class HandshakeTests
             Assert.Equal(Answer.NotMember, (await CallAsync(messages, Status(channel))).Group.Answer);
     }
 
+    [Fact]
+    public async Task A_replica_of_another_incarnation_does_not_report_that_a_member_was_removed()
+    {
+        await using var cluster = await TestCluster.StartAsync(1);
+        await using var connection = await DialAsync(cluster, "member-2", "group");
+        var request = Status(1);
+        request.Open.Incarnation = "restored";
+        var response = await CallAsync(await GreetAsync(connection, Good), request);
+        Assert.NotEmpty(response.Refused);
+        Assert.Null(response.Group);
+    }
+
     private static async Task<TestCluster> StartWithoutMember2Async()
     {
         var cluster = await TestCluster.StartAsync(3);
