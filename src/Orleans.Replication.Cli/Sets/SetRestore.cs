@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text;
 using Orleans.Replication.Raft;
 
@@ -29,17 +30,25 @@ internal sealed class SetRestore(string folder, RaftRestoreOptions options)
         if (held is not null && MembersFile.Read(held.Members) is { } owner && owner.Cluster != cluster)
             throw new RaftStorageException($"'{_data}' belongs to cluster '{owner.Cluster}', not to '{cluster}', and nothing was restored. To use this backup there, add --cluster {owner.Cluster}.");
 
+        RequireNoOtherShards(backup);
         var incarnation = options.Incarnation ?? Incarnation.Of(Encoding.UTF8.GetBytes(string.Concat(backup.Checksums)), _silos);
         var shards = Enumerable.Range(0, backup.Count).Select(i => (Name: SetBackup.GroupOf(backup.Set, i), Voters: VotersOf(i, backup.Replicas))).ToList();
         var pending = shards.FindAll(shard => !IsDone(shard.Name, shard.Voters, cluster, incarnation));
 
         // A silo that was started before its restore may have received replicas of restored shards. Their groups count on them.
         pending.RemoveAll(shard => !shard.Voters.Contains(options.Member) && GroupRestore.ReadIncarnation(GroupFolder.PathOf(_data, shard.Name)) == incarnation);
+        var completed = RestoredSet.Read(_data, backup.Set)?.Incarnations ?? [];
+        if (pending.Count > 0 && completed.Contains(incarnation))
+        {
+            throw new RaftStorageException(
+                $"The restore with the incarnation '{incarnation}' is already complete on this silo, and nothing was changed. To restore the backup again, add --incarnation with a new name on all silos.");
+        }
+
         foreach (var shard in pending)
             GroupRestore.RequireRoom(GroupFolder.PathOf(_data, shard.Name), incarnation, options.ReplaceExisting);
 
         // The folders of shards that other silos get are moved aside too. Otherwise, the former groups could continue with them.
-        RestoredSet.Write(_data, backup.Set, backup.Count);
+        new RestoredSet(backup.Count, IsComplete: false, completed).Write(_data, backup.Set);
         var movedTo = pending.Select(shard => GroupRestore.MakeRoom(GroupFolder.PathOf(_data, shard.Name), incarnation, options.ReplaceExisting)).OfType<string>().ToList();
         foreach (var (group, voters) in pending.Where(shard => shard.Voters.Contains(options.Member)))
         {
@@ -47,6 +56,7 @@ internal sealed class SetRestore(string folder, RaftRestoreOptions options)
             await RaftBackup.RestoreAsync(SetBackup.FileOf(folder, group), one, cancellationToken).ConfigureAwait(false);
         }
 
+        new RestoredSet(backup.Count, IsComplete: true, [.. completed.Union([incarnation])]).Write(_data, backup.Set);
         return new(backup.Set, incarnation, [.. shards.Where(shard => shard.Voters.Contains(options.Member)).Select(shard => shard.Name)], movedTo);
     }
 
@@ -57,6 +67,21 @@ internal sealed class SetRestore(string folder, RaftRestoreOptions options)
         return problems.Count == 0
             ? (SetBackup.Read(folder)!, options.Cluster ?? files[0].Result.Backup!.Cluster)
             : throw new RaftStorageException($"The backup '{folder}' is incomplete or damaged, and nothing was restored from it.{string.Concat(problems)}");
+    }
+
+    /// <summary>Refuses a backup with fewer shards than the set on this silo. Ignores restored folders that were never opened: they may come from a wrong backup.</summary>
+    private void RequireNoOtherShards(SetBackup backup)
+    {
+        var groups = new DirectoryInfo(GroupFolder.GroupsIn(_data));
+        var prefix = backup.Set + ".";
+        foreach (var name in (groups.Exists ? groups.GetDirectories() : []).Select(group => group.Name).Where(name => name.StartsWith(prefix, StringComparison.Ordinal)))
+        {
+            if (int.TryParse(name.AsSpan(prefix.Length), CultureInfo.InvariantCulture, out var shard) && shard >= backup.Count && GroupFolder.FindRestored(_data, name) is not { Epoch: null, LogBegun: false })
+            {
+                throw new RaftStorageException(
+                    $"The backup has only {backup.Count} shards, but this silo has shard '{name}'. Nothing was restored. Use a backup of the current set, or restore into empty data folders.");
+            }
+        }
     }
 
     /// <summary>Assigns the replicas to the silos in turn. The first voters of a group are an odd number; the silos add a missing replica later.</summary>

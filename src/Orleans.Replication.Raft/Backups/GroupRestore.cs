@@ -136,27 +136,34 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
 /// A file that records that a set of groups was restored, with the number of its groups. A member has only some of these groups. The file shows that the others exist too, so they must not be founded
 /// without data.
 /// </summary>
-internal static class RestoredSet
+/// <param name="Count">The number of groups.</param>
+/// <param name="IsComplete">False if the last restore was interrupted.</param>
+/// <param name="Incarnations">The incarnations of all completed restores. Their groups may have moved to other members, so they must not be restored again.</param>
+internal sealed record RestoredSet(int Count, bool IsComplete, IReadOnlyList<string> Incarnations)
 {
-    public static void Write(string dataDirectory, string set, int count)
+    private const string Complete = "complete";
+    private const string Unfinished = "unfinished";
+
+    public void Write(string dataDirectory, string set)
     {
         PrivateFile.CreateFolder(GroupFolder.GroupsIn(dataDirectory));
-        DurableFile.WriteText(PathOf(dataDirectory, set), count.ToString(CultureInfo.InvariantCulture));
+        DurableFile.WriteText(PathOf(dataDirectory, set), string.Create(CultureInfo.InvariantCulture, $"{Count} {(IsComplete ? Complete : Unfinished)} {string.Join(' ', Incarnations)}"));
     }
 
-    /// <returns>The number of groups; null if the set was not restored.</returns>
+    /// <returns>Null if the set was not restored.</returns>
     /// <exception cref="RaftStorageException">The file is damaged.</exception>
-    public static int? ReadCount(string dataDirectory, string set)
+    public static RestoredSet? Read(string dataDirectory, string set)
     {
         var path = PathOf(dataDirectory, set);
         if (!File.Exists(path))
             return null;
-        return int.TryParse(File.ReadAllText(path), CultureInfo.InvariantCulture, out var count)
-            ? count
-            : throw new RaftStorageException($"'{path}' is damaged. Write the number of shards of set '{set}' into it.");
+        return File.ReadAllText(path).Trim().Split(' ') is [var number, (Complete or Unfinished) and var state, .. var incarnations] && int.TryParse(number, CultureInfo.InvariantCulture, out var count)
+            ? new(count, state == Complete, incarnations)
+            : throw new RaftStorageException($"'{path}' is damaged. Write 'COUNT {Complete} INCARNATION' into it, with the number of shards and the incarnation of set '{set}'.");
     }
 
-    private static string PathOf(string dataDirectory, string set) => Path.Combine(GroupFolder.GroupsIn(dataDirectory), ".restored-" + PathNames.RequireGroup(set));
+    /// <summary>Returns the path of the file. The name of a group cannot contain '+'.</summary>
+    public static string PathOf(string dataDirectory, string set) => GroupFolder.PathOf(dataDirectory, set) + "+restored";
 }
 
 /// <summary>

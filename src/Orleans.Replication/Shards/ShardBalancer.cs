@@ -28,6 +28,7 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
 
     private readonly VoterSilence _silence = new(longestGap: Interval + RequestTimeout, time);
     private readonly Dictionary<string, long> _answeredAt = [];
+    private readonly ConcurrentDictionary<(string Shard, string Incarnation), bool> _loggedIgnored = [];
     private long _term;
 
     /// <summary>Set if the last round has found all shards in order: its time, and the last entry of the group <c>default</c> that it has seen.</summary>
@@ -141,6 +142,36 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
         }
     }
 
+    /// <summary>
+    /// Chooses the report of a shard's current leader; null if there is none. Terms count only within one incarnation. The map keeps a restored group while it has a leader. The group that the map has founded
+    /// is older than any other.
+    /// </summary>
+    internal static GroupStatus? ChooseLeader(Shard shard, IEnumerable<GroupStatus> reports) => reports
+        .Where(report => !shard.Replaced.Contains(report.Incarnation))
+        .MaxBy(report => (report.Incarnation == shard.Genesis?.Restored, report.Incarnation != shard.Genesis?.Incarnation, report.Incarnation, report.Term));
+
+    private Dictionary<string, GroupStatus> ChooseLeaders(ILookup<string, GroupStatus> reports)
+    {
+        var led = new Dictionary<string, GroupStatus>();
+        foreach (var set in options.Value.Shards.Keys)
+        {
+            foreach (var (i, shard) in (ShardSets.Find(host.GetGroup(ReplicationGroups.Default), set)?.Map.Shards ?? []).Index())
+            {
+                var name = ShardSets.GroupOf(set, i);
+                var chosen = ChooseLeader(shard, reports[name]);
+                if (chosen is not null)
+                    led[name] = chosen;
+                foreach (var other in reports[name].Where(report => report.Incarnation != chosen?.Incarnation))
+                {
+                    if (_loggedIgnored.TryAdd((name, other.Incarnation), true))
+                        LogIgnored(other.Leader, name, other.Incarnation);
+                }
+            }
+        }
+
+        return led;
+    }
+
     private static string StateOf(Shard shard, GroupStatus? led, int replicas, HashSet<string> running)
     {
         if (led is null)
@@ -162,7 +193,7 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
         var answers = await Task.WhenAll(silos.Select(silo => AskAsync(silo.Id, cancellationToken))).ConfigureAwait(false);
         return (
             silos.Zip(answers).Where(answer => answer.Second is not null).Select(answer => answer.First.Id).ToHashSet(),
-            answers.SelectMany(answer => answer?.Groups ?? []).GroupBy(led => led.Name).ToDictionary(led => led.Key, led => led.MaxBy(report => report.Term)!),
+            ChooseLeaders(answers.SelectMany(answer => answer?.Groups ?? []).ToLookup(led => led.Name)),
             silos.Zip(answers).SelectMany(answer => answer.Second?.Prepared ?? [], (answer, shard) => (Silo: answer.First.Id, Shard: shard)).ToLookup(
                 folder => folder.Shard.Name, folder => new FounderReport(folder.Silo, folder.Shard.Member ? FounderState.Member : FounderState.Ready) { Folder = folder.Shard.Folder, Restored = folder.Shard.Restored }));
     }
@@ -271,6 +302,9 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
 
     [LoggerMessage(Level = LogLevel.Information, Message = "A replica of shard '{Shard}' moves from {From} to {To}.")]
     private partial void LogMoved(string shard, string from, string to);
+
+    [LoggerMessage(Level = LogLevel.Error, Message = "Silo {Silo} leads shard '{Shard}' with the incarnation {Incarnation}, which the map ignores. Stop the silos that were not restored, and move their shard folders away.")]
+    private partial void LogIgnored(string silo, string shard, string incarnation);
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "Silo {Silo} did not report its shards.")]
     private partial void LogSilent(Exception exception, string silo);

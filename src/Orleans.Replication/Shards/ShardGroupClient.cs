@@ -80,7 +80,7 @@ internal sealed class ShardGroupClient(string name, ShardReplicas shards, GroupT
     public bool TryReadReplica(byte[] state, out StateRecord record)
     {
         record = default;
-        return FindUpToDate(host.Find(name)) is { } local && local.TryReadReplica(state, out record);
+        return host.Find(name) is { } replica && shards.FindPlacement(name)?.HasReplaced(replica) != true && FindUpToDate(replica) is { } local && local.TryReadReplica(state, out record);
     }
 
     /// <inheritdoc/>

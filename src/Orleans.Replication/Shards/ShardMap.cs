@@ -31,6 +31,12 @@ internal sealed record ShardMap(int Replicas, ImmutableArray<Shard> Shards)
 /// </param>
 internal sealed record Shard(ImmutableArray<string> Silos, string Leader, Genesis? Genesis)
 {
+    /// <summary>The former incarnations of the shard, which a restore or a recovery has replaced. The map never returns to them, and their replicas serve no calls.</summary>
+    public ImmutableArray<string> Replaced { get; init; } = [];
+
+    /// <summary>True if <see cref="Replaced"/> has the incarnation of a replica.</summary>
+    public bool HasReplaced(RaftGroup replica) => !Replaced.IsEmpty && replica.Started?.Incarnation is { } incarnation && Replaced.Contains(incarnation);
+
     /// <summary>True if the members of the shard's group are exactly <see cref="Silos"/>, and all of them vote.</summary>
     public bool IsPlacedOn(IReadOnlyList<RaftMember> members) => members.Count == Silos.Length && members.All(member => member.Role == RaftMemberRole.Voter && Silos.Contains(member.Id));
 

@@ -56,6 +56,8 @@ internal sealed class ShardPlan
         {
             if (_facts.Groups[i] is not { } group || _facts.Incarnations[i] is not { Length: > 0 } incarnation || _shards[i].Genesis is not { } genesis || genesis.Incarnation == incarnation)
                 continue;
+            if (genesis.Incarnation != Incarnation.Unknown)
+                _shards[i] = _shards[i] with { Replaced = _shards[i].Replaced.Add(genesis.Incarnation) };
             Place(i, [.. group.Keys.Where(silo => IsVoter(group, silo))]);
             MarkRestored(i, _shards[i].Silos, incarnation);
         }
@@ -131,7 +133,9 @@ internal sealed class ShardPlan
             else if (reports.FindAll(report => report.Restored.Length > 0) is { Count: > 0 } restored)
             {
                 // The silos with the backup found the group by themselves. Some of them may not have joined the cluster yet.
-                MarkRestored(i, restored.Select(report => report.Peer), Incarnation.Unknown);
+                // Wait for a silo that has the shard. Without one, the reports may come from a file that an earlier cluster has left.
+                if (restored.Exists(report => report.Restored != Incarnation.Unknown))
+                    MarkRestored(i, restored.Select(report => report.Peer), Incarnation.Unknown);
                 continue;
             }
             else
@@ -233,9 +237,9 @@ internal sealed class ShardPlan
 
     private void Change(int shard, string? removed, string? added)
     {
-        var (silos, leader, genesis) = _shards[shard];
+        var (silos, leader, _) = _shards[shard];
         silos = [.. silos.Where(silo => silo != removed), .. added is null ? ImmutableArray<string>.Empty : [added]];
-        _shards[shard] = new(silos, leader == removed ? string.Empty : leader, genesis);
+        _shards[shard] = _shards[shard] with { Silos = silos, Leader = leader == removed ? string.Empty : leader };
         CountReplica(removed, -1);
         CountReplica(added, 1);
     }
@@ -279,7 +283,7 @@ internal sealed record ShardFacts
     /// <summary>The members of each shard's group, in the order of <see cref="ShardMap.Shards"/>, with all changes committed. Null for a group without a leader, and for a new shard.</summary>
     public required IReadOnlyList<IReadOnlyDictionary<string, RaftMemberRole>?> Groups { get; init; }
 
-    /// <summary>The incarnation of each shard's group, in the same order. Null for a group without a leader.</summary>
+    /// <summary>The incarnation of each shard's group, in the same order. Null for a group without a leader. Never one of <see cref="Shard.Replaced"/>.</summary>
     public IReadOnlyList<string?> Incarnations { get; init; } = [];
 
     /// <summary>

@@ -100,7 +100,7 @@ internal sealed partial class ShardReplicas(
     /// Returns the replica of a shard on this silo, if it can serve calls now. A replica that will be removed serves only while it leads. So its calls have ended when it is removed.
     /// </summary>
     public RaftGroup? FindServing(string name) =>
-        host.Find(name) is { IsServing: true } group && _shards.TryGetValue(name, out var shard) && (shard.Silos.Contains(host.PeerId) || group.Role == RaftRole.Leader) ? group : null;
+        host.Find(name) is { IsServing: true } group && _shards.TryGetValue(name, out var shard) && !shard.HasReplaced(group) && (shard.Silos.Contains(host.PeerId) || group.Role == RaftRole.Leader) ? group : null;
 
     /// <summary>The placement of a shard, as this silo knows it; null for a group that is not a shard.</summary>
     public Shard? FindPlacement(string name) => _shards.GetValueOrDefault(name);
@@ -263,7 +263,7 @@ internal sealed partial class ShardReplicas(
         try
         {
             report = host.PrepareShard(name, create: isHere);
-            if (report is { State: FounderState.Ready, Restored.Length: 0 } && RestoredSet.ReadCount(options.Value.DataDirectory, ShardSets.SetOf(options.Value, name)!) is not null)
+            if (report is { State: FounderState.Ready, Restored.Length: 0 } && RestoredSet.Read(options.Value.DataDirectory, ShardSets.SetOf(options.Value, name)!) is not null)
                 report = report with { Restored = Incarnation.Unknown };
             balancer.Prepared[name] = report;
             _failedAt.TryRemove(name, out _);

@@ -20,6 +20,7 @@ internal sealed class ShardTable() : ProviderTable<ShardMap>(TableName)
     /// <remarks>
     /// <c>format | replicas | number of silos | peer ids | number of shards | shards | number of leaving silos | their peer ids</c>. A shard is <c>number of silos | numbers of the silos in the list | position of the leader from 1, or 0 |
     /// number of founders, or 0 before it is founded | founders | incarnation of the restored backup</c>, and a founder <c>number of the silo in the list | id of its folder</c>. The last field is missing before the shard is founded.
+    /// The record ends with <c>number of the shard | incarnation</c> for each replaced incarnation.
     /// </remarks>
     public static byte[] Encode(ShardMap map)
     {
@@ -45,6 +46,12 @@ internal sealed class ShardTable() : ProviderTable<ShardMap>(TableName)
         writer.Count(map.Leaving.Length);
         foreach (var silo in map.Leaving)
             writer.Text(silo);
+        foreach (var (i, shard) in map.Shards.Index())
+        {
+            foreach (var incarnation in shard.Replaced)
+                writer.UInt32((uint)i).Text(incarnation);
+        }
+
         return writer.ToArray();
     }
 
@@ -109,6 +116,12 @@ internal sealed class ShardTable() : ProviderTable<ShardMap>(TableName)
         var leaving = new string[reader.Count()];
         for (var i = 0; i < leaving.Length; i++)
             leaving[i] = reader.Text();
+        while (!reader.IsEnd)
+        {
+            var i = reader.UInt32();
+            shards[i] = shards[i] with { Replaced = shards[i].Replaced.Add(reader.Text()) };
+        }
+
         return new(replicas, [.. shards]) { Leaving = [.. leaving] };
     }
 }

@@ -50,8 +50,33 @@ public sealed class SetBackupTests(ShardsTests.SiloWithShards fixture) : IClassF
         Assert.Equal(3, (await ToolRun.StartAsync("verify", _backup, "--json")).Done().Json.GetArrayLength());
         (await RestoreAsync(_data)).Done();
         Directory.Delete(Path.Combine(_data, "groups", "orders.2"), recursive: true);
+        await File.WriteAllTextAsync(Path.Combine(_data, "groups", "orders+restored"), "3 unfinished", Cancelled);
         (await RestoreAsync(_data)).Done();
         Assert.Equal(3, (await ToolRun.StartAsync("verify", _data, "--json")).Done().Json.GetArrayLength());
+    }
+
+    [Fact]
+    public async Task A_completed_restore_does_not_create_a_shard_again_that_has_moved_away()
+    {
+        (await AskAsync("backup", _backup, "--set", "orders")).Done();
+        (await RestoreAsync(_data)).Done();
+        var moved = Path.Combine(_data, "groups", "orders.2");
+        Directory.Delete(moved, recursive: true);
+        AssertRefused(await RestoreAsync(_data, "--replace"), 1, "already complete");
+        Assert.False(Directory.Exists(moved));
+
+        // The map would ignore the first incarnation after a second one.
+        (await RestoreAsync(_data, "--replace", "--incarnation", "second")).Done();
+        AssertRefused(await RestoreAsync(_data, "--replace"), 1, "already complete");
+    }
+
+    [Fact]
+    public async Task A_backup_with_too_few_shards_is_refused_before_anything_changes()
+    {
+        (await AskAsync("backup", _backup, "--set", "orders")).Done();
+        Directory.CreateDirectory(Path.Combine(_data, "groups", "orders.3"));
+        AssertRefused(await RestoreAsync(_data, "--replace"), 1, "has only 3 shards");
+        Assert.Single(Directory.GetFileSystemEntries(Path.Combine(_data, "groups")));
     }
 
     [Fact]
@@ -61,6 +86,7 @@ public sealed class SetBackupTests(ShardsTests.SiloWithShards fixture) : IClassF
         var other = _data + "-other";
         var silos = $"{await Keygen.RunAsync(_data, Cancelled)},{await Keygen.RunAsync(other, Cancelled)}";
         (await ToolRun.StartAsync("restore", _backup, "--data", other, "--silos", silos)).Done();
+        File.Delete(Path.Combine(other, "groups", "orders+restored"));
         Directory.Move(Path.Combine(other, "groups"), Path.Combine(_data, "groups"));
         (await ToolRun.StartAsync("restore", _backup, "--data", _data, "--silos", silos, "--replace")).Done();
         Assert.Equal(["orders.0", "orders.1", "orders.2"], Directory.GetDirectories(Path.Combine(_data, "groups")).Select(Path.GetFileName).Order());

@@ -1,4 +1,5 @@
 using CsCheck;
+using Orleans.Replication.Administration.Wire;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Shards;
 
@@ -168,7 +169,7 @@ public sealed class ShardPlanTests
             Prepared = [[new("a", FounderState.Ready) { Folder = "a1" }, new("b", FounderState.Ready) { Restored = restored }]],
             MaxMoves = 1,
         });
-        Assert.False(next.Shards[0].Genesis!.Includes(new("a", "a1")));
+        Assert.Equal(restored == Incarnation.Unknown ? null : new Genesis([new("b", "")], Incarnation.Unknown), next.Shards[0].Genesis);
     }
 
     [Fact]
@@ -186,6 +187,33 @@ public sealed class ShardPlanTests
         Assert.Equal(["d", "e", "f"], next.Shards[0].Silos.Order());
         Assert.Equal("backup", next.Shards[0].Genesis!.Incarnation);
         Assert.Same(next, ShardPlan.Next(next, facts));
+    }
+
+    [Fact]
+    public void The_map_never_returns_to_a_replaced_incarnation()
+    {
+        var shard = new Shard(["a"], "a", new([new("a", "a1")]));
+        GroupStatus former = new() { Incarnation = shard.Genesis!.Incarnation, Term = 9 }, restored = new() { Incarnation = "backup", Term = 2 };
+        var next = ShardPlan.Next(new ShardMap(1, [shard]), new()
+        {
+            Silos = "ab".ToDictionary(silo => silo.ToString(), _ => SiloPresence.Active),
+            Groups = [new Dictionary<string, RaftMemberRole> { ["b"] = RaftMemberRole.Voter }],
+            Incarnations = ["backup"],
+            Prepared = [[]],
+            MaxMoves = 1,
+        });
+        var stored = ShardTable.Decode(ShardTable.Encode(next)).Shards[0];
+        Assert.Null(ShardBalancer.ChooseLeader(stored, [former]));
+        Assert.Same(restored, ShardBalancer.ChooseLeader(stored, [former, restored]));
+    }
+
+    [Fact]
+    public void A_higher_term_of_another_incarnation_does_not_hide_a_restored_shard()
+    {
+        var founded = new Genesis([new("a", "a1")]);
+        GroupStatus[] reports = [new() { Incarnation = founded.Incarnation, Term = 9 }, new() { Incarnation = "backup", Term = 1 }, new() { Incarnation = "backup", Term = 2 }];
+        foreach (var genesis in new[] { founded, new([new("a", "")], "backup") })
+            Assert.Same(reports[2], ShardBalancer.ChooseLeader(new(["a"], "a", genesis), reports));
     }
 
     /// <summary>Silos start, stop, return, leave and are lost at random, while replicas move. A failure reports the seed of the cluster.</summary>

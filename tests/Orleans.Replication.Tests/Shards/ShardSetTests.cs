@@ -241,6 +241,56 @@ public sealed class ShardSetTests
         Task<TestSilo> StartAsync(int count) => TestSilo.StartOneAsync(folder.Sub("silo"), options => options.Shards[Set] = new() { Count = count });
     }
 
+    [Theory]
+    [InlineData(1, true, "Restore a backup with 1 shards")]
+    [InlineData(2, true, "Restore a backup with 1 shards")]
+    [InlineData(2, false, "was interrupted. Repeat")]
+    public async Task A_silo_with_an_unusable_restore_reports_what_to_do(int count, bool isComplete, string message)
+    {
+        using var folder = new TestFolder();
+        await (await StartAsync(1)).DisposeAsync();
+        new RestoredSet(2, isComplete, []).Write(folder.Sub("silo"), Set);
+        Assert.Contains(message, (await Assert.ThrowsAsync<ReplicationConfigurationException>(() => StartAsync(count))).Message, StringComparison.Ordinal);
+
+        Task<TestSilo> StartAsync(int shards) => TestSilo.StartOneAsync(folder.Sub("silo"), options => options.Shards[Set] = new() { Count = shards });
+    }
+
+    [Fact]
+    public async Task A_replica_of_a_replaced_incarnation_serves_no_calls()
+    {
+        const string name = $"{Set}.0";
+        await using var cluster = await SiloCluster.CreateAsync(1, silo => AddSet(silo, shards: 1, replicas: 1));
+        var replicas = cluster.Services(0).GetRequiredService<ShardReplicas>();
+        var group = cluster.Services(0).GetRequiredService<ReplicationHost>().GetGroup(ReplicationGroups.Default);
+        using var deadline = new CancellationTokenSource(TimeSpan.FromMinutes(2));
+        while (replicas.FindServing(name) is null)
+            await Task.Delay(100, deadline.Token);
+
+        var (map, version) = ShardSets.Find(group, Set)!.Value;
+        var restored = map with { Shards = [map.Shards[0] with { Genesis = new([new("other", "")], "backup"), Replaced = [map.Shards[0].Genesis!.Incarnation] }] };
+        Assert.Equal(CommandStatus.Ok, (await group.ProposeAsync(new Command(ShardTable.TableName, ShardTable.Key(Set), ShardTable.Encode(restored), version), deadline.Token)).Status);
+        while (replicas.FindPlacement(name)!.Replaced.IsEmpty)
+            await Task.Delay(100, deadline.Token);
+        Assert.Null(replicas.FindServing(name));
+        Assert.Equal(ShardStates.WithoutLeader, (await cluster.Services(0).GetRequiredService<ShardBalancer>().DescribeAsync(deadline.Token)).Shards[0].State);
+    }
+
+    [Fact]
+    public async Task A_shard_is_under_replicated_while_one_of_three_silos_is_down()
+    {
+        await using var cluster = await SiloCluster.CreateAsync(3, silo => AddSet(silo, shards: 1));
+        var balancer = cluster.Services(0).GetRequiredService<ShardBalancer>();
+        using var deadline = new CancellationTokenSource(TimeSpan.FromMinutes(2));
+        while ((await balancer.DescribeAsync(deadline.Token)).Shards[0].State != ShardStates.Ok)
+            await Task.Delay(100, deadline.Token);
+
+        await cluster.StopAsync(2);
+        string state;
+        while ((state = (await balancer.DescribeAsync(deadline.Token)).Shards[0].State) == ShardStates.WithoutLeader)
+            await Task.Delay(100, deadline.Token);
+        Assert.Equal(ShardStates.UnderReplicated, state);
+    }
+
     private static void WithShards(ISiloBuilder silo)
     {
         AddSet(silo, Shards)
