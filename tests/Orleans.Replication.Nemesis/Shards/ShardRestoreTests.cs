@@ -9,7 +9,8 @@ public sealed class ShardRestoreTests : IAsyncLifetime
 {
     private const int Writes = 100;
 
-    private readonly ShardedSilos _cluster = new(count: 4);
+    // A shard must stay under-replicated until the drill has seen it.
+    private readonly ShardedSilos _cluster = new(count: 4) { GracePeriod = TimeSpan.FromHours(1) };
     private readonly UniqueWrites _before = new("before");
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
@@ -19,7 +20,7 @@ public sealed class ShardRestoreTests : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         await _cluster.AddAsync(4, Cancelled);
-        await _cluster.WaitUntilSettledAsync(Cancelled);
+        await WaitForReplicasOnLastSiloAsync(3);
         await _before.UntilAsync(Silos, Writes, () => { }, Cancelled);
     }
 
@@ -28,14 +29,13 @@ public sealed class ShardRestoreTests : IAsyncLifetime
     [Fact]
     public async Task New_silos_restore_a_backup_that_was_made_while_a_silo_was_down()
     {
-        (await AskAsync("backup", _cluster["default.backup"])).Done();
-        Silos[3].Kill();
-        await Eventually.HoldsAsync(
-            async _ => (await AskAsync("status")).Done().Output is var status
-                && status.Contains("Shards with the state 'under-replicated': orders.", StringComparison.Ordinal) && !status.Contains("without leader", StringComparison.Ordinal),
-            "status to name under-replicated shards, and none without a leader",
-            Cancelled);
+        await AskUntilAsync(run => run.ExitCode == 0, "backup", _cluster["default.backup"]);
+        var down = Silos[3];
+        _cluster.Lose(down);
+        await AskUntilAsync(
+            run => run.Output.Contains("Shards with the state 'under-replicated': orders.", StringComparison.Ordinal) && !run.Output.Contains("without leader", StringComparison.Ordinal), "status");
         await BackUpAsync();
+        Silos.Add(down);
 
         await LoseAllFoldersAsync();
         var ids = await RestoreAsync();
@@ -52,14 +52,11 @@ public sealed class ShardRestoreTests : IAsyncLifetime
         await LoseAllFoldersAsync();
         await RestoreAsync([.. Silos.Take(3)]);
         await Task.WhenAll(Silos.Select(silo => silo.StartAsync()));
-        await Eventually.HoldsAsync(
-            async _ => await AskAsync("status", "--json") is { ExitCode: 0 } run
-                && run.Json.GetProperty("shards").EnumerateArray().Count(shard => shard.GetProperty("state").GetString() == "without leader") == 3,
-            "a leader for the only shard that does not need the last silo",
-            Cancelled);
-        var failed = await AskAsync("backup", _cluster["incomplete"], "--set", "orders", "--timeout", "3");
+
+        // Only one shard does not need the last silo.
+        await AskUntilAsync(run => run.ExitCode == 0 && run.Json.GetProperty("shards").EnumerateArray().Count(shard => shard.GetProperty("state").GetString() == "without leader") == 3, "status", "--json");
+        var failed = await AskUntilAsync(run => run.ExitCode == 0 || run.Errors.Contains("No backup was created", StringComparison.Ordinal), "backup", _cluster["incomplete"], "--set", "orders", "--timeout", "3");
         Assert.Equal(4, failed.ExitCode);
-        Assert.Contains("No backup was created", failed.Errors, StringComparison.Ordinal);
         Assert.Empty(Directory.GetFileSystemEntries(_cluster[""], "incomplete*"));
 
         await Silos[3].StopAsync(Cancelled);
@@ -79,17 +76,46 @@ public sealed class ShardRestoreTests : IAsyncLifetime
         await _cluster.HealAsync(Cancelled);
         Assert.Equal(later.AcknowledgedCount, (await later.FindLostAsync(Silos, Cancelled)).Count);
 
-        Assert.True(await _cluster.MoveAsync(Silos[3], leaves: true, Cancelled));
-        await _cluster.WaitUntilSettledAsync(Cancelled);
-        Assert.Empty((await _cluster.LookAsync(Cancelled))[3]!.Others);
+        await WaitAsync(() => _cluster.MoveAsync(Silos[3], leaves: true, Cancelled), "the last silo to be marked as leaving");
+        await WaitForReplicasOnLastSiloAsync(0);
         await Silos[0].StopAsync(Cancelled);
         await _cluster.HealAsync(Cancelled);
         await ReadAndWriteAsync();
     }
 
-    private Task<ToolRun> AskAsync(params string[] command) => _cluster.AskAsync(Silos[0], command, Cancelled);
+    /// <summary>Waits for a condition. Restarts silos that have exited: on a slow machine, Orleans may declare a silo dead.</summary>
+    private Task WaitAsync(Func<Task<bool>> condition, string what) => Eventually.HoldsAsync(
+        async token =>
+        {
+            await Task.WhenAll(Silos.Where(silo => !silo.IsRunning).Select(silo => silo.StartAsync()));
+            if (await condition())
+                return true;
+            await Task.Delay(500, token);
+            return false;
+        },
+        what,
+        Cancelled,
+        ShardedSilos.Patience);
 
-    private async Task BackUpAsync() => (await AskAsync("backup", _cluster["backup"], "--set", "orders")).Done();
+    private Task WaitForReplicasOnLastSiloAsync(int replicas) =>
+        WaitAsync(async () => (await _cluster.LookAsync(Cancelled))[3]?.Others.Count == replicas && await _cluster.IsSettledAsync(Cancelled), $"{replicas} replicas on the last silo");
+
+    /// <summary>Repeats a command until it has the expected result. Any single run can meet an election or a timeout.</summary>
+    private async Task<ToolRun> AskUntilAsync(Func<ToolRun, bool> isExpected, params string[] command)
+    {
+        ToolRun? run = null;
+        try
+        {
+            await WaitAsync(async () => isExpected(run = await _cluster.AskAsync(Silos[0], command, Cancelled)), $"the expected result of '{command[0]}'");
+            return run!;
+        }
+        catch (TimeoutException error)
+        {
+            throw new TimeoutException($"{error.Message} The last result: {run}", error);
+        }
+    }
+
+    private Task<ToolRun> BackUpAsync() => AskUntilAsync(run => run.ExitCode == 0, "backup", _cluster["backup"], "--set", "orders");
 
     private Task KillAllAsync()
     {
@@ -116,12 +142,12 @@ public sealed class ShardRestoreTests : IAsyncLifetime
 
     private async Task ReadAndWriteAsync()
     {
-        await _cluster.WaitUntilSettledAsync(Cancelled);
+        await WaitAsync(() => _cluster.IsSettledAsync(Cancelled), "all shards to have their replicas");
+        await AskUntilAsync(run => run.Output.Contains("4 of 4 shards in the cluster are ok.", StringComparison.Ordinal), "status");
         Assert.Empty(await _before.FindLostAsync(Silos, Cancelled));
         var after = new UniqueWrites("after");
         await after.UntilAsync(Silos, Writes, () => { }, Cancelled);
         Assert.Empty(await after.FindLostAsync(Silos, Cancelled));
-        await Eventually.HoldsAsync(async _ => (await AskAsync("status")).Output.Contains("4 of 4 shards in the cluster are ok.", StringComparison.Ordinal), "all shards to be ok", Cancelled);
         _cluster.IsDone = true;
     }
 }

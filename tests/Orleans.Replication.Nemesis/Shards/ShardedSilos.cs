@@ -18,12 +18,14 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
     /// <summary>The number of replicas of each shard.</summary>
     public const int Replicas = 3;
 
+    /// <summary>The limit for each wait. It is long enough for a slow machine.</summary>
+    public static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);
+
     private const string Set = "orders";
     private const string Token = "what the operators of this test share";
 
     /// <summary>The time without a change after which the moves have ended. The silos look for the next move every second.</summary>
     private static readonly TimeSpan Quiet = TimeSpan.FromSeconds(5);
-    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("orleans-replication-shards-");
     private readonly List<KeyValueSilo> _all = [];
@@ -31,6 +33,9 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
 
     /// <summary>The silos that were not lost.</summary>
     public CurrentSilos Silos { get; } = new();
+
+    /// <summary>The time after which the replicas of a silo that is down are replaced.</summary>
+    public TimeSpan GracePeriod { get; init; } = TimeSpan.FromSeconds(15);
 
     /// <summary>Set at the end of a successful drill. Otherwise, the data and the logs are kept.</summary>
     public bool IsDone { get; set; }
@@ -119,6 +124,9 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
         }
     }
 
+    /// <summary>True if each shard has a leader, all its voters and no other replica at this moment. More moves may follow.</summary>
+    public async Task<bool> IsSettledAsync(CancellationToken cancellationToken) => Describe([.. (await LookAsync(cancellationToken)).OfType<SiloStatus>()]).IsSettled;
+
     public async ValueTask DisposeAsync()
     {
         foreach (var silo in _all)
@@ -196,7 +204,7 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
                 "--Orleans:Replication:MinElectionTimeout", "00:00:03",
                 "--Orleans:Replication:MaxElectionTimeout", "00:00:07",
                 "--Orleans:Replication:AppendTimeout", "00:00:05",
-                "--Orleans:Replication:DeadVoterGracePeriod", "00:00:15",
+                "--Orleans:Replication:DeadVoterGracePeriod", $"{GracePeriod}",
                 $"--Orleans:Replication:Shards:{Set}:Count", $"{count}",
                 $"--Orleans:Replication:Shards:{Set}:Replicas", $"{Replicas}",
             ],
