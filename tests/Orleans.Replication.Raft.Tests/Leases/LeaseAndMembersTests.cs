@@ -24,7 +24,7 @@ public sealed class LeaseAndMembersTests
         Assert.False(Engine(leader).HoldsLease);
         Assert.False(Engine(leader).TryGetLeaseIndex(out _));
         await Assert.ThrowsAsync<GroupUnavailableException>(() => leader.Group.ReadByLeaseAsync(leader, member => member.Read("key")).AsTask());
-        Assert.False(change.IsCompleted);
+        Assert.False(change.IsCompleted, $"The change has ended as {change.Status}, and the member is {leader.Group.Role}.");
 
         // With a third of four voters, there is a majority again.
         cluster.Network.Resume();
@@ -40,7 +40,10 @@ public sealed class LeaseAndMembersTests
     {
         var cluster = new TestCluster(3, options => options with
         {
+            // The leader waits this long only for a follower that has answered within the election timeout. Otherwise, it would step down during the test.
             AppendTimeout = TimeSpan.FromSeconds(60),
+            MinElectionTimeout = TimeSpan.FromSeconds(3),
+            MaxElectionTimeout = TimeSpan.FromSeconds(4.5),
             ReadTimeout = TimeSpan.FromSeconds(2),
         });
         foreach (var member in cluster.Members)
@@ -68,7 +71,7 @@ public sealed class LeaseAndMembersTests
         cluster.Network.HangRounds(silent.Id);
 
         // The confirmation of the silent follower has expired.
-        ((SteppedClock)leader.Time).Step(TimeSpan.FromSeconds(1));
+        ((SteppedClock)leader.Time).Step(TimeSpan.FromSeconds(5));
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         await Eventually.TrueAsync("a lease of two of three", () => leader.IsLeader && Engine(leader).HoldsLease);
         return (leader, learner);
