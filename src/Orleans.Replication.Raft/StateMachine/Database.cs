@@ -15,20 +15,20 @@ internal sealed class Database
     /// <summary>The memory for blocks that were read from disk. All databases of the process share it.</summary>
     private const ulong BlockCacheBytes = 64 << 20;
 
-    /// <summary>
-    /// The approximate maximum of memory for changes that are not on disk yet. A process with many databases gives less to each. RocksDB can limit the sum itself, but a database with few writes could
-    /// then keep the memory of the others, and these would write many small files.
-    /// </summary>
-    private const int WriteBufferBytes = 256 << 20;
+    /// <summary>The approximate maximum of memory for changes that are not on disk yet. All databases of the process share it.</summary>
+    private const uint WriteBufferBytes = 256 << 20;
 
-    private const int MaxWriteBufferBytes = 64 << 20;
-    private const int MinWriteBufferBytes = 4 << 20;
+    /// <summary>A write buffer grows in steps of this size. With RocksDB's default of 1 MiB, 256 almost empty databases would use up <see cref="WriteBufferBytes"/>.</summary>
+    private const ulong ArenaBlockBytes = 64 << 10;
+
     private static readonly TimeSpan CompactionCheckInterval = TimeSpan.FromMilliseconds(20);
 
     private static readonly string[] DiskRefusals = ["No space left", "Disk quota", "Input/output error", "Read-only file system", "Too many open files", "Permission denied", "While lock file"];
 
     private static readonly BlockBasedTableOptions Blocks = new BlockBasedTableOptions().SetBlockCache(Cache.CreateLru(BlockCacheBytes));
-    private static int _openDatabases;
+
+    /// <summary>Flushes the database with the largest buffer. By default, RocksDB flushes the one that writes. Then idle databases would keep the memory, and the others would write many small files.</summary>
+    private static readonly IntPtr WriteBuffers = Native.Instance.rocksdb_write_buffer_manager_create_with_policy(WriteBufferBytes, allow_stall: 0, (int)WriteBufferManagerFlushPolicy.LargestAcrossDbs);
 
     private static readonly WriteOptions Unlogged = new WriteOptions().DisableWal(1);
 
@@ -36,11 +36,7 @@ internal sealed class Database
     private readonly Action<Exception>? _failed;
     private int _users = 1;
 
-    private Database(RocksDb rocks, Action<Exception>? failed)
-    {
-        (_rocks, _failed) = (rocks, failed);
-        Interlocked.Increment(ref _openDatabases);
-    }
+    private Database(RocksDb rocks, Action<Exception>? failed) => (_rocks, _failed) = (rocks, failed);
 
     /// <exception cref="RaftStorageException">RocksDB cannot open the folder.</exception>
     /// <param name="folder">The path of the database.</param>
@@ -50,7 +46,7 @@ internal sealed class Database
     {
         var options = new DbOptions()
             .SetCreateIfMissing()
-            .SetWriteBufferSize((ulong)Math.Clamp(WriteBufferBytes / (Volatile.Read(ref _openDatabases) + 1), MinWriteBufferBytes, MaxWriteBufferBytes))
+            .SetArenaBlockSize(ArenaBlockBytes)
             .SetBlockBasedTableFactory(Blocks)
             .SetMaxFileOpeningThreads(1)
             .SetKeepLogFileNum(2)
@@ -65,6 +61,7 @@ internal sealed class Database
 
         // Do not allocate space in advance. RocksDB releases such space when it closes on a full disk. The disk would then seem to have free space, and be full again after the database is opened.
         Native.Instance.rocksdb_options_set_allow_fallocate(options.Handle, 0);
+        Native.Instance.rocksdb_options_set_write_buffer_manager(options.Handle, WriteBuffers);
         return Guard(folder, () => new Database(RocksDb.Open(options, folder), failed));
     }
 
@@ -132,7 +129,7 @@ internal sealed class Database
     {
         if (Interlocked.CompareExchange(ref _users, 0, 1) != 1)
             return false;
-        Close();
+        _rocks.Dispose();
         return true;
     }
 
@@ -140,7 +137,7 @@ internal sealed class Database
     public void Release()
     {
         if (Interlocked.Decrement(ref _users) == 0)
-            Close();
+            _rocks.Dispose();
     }
 
     /// <exception cref="RaftStorageException">The data on disk has a wrong checksum.</exception>
@@ -286,12 +283,6 @@ internal sealed class Database
             if (!mayGoOn() && Interlocked.Exchange(ref isEnded, 1) == 0)
                 Native.Instance.rocksdb_disable_manual_compaction(_rocks.Handle);
         }
-    }
-
-    private void Close()
-    {
-        _rocks.Dispose();
-        Interlocked.Decrement(ref _openDatabases);
     }
 
     private void RequireOpen()
