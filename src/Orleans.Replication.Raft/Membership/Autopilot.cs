@@ -32,6 +32,7 @@ internal sealed partial class Autopilot(
 
     private MembershipStep? Look()
     {
+        waiting.Remove(engine.CommittedConfiguration.Configuration);
         var configuration = engine.Configuration;
         if (configuration.Configuration.Find(node.Local.Id) is null)
             return null;
@@ -165,6 +166,16 @@ internal sealed class WaitingPeers(TimeProvider time)
             Forget();
             return [.. _waiting.Values.Select(entry => entry.Waiting).Where(waiting => members.Find(waiting.Peer.Id) is null)
                 .OrderBy(waiting => waiting.Since).ThenBy(waiting => waiting.Peer.Id, StringComparer.Ordinal)];
+        }
+    }
+
+    /// <summary>Removes the requests of these members. Otherwise, an old request would add a member again after its removal.</summary>
+    public void Remove(GroupConfiguration members)
+    {
+        lock (_gate)
+        {
+            foreach (var member in members.Members)
+                _waiting.Remove(member.Id);
         }
     }
 

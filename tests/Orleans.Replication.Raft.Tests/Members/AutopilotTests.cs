@@ -35,6 +35,21 @@ public sealed class AutopilotTests
     }
 
     [Fact]
+    public async Task An_old_join_request_does_not_add_a_removed_member_again()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, Admitting);
+        var first = cluster.Members[0];
+        var asking = await cluster.StartNewMemberAsync(first);
+        Assert.True(first.Group.RegisterJoinRequest(TestMember.Peer(asking.Id)));
+        await asking.WaitForRoleAsync(RaftRole.Follower);
+
+        while (await Record.ExceptionAsync(() => first.Group.RemoveAsync(asking.Id)) is MembershipChangeException { Reason: MembershipChangeRefusal.ChangePending })
+            await Task.Delay(10, TestContext.Current.CancellationToken);
+        Assert.Empty(first.Group.GetStatus().Waiting);
+        Assert.Single(first.Group.GetStatus().Members);
+    }
+
+    [Fact]
     public async Task A_process_that_is_not_a_member_refuses_join_requests()
     {
         await using var cluster = await TestCluster.StartAsync(1);
