@@ -67,7 +67,7 @@ internal sealed class ShardPlan
     private void MarkRestored(int shard, IEnumerable<string> silos, string incarnation) =>
         _shards[shard] = _shards[shard] with { Genesis = new([.. silos.Order(StringComparer.Ordinal).Select(silo => new Founder(silo, string.Empty))], incarnation) };
 
-    /// <summary>Corrects moves in progress after a silo was lost or has begun to leave.</summary>
+    /// <summary>Corrects moves in progress after a silo was lost or has begun to leave. Also ends moves to a silo that is away, because they would block other moves.</summary>
     private void CorrectMoves()
     {
         for (var i = 0; i < _shards.Length; i++)
@@ -79,12 +79,12 @@ internal sealed class ShardPlan
             var replaced = group.Keys.Where(silo => IsVoter(group, silo) && !_shards[i].Silos.Contains(silo)).ToList();
             var lost = _shards[i].Silos.FirstOrDefault(IsLost);
             var unfit = lost ?? _shards[i].Silos.FirstOrDefault(IsUnfit);
-            if (unfit is null)
-                continue;
-            if ((replaced.Find(_load.ContainsKey) ?? (lost is null ? null : replaced.Find(IsRunning))) is { } kept)
+            if (unfit is not null && (replaced.Find(_load.ContainsKey) ?? (lost is null ? null : replaced.Find(IsRunning))) is { } kept)
                 Change(i, unfit, kept);
             else if (_shards[i].Silos.FirstOrDefault(silo => IsUnfit(silo) && !IsVoter(group, silo)) is { } joining)
                 Change(i, joining, FindTarget(i) ?? replaced.FirstOrDefault());
+            else if (_shards[i].Silos.FirstOrDefault(silo => !IsRunning(silo) && !IsVoter(group, silo)) is { } away && (replaced.Find(IsRunning) ?? FindTarget(i)) is { } instead)
+                Change(i, away, instead);
         }
     }
 

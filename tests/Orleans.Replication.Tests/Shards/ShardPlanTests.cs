@@ -61,6 +61,20 @@ public sealed class ShardPlanTests
     }
 
     [Fact]
+    public void A_new_silo_that_stops_does_not_block_other_moves()
+    {
+        var cluster = new ShardCluster(new Random(1), count: 16, replicas: 3, maxMoves: 4);
+        cluster.Start(4);
+        cluster.Settle();
+        cluster.Start(1);
+        cluster.Step();
+        cluster.Silos["silo-5"] = SiloPresence.Away;
+        cluster.Silos["silo-1"] = SiloPresence.Leaving;
+        cluster.Settle();
+        Assert.Equal([16, 16, 16], cluster.ReplicasPerSilo);
+    }
+
+    [Fact]
     public void Shards_keep_their_replicas_when_too_few_silos_remain()
     {
         var cluster = new ShardCluster(new Random(1), count: 8, replicas: 3, maxMoves: 4);
