@@ -85,7 +85,7 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
             if (!isEmpty && !replace)
             {
                 throw new RaftStorageException(
-                    $"'{target}' contains data, and nothing was restored. Use an empty data folder, or allow this command to move the existing one.");
+                    $"'{target}' contains data, and nothing was restored. Use an empty data folder, or allow this command to move the existing one (--replace).");
             }
 
             if (!isEmpty && ReadIncarnation(target) == incarnation)
