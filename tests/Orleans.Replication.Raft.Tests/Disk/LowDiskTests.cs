@@ -80,7 +80,9 @@ public sealed class LowDiskTests
     {
         using var disks = new Disks(1);
         Assert.SkipUnless(disks.AreMounted, CannotMount);
-        await using var cluster = new TestCluster(1, Probing, folderOf: _ => disks[0].Folder);
+
+        // With a reserve, the replica could start a snapshot while the test is still filling the disk.
+        await using var cluster = new TestCluster(1, options => Probing(options) with { MinFreeDiskBytes = 0 }, folderOf: _ => disks[0].Folder);
         var member = cluster.Members[0];
         await member.StartAsync();
         await member.Group.WaitForLeaderAsync();
