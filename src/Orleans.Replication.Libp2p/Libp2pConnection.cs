@@ -103,10 +103,7 @@ public sealed class Libp2pConnection
 
     internal long OpenedTimestamp { get; }
 
-    /// <summary>
-    /// True when both peers dialled each other at the same time and the other connection is preferred. New streams use the other connection while it
-    /// exists.
-    /// </summary>
+    /// <summary>True while another connection with the peer is preferred (<see cref="SimultaneousDials"/>). New streams use that connection.</summary>
     internal bool IsRedundant
     {
         get => Volatile.Read(ref _isRedundant);

@@ -138,7 +138,7 @@ public sealed partial class Libp2pHost
         if (_options.Gater?.AllowPeer(connection.RemotePeer, connection.Direction) == false)
             connection.BeginClose(YamuxErrorCode.Gated);
 
-        _simultaneousDials.OnAdded(connection);
+        _simultaneousDials.OnChanged(connection.RemotePeer);
         _metrics.ConnectionChanged(1, connection);
         Log.PeerConnected(_swarm.Logger, connection.RemotePeer.ToShortString(), connection.Direction, connection.RemoteAddress);
         NotifyKept(connection.RemotePeer);
@@ -188,6 +188,7 @@ public sealed partial class Libp2pHost
             }
         }
 
+        _simultaneousDials.OnChanged(connection.RemotePeer);
         _metrics.ConnectionChanged(-1, connection);
         Log.PeerDisconnected(_swarm.Logger, connection.RemotePeer.ToShortString(), connection.Error);
         NotifyKept(connection.RemotePeer);

@@ -11,25 +11,32 @@ internal sealed class SimultaneousDials(SwarmContext swarm, ConnectionTable conn
     /// <summary>Number of checks within the grace period.</summary>
     private const int LooksPerGrace = 4;
 
-    /// <summary>Checks for a redundant connection when a connection was added.</summary>
-    internal void OnAdded(Libp2pConnection added)
-    {
-        foreach (var other in connections.With(added.RemotePeer))
-        {
-            if (other.IsRedundant || other.Closed.IsCancellationRequested)
-                continue;
-            var isUpgrade = other.IsRelayed != added.IsRelayed;
-            if (!isUpgrade && (other.Direction == added.Direction || !CameTogether(added, other)))
-                continue;
+    private readonly Lock _lock = new();
 
-            var preferOther = isUpgrade ? added.IsRelayed : self > added.RemotePeer != (added.Direction == ConnectionDirection.Outbound);
-            var (redundant, used) = preferOther ? (added, other) : (other, added);
-            redundant.IsRedundant = true;
-            if (redundant.Direction == ConnectionDirection.Outbound)
-                redundant.Background.Run(() => CloseWhenUnusedAsync(redundant, used));
-            if (!isUpgrade || redundant == added)
-                return;
+    /// <summary>Decides again which connections with a peer are redundant. Called when one was added or removed.</summary>
+    internal void OnChanged(PeerId peer)
+    {
+        lock (_lock)
+        {
+            foreach (var connection in connections.With(peer))
+            {
+                var wasRedundant = connection.IsRedundant;
+                connection.IsRedundant = HasPreferred(connection);
+                if (!wasRedundant && connection is { IsRedundant: true, Direction: ConnectionDirection.Outbound })
+                    connection.Background.Run(() => CloseWhenUnusedAsync(connection));
+            }
         }
+    }
+
+    private bool HasPreferred(Libp2pConnection connection) =>
+        connections.With(connection.RemotePeer).Any(other => !other.Closed.IsCancellationRequested && IsPreferred(other, connection));
+
+    private bool IsPreferred(Libp2pConnection connection, Libp2pConnection over)
+    {
+        if (connection.IsRelayed != over.IsRelayed)
+            return over.IsRelayed;
+        var preferred = self > connection.RemotePeer ? ConnectionDirection.Outbound : ConnectionDirection.Inbound;
+        return connection.Direction == preferred && over.Direction != preferred && CameTogether(connection, over);
     }
 
     /// <summary>
@@ -42,18 +49,14 @@ internal sealed class SimultaneousDials(SwarmContext swarm, ConnectionTable conn
         return apart <= swarm.Options.HandshakeTimeout;
     }
 
-    private async Task CloseWhenUnusedAsync(Libp2pConnection redundant, Libp2pConnection used)
+    private async Task CloseWhenUnusedAsync(Libp2pConnection redundant)
     {
         using var timer = new PeriodicTimer(swarm.Options.RedundantConnectionGrace / LooksPerGrace, swarm.Time);
         var unusedSince = swarm.Time.GetTimestamp();
         while (await timer.WaitForNextTickAsync(redundant.Closed).ConfigureAwait(false))
         {
-            if (used.Closed.IsCancellationRequested)
-            {
-                redundant.IsRedundant = false; // The preferred connection is lost, so this one is needed.
-                return;
-            }
-
+            if (!redundant.IsRedundant)
+                return; // The preferred connections are lost, so this one is needed.
             if (redundant.StreamCount > 0)
                 unusedSince = swarm.Time.GetTimestamp();
             if (swarm.Time.GetElapsedTime(unusedSince) < swarm.Options.RedundantConnectionGrace)

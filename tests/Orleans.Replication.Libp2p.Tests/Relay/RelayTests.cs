@@ -108,8 +108,7 @@ public sealed class RelayTests : IAsyncLifetime
         await using var old = await client.NewStreamAsync(target.PeerId, TestHost.Echo);
         await old.Output.WriteAsync("before"u8.ToArray());
 
-        client.ListenAddresses[0].TryGetTcpEndPoint(out var endPoint);
-        var direct = await target.ConnectAsync((IPEndPoint)endPoint!).InTimeAsync("the peer dials directly");
+        var direct = await DialDirectlyAsync(target, client);
         await AssertEchoAsync(client, target.PeerId, 1_000);
 
         await using var next = await client.NewStreamAsync(target.PeerId, TestHost.Echo);
@@ -120,6 +119,39 @@ public sealed class RelayTests : IAsyncLifetime
         Assert.Empty(await old.Input.ReadToEndAsync());
         await Eventually.TrueAsync(() => client.Connections.Count(c => c.RemotePeer == target.PeerId) == 1, "the relayed connection is closed");
         Assert.False(direct.Closed.IsCancellationRequested);
+    }
+
+    [Fact]
+    public async Task A_relayed_connection_is_closed_when_one_of_two_direct_connections_remains()
+    {
+        var target = await StartBehindRelayAsync();
+        var client = await StartAsync(options => options.RedundantConnectionGrace = TimeSpan.FromMilliseconds(50));
+        var relayed = await client.ConnectAsync(target.AddressOf()).InTimeAsync("the peer is dialled through the relay");
+        await using var stream = await client.NewStreamAsync(target.PeerId, TestHost.Echo);
+        var first = await DialDirectlyAsync(target, client);
+        await DialDirectlyAsync(target, client);
+
+        await first.CloseAsync().InTimeAsync("the first direct connection is closed");
+        await stream.DisposeAsync();
+
+        await Eventually.CancelledAsync("the relayed connection is closed", relayed.Closed);
+        await AssertEchoAsync(client, target.PeerId, 1_000);
+    }
+
+    [Fact]
+    public async Task A_relayed_connection_is_needed_again_on_both_peers_when_the_direct_one_is_lost()
+    {
+        var target = await StartBehindRelayAsync();
+        var client = await StartAsync(options => options.RedundantConnectionGrace = TimeSpan.FromMilliseconds(50));
+        var outbound = await client.ConnectAsync(target.AddressOf()).InTimeAsync("the peer is dialled through the relay");
+        await using var stream = await client.NewStreamAsync(target.PeerId, TestHost.Echo);
+        var inbound = target.Connections.Single(c => c.IsRelayed);
+        var direct = await DialDirectlyAsync(target, client);
+        await Eventually.TrueAsync(() => outbound.IsRedundant && inbound.IsRedundant, "both peers prefer the direct connection");
+
+        await direct.CloseAsync().InTimeAsync("the direct connection is closed");
+
+        await Eventually.TrueAsync(() => !outbound.IsRedundant && !inbound.IsRedundant, "both peers need the relayed connection");
     }
 
     [Fact]
@@ -182,6 +214,15 @@ public sealed class RelayTests : IAsyncLifetime
     }
 
     private Multiaddr RelayAddress => _relay.AddressOf().Encapsulate(Multiaddr.Parse("/p2p-circuit"));
+
+    /// <summary>Opens one more connection, and returns it as the dialled peer sees it.</summary>
+    private static async Task<Libp2pConnection> DialDirectlyAsync(Libp2pHost from, Libp2pHost to)
+    {
+        var before = to.Connections;
+        to.ListenAddresses[0].TryGetTcpEndPoint(out var endPoint);
+        await from.ConnectAsync((IPEndPoint)endPoint!).InTimeAsync("the peer dials directly");
+        return to.Connections.Except(before).Single();
+    }
 
     private static async Task AssertEchoAsync(Libp2pHost from, PeerId to, int bytes)
     {
