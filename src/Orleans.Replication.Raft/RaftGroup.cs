@@ -106,6 +106,7 @@ public sealed partial class RaftGroup
     }
 
     /// <summary>Waits until this replica knows a leader that is ready to serve.</summary>
+    /// <remarks>This replica may not have applied all committed entries yet, even if it leads. Call <see cref="ReadBarrierAsync"/> before reading its state.</remarks>
     public async Task WaitForLeaderAsync(CancellationToken cancellationToken = default)
     {
         var known = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -29,7 +29,7 @@ public sealed class FolderTests
         // Verification has changed nothing.
         await member.StartAsync();
         await member.Group.WaitForLeaderAsync();
-        Assert.Equal("value", member.Read("more-99"));
+        Assert.Equal("value", await member.ReadLinearizableAsync("more-99"));
     }
 
     [Theory]

@@ -68,13 +68,13 @@ public sealed class RestoreTests
         Assert.Contains("contains data", refused.Message, StringComparison.Ordinal);
         await member.StartAsync();
         await member.Group.WaitForLeaderAsync();
-        Assert.Equal("the backup", member.Read("after"));
+        Assert.Equal("the backup", await member.ReadLinearizableAsync("after"));
         await member.StopAsync();
 
         var restored = await BackupFolder.RestoreAsync(backup, member.Folder, member.Id, [member.Id], replace: true);
         await member.StartAsync();
         await member.Group.WaitForLeaderAsync();
-        Assert.Equal("value", member.Read("key-7"));
+        Assert.Equal("value", await member.ReadLinearizableAsync("key-7"));
         Assert.Null(member.Read("after"));
         Assert.True(File.Exists(Path.Combine(restored.MovedTo!, "members")));
         await member.StopAsync();

@@ -29,6 +29,7 @@ public sealed class AddedGroupTests
         Assert.Equal(["default"], leaves.Node.Groups.Keys);
         Assert.Equal(["default"], Directory.EnumerateDirectories(Path.Combine(leaves.Folder, "groups")).Select(Path.GetFileName));
         Assert.Equal(RaftRole.Stopped, left.GetStatus().Role);
+        await comes.Node.Groups[Name].ReadBarrierAsync(TestContext.Current.CancellationToken);
         Assert.Equal(written.Version, Read(comes));
 
         // The member has no memory of the group. It comes back as any new member.
@@ -53,9 +54,10 @@ public sealed class AddedGroupTests
 
         await member.StartAsync();
         await cluster.WaitForLeaderAsync();
-        Assert.Equal("kept", member.Read("key"));
+        Assert.Equal("kept", await member.ReadLinearizableAsync("key"));
         await AddAsync(member, member.Id);
         await member.Node.Groups[Name].WaitForLeaderAsync();
+        await member.Node.Groups[Name].ReadBarrierAsync(TestContext.Current.CancellationToken);
         Assert.False(member.Node.Groups[Name].GetReader("kv").TryGet("key"u8, out _));
     }
 
