@@ -238,12 +238,16 @@ public sealed class LeaseTests
         await using var cluster = await StartAsync();
         var leader = cluster.Leader;
         var followers = cluster.Followers.ToList();
-        foreach (var follower in followers)
-            ((SteppedClock)follower.Time).Stop();
+        foreach (var member in cluster.Members)
+            ((SteppedClock)member.Time).Stop();
         var term = Engine(leader).Term;
         foreach (var follower in followers)
             await HeardFromLeaderAsync(follower, leader);
         cluster.Network.Silence(leader.Id, cluster.Ids);
+
+        // Shared heartbeats pause an election timer for half of the election timeout. A promise lasts for all of it.
+        foreach (var follower in followers)
+            ((SteppedClock)follower.Time).Step(Election * 2 / 3);
 
         // The members have lost their leader, and request votes without success.
         await Eventually.TrueAsync("them to miss their leader", () => followers.All(follower => follower.Group.GetStatus().Leader is null));
