@@ -48,7 +48,7 @@ public sealed class FiveVotersTests
         var leader = cluster.Leader;
         var behind = cluster.Followers.First();
         await behind.StopAsync();
-        await leader.ForgetLogAsync();
+        await cluster.ForgetLogAsync();
 
         using var enough = new CancellationTokenSource();
         var acknowledged = new ConcurrentQueue<string>();

@@ -108,8 +108,6 @@ public sealed class RestartTests
     {
         for (var i = 0; i < entries; i++)
             await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key-" + i, "value"));
-        foreach (var member in cluster.Members.Where(member => member.IsRunning))
-            Assert.True(await member.Group.TakeSnapshotAsync() > 0);
-        await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("after", "the snapshot"));
+        await cluster.ForgetLogAsync();
     }
 }

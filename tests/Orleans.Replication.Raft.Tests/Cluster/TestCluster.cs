@@ -44,6 +44,13 @@ internal sealed class TestCluster : IAsyncDisposable
         return member;
     }
 
+    /// <summary>Replaces the log with a snapshot on all running members. A stopped member then needs a snapshot, even if the leader changes.</summary>
+    public async Task ForgetLogAsync()
+    {
+        foreach (var member in Members.Where(member => member.IsRunning))
+            await member.ForgetLogAsync();
+    }
+
     /// <summary>Waits until all running members have applied the same entries. Then checks that their states are equal.</summary>
     public async Task ReplicasAreEqualAsync(params TestMember[] except)
     {

@@ -63,7 +63,7 @@ public sealed class MetricsTests
         await behind.StopAsync();
         for (var i = 0; i < 4; i++)
             await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("state-" + i, Convert.ToBase64String(RandomNumberGenerator.GetBytes(256 << 10))));
-        await cluster.Leader.ForgetLogAsync();
+        await cluster.ForgetLogAsync();
         await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("late", "value"));
         await behind.StartAsync();
         Assert.Equal("value", await behind.ReadLinearizableAsync("late"));

@@ -120,7 +120,7 @@ public sealed class SnapshotsAndRoundsTests
         await behind.StopAsync();
         var leader = cluster.Leader;
         await leader.Group.ProposeAsync(KeyValueTable.Put("state", Convert.ToBase64String(RandomNumberGenerator.GetBytes(StateBytes))));
-        await leader.ForgetLogAsync();
+        await cluster.ForgetLogAsync();
         await leader.Group.ProposeAsync(KeyValueTable.Put("late", "value"));
         await behind.StartAsync();
         return behind;
