@@ -41,10 +41,7 @@ public sealed class FiveVotersTests
     [Fact]
     public async Task No_acknowledged_write_is_lost_with_the_two_best_replicas_while_a_third_receives_a_snapshot()
     {
-        await using var cluster = await TestCluster.StartAsync(5, options => options with
-        {
-            SnapshotEntries = 100,
-        });
+        await using var cluster = await TestCluster.StartAsync(5);
         var leader = cluster.Leader;
         var behind = cluster.Followers.First();
         await behind.StopAsync();

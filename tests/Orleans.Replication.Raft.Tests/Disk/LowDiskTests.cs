@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Orleans.Replication.Raft.Tests.Cluster;
+using Orleans.Replication.Raft.Tests.Settings;
 
 namespace Orleans.Replication.Raft.Tests.Disk;
 
@@ -80,12 +81,8 @@ public sealed class LowDiskTests
     {
         using var disks = new Disks(1);
         Assert.SkipUnless(disks.AreMounted, CannotMount);
-
-        // With a reserve, the replica could start a snapshot while the test is still filling the disk.
-        await using var cluster = new TestCluster(1, options => Probing(options) with { MinFreeDiskBytes = 0 }, folderOf: _ => disks[0].Folder);
+        await using var cluster = await StartWithoutReserveAsync(disks[0]);
         var member = cluster.Members[0];
-        await member.StartAsync();
-        await member.Group.WaitForLeaderAsync();
         await member.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         var replica = member.Group.Replica!;
         disks[0].Fill();
@@ -104,7 +101,7 @@ public sealed class LowDiskTests
     {
         using var disks = new Disks(1);
         Assert.SkipUnless(disks.AreMounted, CannotMount);
-        await using var cluster = await StartAsync(disks, members: 1);
+        await using var cluster = await StartWithoutReserveAsync(disks[0]);
         await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         var last = await cluster.Leader.Group.TakeSnapshotAsync();
         disks[0].Fill();
@@ -119,7 +116,7 @@ public sealed class LowDiskTests
     {
         using var disks = new Disks(1);
         Assert.SkipUnless(disks.AreMounted, CannotMount);
-        await using var cluster = await StartAsync(disks, members: 1);
+        await using var cluster = await StartWithoutReserveAsync(disks[0]);
         var group = cluster.Leader.Group;
         for (var i = 0; i < 100; i++)
             await group.ProposeAsync(Value(i));
@@ -158,6 +155,15 @@ public sealed class LowDiskTests
         var cluster = new TestCluster(members, Probing, folderOf: id => int.Parse(id[^1..], null) - 1 is var i && i < disks.Count ? disks[i].Folder : null);
         await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
         await cluster.WaitForLeaderAsync();
+        return cluster;
+    }
+
+    /// <summary>Starts a member that writes nothing by itself. With a reserve, it would append entries and take snapshots while the test is still filling the disk.</summary>
+    private static async Task<TestCluster> StartWithoutReserveAsync(SmallDisk disk)
+    {
+        var cluster = new TestCluster(1, options => Probing(options) with { MinFreeDiskBytes = 0 }, folderOf: _ => disk.Folder);
+        await cluster.Members[0].StartAsync();
+        await cluster.WaitForSettingsAsync();
         return cluster;
     }
 

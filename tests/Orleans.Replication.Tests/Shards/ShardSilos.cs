@@ -1,9 +1,11 @@
 using System.Diagnostics;
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Shards;
 using Orleans.Replication.Tests.Silos;
+using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Shards;
 
@@ -35,6 +37,7 @@ internal sealed class ShardSilos(int count, int replicas, int maxSilos) : IAsync
         _started += silos;
         await Task.WhenAll(added.Select(silo => silo.StartAsync()));
         _silos.AddRange(added);
+        await WaitUntilAsync("each silo can place grains on all silos", () => _silos.TrueForAll(KnowsAllSilos));
         return added[0];
     }
 
@@ -90,6 +93,10 @@ internal sealed class ShardSilos(int count, int replicas, int maxSilos) : IAsync
             await silo.DisposeAsync();
         _folder.Dispose();
     }
+
+    private bool KnowsAllSilos(TestSilo silo) => _silos.TrueForAll(other =>
+        silo.Services.GetRequiredService<IClusterManifestProvider>().Current.Silos.ContainsKey(other.Address)
+        && silo.Services.GetRequiredService<ISiloStatusOracle>().GetApproximateSiloStatus(other.Address) == SiloStatus.Active);
 
     private bool IsEven()
     {
