@@ -192,7 +192,7 @@ internal sealed class TestNetwork
                 accepted.NoDelay = true;
                 if (await ReadIdAsync(accepted, cancellationToken) is not { } from)
                 {
-                    // The connecting member has disconnected already.
+                    // The connecting member has disconnected already, or this member stops.
                     accepted.Dispose();
                     continue;
                 }
@@ -216,7 +216,7 @@ internal sealed class TestNetwork
                     read += count;
                 }
             }
-            catch (SocketException)
+            catch (Exception e) when (e is SocketException or OperationCanceledException)
             {
                 return null;
             }
