@@ -155,6 +155,29 @@ public sealed class HandshakeTests
     }
 
     [Fact]
+    public async Task A_peer_that_is_in_no_group_gets_at_most_1024_answers()
+    {
+        await using var cluster = await TestCluster.StartAsync(1);
+        await using var connection = await DialAsync(cluster, "member-2", "group");
+        var messages = await GreetAsync(connection, [Good, .. Enumerable.Repeat(Status(1), 1025)]);
+        for (var answers = 1; !await IsClosedAsync(messages); answers++)
+            Assert.InRange(answers, 1, 1024);
+    }
+
+    [Theory]
+    [InlineData("member-2")]
+    [InlineData("member-9")]
+    public async Task A_channel_with_a_description_that_is_too_large_ends_the_connection(string peer)
+    {
+        await using var cluster = new TestCluster(3);
+        await cluster.Members[0].StartAsync();
+        await using var connection = await DialAsync(cluster, peer, "group");
+        var request = Status(1);
+        request.Open.Group = new string('x', 2 << 10);
+        Assert.True(await IsClosedAsync(await GreetAsync(connection, new Hello(Good) { Sender = peer }, request)));
+    }
+
+    [Fact]
     public async Task A_replica_of_another_incarnation_does_not_report_that_a_member_was_removed()
     {
         await using var cluster = await TestCluster.StartAsync(1);
