@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Diagnostics;
 using System.Globalization;
 using Orleans.Replication.Raft.Tests.Cluster;
@@ -44,6 +45,19 @@ public sealed class LeadershipTransferTests
         await using var cluster = await StartWithLongTimeoutsAsync();
         var leader = await Eventually.GetAsync("a quiescent group", () => cluster.Members.FirstOrDefault(member => member.Group.Replica!.Engine is IMemberOwner owner && owner.NextSharedHeartbeat() is not null));
         await ReplaceAsync(cluster, leader, () => leader.Group.TransferLeadershipAsync());
+    }
+
+    /// <summary>A voter with that entry would refuse the successor, and may not vote for another member either.</summary>
+    [Fact]
+    public async Task A_delayed_append_is_refused_after_the_successor_has_caught_up()
+    {
+        await using var cluster = await StartWithLongTimeoutsAsync();
+        var (leader, successor) = (cluster.Leader, cluster.Followers.First());
+        await Eventually.TrueAsync("the successor to answer", () => Engine(leader).HasHeardFrom(successor.Id));
+        cluster.Network.Mute(successor.Id, "raft"); // Its election would end the leader's term.
+        using var entry = new DelayedEntry(() => Engine(leader).TransferLeadershipAsync(successor.Id, CancellationToken.None));
+        await Assert.ThrowsAsync<NotLeaderException>(() => Task.Run(() => Engine(leader).AppendAsync(entry.Memory, CancellationToken.None).AsTask()));
+        Assert.False(leader.IsLeader);
     }
 
     /// <summary>The group would wait for the chosen successor, although it cannot be elected.</summary>
@@ -214,5 +228,25 @@ public sealed class LeadershipTransferTests
     {
         using var snapshots = new SnapshotReceiver(receiver.Group.Replica!.Snapshots);
         return await Engine(receiver).HandleAsync(sender.Id, request, snapshots, CancellationToken.None);
+    }
+
+    /// <summary>An empty entry. The thread that reads it is blocked while an action runs.</summary>
+    private sealed class DelayedEntry(Func<Task> meanwhile) : MemoryManager<byte>
+    {
+        public override Memory<byte> Memory => CreateMemory(0);
+
+        public override Span<byte> GetSpan()
+        {
+            meanwhile().Wait();
+            return [];
+        }
+
+        public override MemoryHandle Pin(int elementIndex = 0) => throw new NotSupportedException();
+
+        public override void Unpin() => throw new NotSupportedException();
+
+        protected override void Dispose(bool disposing)
+        {
+        }
     }
 }

@@ -40,7 +40,7 @@ internal sealed partial class DotNextEngine
     {
         var term = Term;
         var leadership = Leadership;
-        if (leadership.IsCancellationRequested || _isHandingOver || !next.IsVoter(_localId))
+        if (leadership.IsCancellationRequested || !next.IsVoter(_localId))
             throw new NotLeaderException();
         if (_engaged != instead)
             throw new MembershipChangeException(MembershipChangeRefusal.ChangePending, "An earlier change is not finished yet.");

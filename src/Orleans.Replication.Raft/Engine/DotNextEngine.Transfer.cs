@@ -14,9 +14,6 @@ internal sealed partial class DotNextEngine
     /// <summary>The last term in which this member has given up its lease as the leader.</summary>
     private long _leaselessTerm;
 
-    /// <summary>True while this leader accepts no writes, so that its successor can get the whole log.</summary>
-    private volatile bool _isHandingOver;
-
     /// <summary>Held during a transfer. Two at the same time would reserve the voters for different successors.</summary>
     private readonly SemaphoreSlim _transfer = new(1, 1);
 
@@ -33,20 +30,7 @@ internal sealed partial class DotNextEngine
                 throw new NotLeaderException();
             if (to == _localId)
                 return;
-            var successor = await PrepareSuccessorAsync(term, to, cancellationToken).ConfigureAwait(false);
-            try
-            {
-                // An entry may have been appended just before this leader stopped accepting writes.
-                if (successor is not null)
-                    await CatchUpAsync(successor, term, cancellationToken).ConfigureAwait(false);
-            }
-            catch (GroupUnavailableException) when (to is null)
-            {
-                // This leader steps down in any case. The successor must learn that, because the voters wait for it.
-            }
-
-            if (!await base.ResignAsync(cancellationToken).ConfigureAwait(false))
-                throw new NotLeaderException();
+            var successor = await StepDownForAsync(term, to, cancellationToken).ConfigureAwait(false);
 
             // Do not cancel this with the caller. The voters would wait for a successor that does not know that it can start.
             if (successor is not null)
@@ -54,7 +38,6 @@ internal sealed partial class DotNextEngine
         }
         finally
         {
-            _isHandingOver = false;
             _transfer.Release();
         }
     }
@@ -62,6 +45,21 @@ internal sealed partial class DotNextEngine
     public string? FindSuccessor() => Configuration.Configuration.Voters
         .Where(voter => voter.Id != _localId && HasHeardFrom(voter.Id))
         .MaxBy(voter => (_members.TryGetValue(voter.Id, out var member) ? member.Log.FlushedIndexIn(Term) : 0, Random.Shared.Next()))?.Id;
+
+    /// <summary>Prepares the successor, and steps down. If this fails, this leader accepts writes again.</summary>
+    private async Task<PeerMember?> StepDownForAsync(long term, string? to, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var successor = await PrepareSuccessorAsync(term, to, cancellationToken).ConfigureAwait(false);
+            return await base.ResignAsync(cancellationToken).ConfigureAwait(false) ? successor : throw new NotLeaderException();
+        }
+        catch
+        {
+            _log.ResumeAppends();
+            throw;
+        }
+    }
 
     /// <returns>The successor. Null if the caller has not chosen one, and no voter is able to take over at once. Then any voter can win the next election.</returns>
     private async Task<PeerMember?> PrepareSuccessorAsync(long term, string? to, CancellationToken cancellationToken)
@@ -113,9 +111,7 @@ internal sealed partial class DotNextEngine
         for (var left = _options.MinElectionTimeout; ; left -= CatchUpInterval)
         {
             var flushed = successor.Log.FlushedIndexIn(term);
-            if (flushed >= CommitIndex)
-                _isHandingOver = true;
-            if (_isHandingOver && flushed >= LastIndex)
+            if (flushed >= CommitIndex && flushed >= _log.PauseAppends(term))
                 return;
             if (left <= TimeSpan.Zero)
                 throw new GroupUnavailableException($"Member '{successor.Peer.Id}' does not have the whole log: it has entry {flushed}, and the last entry is {LastIndex}. Retry when it has caught up.");

@@ -149,7 +149,7 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
     public ValueTask<long> AppendAsync(ReadOnlyMemory<byte> entry, CancellationToken cancellationToken)
     {
         var term = Term;
-        if (!IsReadyToLead || _isHandingOver)
+        if (!IsReadyToLead)
             throw new NotLeaderException();
         long index;
         try

@@ -40,6 +40,9 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
 
     /// <summary>The last term that this member has started as the leader; 0 if there was none since the start.</summary>
     private long _ledTerm;
+
+    /// <summary>The term in which this leader appends nothing (<see cref="PauseAppends"/>); null if there is none.</summary>
+    private long? _pausedTerm;
     private Action? _begun = options.Begun;
     private Action? _voteBegun = options.VoteBegun;
 
@@ -142,20 +145,20 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     {
         lock (_log.Gate)
         {
-            if (_lastTerm != term || _ledTerm != term)
+            if (_lastTerm != term || _ledTerm != term || _pausedTerm == term)
                 throw new NotLeaderException();
             return Put(term, payload);
         }
     }
 
     /// <summary>Appends a configuration to the leader's log. The configuration is used at once.</summary>
-    /// <exception cref="NotLeaderException">The log contains entries of another leader.</exception>
+    /// <exception cref="NotLeaderException">The log contains entries of another leader, or appends are paused.</exception>
     /// <exception cref="MembershipChangeException">An earlier change is not committed yet, or the leader has not committed an entry of its own term yet.</exception>
     public long AppendConfiguration(long term, GroupConfiguration configuration, LoggedConfiguration instead)
     {
         lock (_log.Gate)
         {
-            if (_lastTerm != term || _ledTerm != term)
+            if (_lastTerm != term || _ledTerm != term || _pausedTerm == term)
                 throw new NotLeaderException();
             if (_configurations.Current != instead)
                 throw new MembershipChangeException(MembershipChangeRefusal.ChangePending, $"Another change of the members was made in the meantime (entry {_configurations.Current.Index}).");
@@ -163,6 +166,24 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
                 throw new MembershipChangeException(MembershipChangeRefusal.ChangePending, obstacle);
             return Put(term, options.Format.Encode(configuration));
         }
+    }
+
+    /// <summary>Refuses further entries of this leader in a term, so that its successor can get the whole log (Raft thesis §3.10).</summary>
+    /// <returns>The index of the last entry.</returns>
+    public long PauseAppends(long term)
+    {
+        lock (_log.Gate)
+        {
+            _pausedTerm = term;
+            return _last;
+        }
+    }
+
+    /// <summary>Undoes <see cref="PauseAppends"/>.</summary>
+    public void ResumeAppends()
+    {
+        lock (_log.Gate)
+            _pausedTerm = null;
     }
 
     /// <summary>Sets the configuration of the snapshot that will be installed next; null if the snapshot contains none.</summary>
