@@ -110,6 +110,9 @@ public sealed class Libp2pConnection
         set => Volatile.Write(ref _isRedundant, value);
     }
 
+    /// <summary>For a redundant connection: the last time it had a stream, or was not redundant yet.</summary>
+    internal long NeededAt { get; set; }
+
     /// <summary>The last time the idle watch saw an open stream; initially the time of opening.</summary>
     internal long IdleSince { get; set; }
 

@@ -49,7 +49,7 @@ public sealed class LeadershipTransferTests
 
     /// <summary>A voter with that entry would refuse the successor, and may not vote for another member either.</summary>
     [Fact]
-    public async Task A_delayed_append_is_refused_after_the_successor_has_caught_up()
+    public async Task An_append_that_is_delayed_during_a_transfer_is_refused()
     {
         await using var cluster = await StartWithLongTimeoutsAsync();
         var (leader, successor) = (cluster.Leader, cluster.Followers.First());

@@ -52,14 +52,14 @@ internal sealed class SimultaneousDials(SwarmContext swarm, ConnectionTable conn
     private async Task CloseWhenUnusedAsync(Libp2pConnection redundant)
     {
         using var timer = new PeriodicTimer(swarm.Options.RedundantConnectionGrace / LooksPerGrace, swarm.Time);
-        var unusedSince = swarm.Time.GetTimestamp();
+        redundant.NeededAt = swarm.Time.GetTimestamp();
         while (await timer.WaitForNextTickAsync(redundant.Closed).ConfigureAwait(false))
         {
             if (!redundant.IsRedundant)
                 return; // The preferred connections are lost, so this one is needed.
-            if (redundant.StreamCount > 0)
-                unusedSince = swarm.Time.GetTimestamp();
-            if (swarm.Time.GetElapsedTime(unusedSince) < swarm.Options.RedundantConnectionGrace)
+            if (redundant.StreamCount > 0 || !HasPreferred(redundant)) // A lost connection is removed a moment later.
+                redundant.NeededAt = swarm.Time.GetTimestamp();
+            if (swarm.Time.GetElapsedTime(redundant.NeededAt) < swarm.Options.RedundantConnectionGrace)
                 continue;
 
             Log.RedundantConnectionClosed(swarm.Logger, redundant.RemotePeer.ToShortString());

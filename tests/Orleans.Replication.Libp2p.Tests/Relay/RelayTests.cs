@@ -129,13 +129,13 @@ public sealed class RelayTests : IAsyncLifetime
         var relayed = await client.ConnectAsync(target.AddressOf()).InTimeAsync("the peer is dialled through the relay");
         await using var stream = await client.NewStreamAsync(target.PeerId, TestHost.Echo);
         var first = await DialDirectlyAsync(target, client);
-        await DialDirectlyAsync(target, client);
+        var second = await DialDirectlyAsync(target, client);
 
         await first.CloseAsync().InTimeAsync("the first direct connection is closed");
         await stream.DisposeAsync();
 
         await Eventually.CancelledAsync("the relayed connection is closed", relayed.Closed);
-        await AssertEchoAsync(client, target.PeerId, 1_000);
+        Assert.False(second.Closed.IsCancellationRequested);
     }
 
     [Fact]

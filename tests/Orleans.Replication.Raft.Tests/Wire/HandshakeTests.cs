@@ -159,8 +159,12 @@ public sealed class HandshakeTests
     {
         await using var cluster = await TestCluster.StartAsync(1);
         await using var connection = await DialAsync(cluster, "member-2", "group");
-        var messages = await GreetAsync(connection, [Good, .. Enumerable.Repeat(Status(1), 1025)]);
-        for (var answers = 1; !await IsClosedAsync(messages); answers++)
+        var messages = await GreetAsync(connection, Good);
+        Assert.Equal(Answer.NotMember, (await CallAsync(messages, Status(1))).Group.Answer);
+        for (var i = 0; i < 1024; i++)
+            messages.Write(Status(1));
+        await messages.FlushAsync(CancellationToken.None);
+        for (var answers = 2; !await IsClosedAsync(messages); answers++)
             Assert.InRange(answers, 1, 1024);
     }
 
