@@ -58,6 +58,9 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     /// <summary>The number and the size of the commands that wait for a result.</summary>
     public QueueSpace Waiting => _space;
 
+    /// <summary>True while a command waits that has lost a leader already (<see cref="MaxLostLeaders"/>).</summary>
+    public bool HasInterruptedCommand => _pending.Any(one => one.Value.LostLeaders > 0);
+
     public void Start() => _sending = _router.RunAsync(_space, _stopping.Token);
 
     /// <inheritdoc cref="RaftGroup.ProposeAsync"/>

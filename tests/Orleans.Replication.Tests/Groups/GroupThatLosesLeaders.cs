@@ -44,6 +44,9 @@ public sealed class GroupThatLosesLeaders : IAsyncLifetime, IGroupFixture
         while (!_stopping.IsCancellationRequested)
         {
             await Task.Delay(Moment);
+
+            // A command that loses a second leader is not sent again.
+            await Eventually.TrueAsync("the interrupted commands to end", () => !_group!.Members.Any(member => member.Group.Replica!.Proposer.HasInterruptedCommand));
             await LoseAsync();
         }
     }
