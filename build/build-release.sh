@@ -28,7 +28,7 @@ if [ ! -e "$folder/built" ]; then
     dotnet new sln --name Release --format slnx > /dev/null
     dotnet sln Release.slnx add src/*/*.csproj samples/KeyValue/*.csproj > /dev/null
     dotnet build Release.slnx "${options[@]}"
-    dotnet pack Release.slnx "${options[@]}" --no-build --output "$folder/feed"
+    dotnet pack Release.slnx "${options[@]}" --no-restore --output "$folder/feed" -p:WarnOnPackingNonPackableProject=false
   ) >&2
   touch "$folder/built"
 fi
