@@ -30,6 +30,10 @@ public sealed partial class RaftGroup
     /// The peers that this member may communicate with, without the member itself: the group's members, and the peers that it asks for the list of members. Empty while the group
     /// is not started.
     /// </summary>
+    /// <remarks>
+    /// This list changes as soon as a change of the members is in this replica's log (Raft §6). <see cref="IsMember"/>
+    /// changes later, when the change is committed.
+    /// </remarks>
     public IReadOnlyList<RaftPeer> Peers => _replica?.Peers.Peers.ToList() ?? [];
 
     /// <summary>

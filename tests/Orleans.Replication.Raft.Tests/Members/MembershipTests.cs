@@ -284,7 +284,10 @@ public sealed class MembershipTests
         await removed.RemoveByAsync(cluster.Leader).WaitAsync(Limit);
 
         await Eventually.TrueAsync("the learner to drop it", () => learner.Group.Peers.Count == 2 && learner.Group.Peers.All(peer => peer.Id != removed.Id));
-        Assert.False(learner.Group.IsMember(removed.Id));
+
+        // Peers follows the log, and IsMember the commit index, which arrives with a later message.
+        await Eventually.TrueAsync("the learner to commit the removal", () => !learner.Group.IsMember(removed.Id));
+        Assert.True(learner.Group.IsMember(learner.Id));
     }
 
     /// <summary>This is a well-known bug of many Raft libraries: answers from the first membership are counted in the second one.</summary>
