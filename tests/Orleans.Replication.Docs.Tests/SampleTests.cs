@@ -13,7 +13,7 @@ public sealed class SampleTests
     private const string GettingStarted = "docs/getting-started.md";
 
     /// <summary>What the SDKs of .NET and Orleans import in a new web project.</summary>
-    private const string ImplicitUsings = """
+    internal const string ImplicitUsings = """
         global using System; global using System.Collections.Generic; global using System.IO; global using System.Linq; global using System.Net.Http;
         global using System.Net.Http.Json; global using System.Threading; global using System.Threading.Tasks; global using Microsoft.AspNetCore.Builder;
         global using Microsoft.AspNetCore.Hosting; global using Microsoft.AspNetCore.Http; global using Microsoft.AspNetCore.Routing;
@@ -22,7 +22,7 @@ public sealed class SampleTests
         global using Orleans.Hosting; global using Orleans.Runtime;
         """;
 
-    private static readonly MetadataReference[] References =
+    internal static readonly MetadataReference[] References =
         [.. ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(Path.PathSeparator).Select(file => MetadataReference.CreateFromFile(file))];
 
     public static TheoryData<string> Pages => [.. Page.All.Where(page => page.CodeBlocks("csharp").Any()).Select(page => page.Path)];
@@ -53,10 +53,10 @@ public sealed class SampleTests
             yield return CSharpCompilation.Create("Samples", [usings, .. samples[false]], references, Options(OutputKind.DynamicallyLinkedLibrary));
     }
 
-    private static bool IsProgram(SyntaxTree sample) => sample.GetRoot().ChildNodes().Any(node => node is GlobalStatementSyntax);
+    internal static bool IsProgram(SyntaxTree sample) => sample.GetRoot().ChildNodes().Any(node => node is GlobalStatementSyntax);
 
     // ORLEANSEXP005: Orleans' journaling is experimental; the page says so.
-    private static CSharpCompilationOptions Options(OutputKind kind) => new(
+    internal static CSharpCompilationOptions Options(OutputKind kind) => new(
         kind, nullableContextOptions: NullableContextOptions.Enable, specificDiagnosticOptions: [new("ORLEANSEXP005", ReportDiagnostic.Suppress)]);
 
     private static PortableExecutableReference CompileGettingStarted()

@@ -24,13 +24,14 @@ public sealed record Stock
     [Id(0)] public int Available { get; init; }
 }
 
-// An operation runs on the leading silo. All silos store the new state.
+// An operation runs on the leading silo. All silos store the new state. If it throws, nothing is written.
 [GenerateSerializer, Immutable, Alias("Stock.Add")]
 public sealed record Add([property: Id(0)] int Count) : IReplicatedOperation<Stock, int>
 {
     public OperationResult<Stock, int> Apply(Stock state, in OperationContext context)
     {
-        var available = state.Available + Count;
+        ArgumentOutOfRangeException.ThrowIfNegative(Count);
+        var available = checked(state.Available + Count);
         return (state with { Available = available }, available);
     }
 }
@@ -38,7 +39,9 @@ public sealed record Add([property: Id(0)] int Count) : IReplicatedOperation<Sto
 [GenerateSerializer, Immutable, Alias("Stock.Reserve")]
 public sealed record Reserve([property: Id(0)] int Count) : IReplicatedOperation<Stock, bool>
 {
-    public OperationResult<Stock, bool> Apply(Stock state, in OperationContext context) => state.Available < Count
-        ? (state, false)
-        : (state with { Available = state.Available - Count }, true);
+    public OperationResult<Stock, bool> Apply(Stock state, in OperationContext context)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(Count);
+        return state.Available < Count ? (state, false) : (state with { Available = state.Available - Count }, true);
+    }
 }

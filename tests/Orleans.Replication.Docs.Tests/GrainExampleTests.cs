@@ -1,0 +1,78 @@
+using System.Net;
+using System.Text.RegularExpressions;
+using Orleans.Replication.Libp2p;
+using Orleans.Replication.Tests.Silos;
+
+namespace Orleans.Replication.Docs.Tests;
+
+/// <summary>Runs the examples of replicated grains in real silos. Most checks are in the folder <c>Checks</c>.</summary>
+public sealed partial class GrainExampleTests
+{
+    private const string GettingStarted = "docs/getting-started.md";
+
+    [Fact]
+    public async Task The_shop_of_the_guides_answers_its_requests_and_its_client_as_the_pages_show()
+    {
+        const string AccessToken = "a token for the client of the shop";
+        using var shop = new ExampleProcess(new(GettingStarted, "MapGet")
+        {
+            Types = [GettingStarted, "docs/replicated-grains.md", "docs/recipes.md", "docs/operations.md"],
+            Checks = "ShopChecks",
+        });
+        var ports = FreePorts.Take(2);
+        var (http, listen) = ($"http://127.0.0.1:{ports[0]}", $"/ip4/127.0.0.1/tcp/{ports[1]}");
+        await shop.RunChecksAsync(
+            $"urls={http}",
+            $"Orleans:Replication:ListenAddresses:0={listen}",
+            $"Orleans:Replication:AccessToken={AccessToken}",
+            "Orleans:Clustering:ProviderType=Raft",
+            "Orleans:Clustering:ServeGateways=true");
+
+        await CheckRequestsAsync(http);
+
+        using var identity = PeerIdentity.LoadOrCreate(shop.PathOf("data/identity.key"));
+        using var client = new ExampleProcess(new("docs/clients.md", "GetState")
+        {
+            Types = [GettingStarted],
+            SiloAddress = $"{listen}/p2p/{identity.PeerId}",
+        });
+        Assert.Equal(["12"], await client.RunToEndAsync($"AccessToken={AccessToken}")); // The requests have left 7 apples.
+    }
+
+    [Fact]
+    public async Task The_grain_of_the_README_reserves_only_what_is_in_stock()
+    {
+        // The silo of the README itself needs three machines.
+        using var silo = new ExampleProcess(new("src/Orleans.Replication/README.md", "UseOrleans") { Types = ["README.md"], Checks = "ReadmeChecks" });
+
+        await silo.RunChecksAsync();
+    }
+
+    [Fact]
+    public async Task The_test_of_a_grain_prints_what_is_left()
+    {
+        using var program = new ExampleProcess(new("docs/replicated-grains.md", "CreateTempSubdirectory") { Types = [GettingStarted] });
+
+        Assert.Equal(["7"], await program.RunToEndAsync());
+    }
+
+    /// <summary>Sends the requests for a single silo. The comment behind each has the answer, or the status of a refusal.</summary>
+    private static async Task CheckRequestsAsync(string address)
+    {
+        using var http = new HttpClient(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = new(address) };
+        var requests = Page.Read(GettingStarted).Lines.Where(line => line.Contains(":5080/", StringComparison.Ordinal)).ToList();
+        Assert.NotEmpty(requests);
+        foreach (var line in requests)
+        {
+            var curl = Curl().Match(line);
+            Assert.True(curl.Success, $"This request has no comment with its answer: {line}");
+            using var request = new HttpRequestMessage(curl.Groups["post"].Success ? HttpMethod.Post : HttpMethod.Get, curl.Groups["path"].Value);
+            using var response = await http.SendAsync(request);
+            var answer = response.StatusCode == HttpStatusCode.OK ? await response.Content.ReadAsStringAsync() : $"status {(int)response.StatusCode}";
+            Assert.Equal((line, curl.Groups["answer"].Value), (line, answer));
+        }
+    }
+
+    [GeneratedRegex(@"^curl (?<post>-X POST )?http://127\.0\.0\.1:5080(?<path>\S+) +# (?<answer>[^:]+)")]
+    private static partial Regex Curl();
+}

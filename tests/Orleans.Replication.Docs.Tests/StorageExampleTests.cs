@@ -1,0 +1,37 @@
+namespace Orleans.Replication.Docs.Tests;
+
+/// <summary>Runs the examples of providers and tables. Most checks are in the folder <c>Checks</c>.</summary>
+public sealed class StorageExampleTests
+{
+    [Fact]
+    public async Task The_examples_of_streams_shards_and_moved_data_work_on_the_silo_with_all_providers()
+    {
+        using var silo = new ExampleProcess(new("docs/storage.md", "AddRaftStreams")
+        {
+            Types = ["docs/getting-started.md", "docs/storage.md", "docs/coming-from-redis.md", "docs/shards.md"],
+            Checks = "StorageChecks",
+        });
+
+        await silo.RunChecksAsync(
+            "Orleans:GrainStorage:old:ProviderType=Raft",
+            "Orleans:Replication:Shards:orders:Count=2",
+            "Orleans:Replication:Shards:orders:Replicas=1");
+    }
+
+    [Fact]
+    public async Task The_scheduled_job_runs()
+    {
+        const string Jobs = "docs/scheduled-jobs.md";
+        using var silo = new ExampleProcess(new(Jobs, "UseOrleans") { Types = [Jobs], Checks = "JobChecks" });
+
+        await silo.RunChecksAsync();
+    }
+
+    [Fact]
+    public async Task The_group_without_Orleans_prints_its_record()
+    {
+        using var program = new ExampleProcess(new("docs/without-orleans.md", "new RaftNode("));
+
+        Assert.Matches("^hello, version [1-9][0-9]*$", Assert.Single(await program.RunToEndAsync()));
+    }
+}
