@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.ComponentModel;
 using System.Net;
 
 namespace Orleans.Replication.Libp2p;
@@ -54,7 +55,8 @@ public interface IConnectionGater
 }
 
 /// <summary>The connection gater does not allow this peer.</summary>
-internal sealed class PeerNotAllowedException : Libp2pException
+[EditorBrowsable(EditorBrowsableState.Never)]
+public sealed class PeerNotAllowedException : Libp2pException
 {
     internal PeerNotAllowedException(PeerId peer)
         : base($"The connection gater does not allow peer {peer}.") => Peer = peer;

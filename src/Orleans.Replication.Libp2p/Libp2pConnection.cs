@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Net;
 
@@ -52,7 +53,8 @@ public sealed class Libp2pConnection
     public PeerId RemotePeer => RemotePublicKey.PeerId;
 
     /// <summary>The public key of the remote peer.</summary>
-    internal PublicKey RemotePublicKey => _secured.RemotePublicKey;
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public PublicKey RemotePublicKey => _secured.RemotePublicKey;
 
     /// <summary>The address of the remote socket. For a relayed connection, the address of the relay, followed by <c>/p2p-circuit</c>.</summary>
     public Multiaddr RemoteAddress { get; }
@@ -175,7 +177,7 @@ public sealed class Libp2pConnection
 
     /// <summary>Keeps only the signed record of the previous information. Its sequence number shows which record is newer.</summary>
     private static PeerInformation? OnlyRecord(PeerInformation? known) =>
-        known is null ? null : new PeerInformation(known.PublicKey) { PeerRecord = known.PeerRecord };
+        known is null ? null : new PeerInformation { PublicKey = known.PublicKey, PeerRecord = known.PeerRecord };
 
     internal async Task CloseAsync(YamuxErrorCode code)
     {

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.ComponentModel;
 using System.Diagnostics.Metrics;
 using System.Net;
 using System.Net.Sockets;
@@ -104,7 +105,8 @@ public sealed partial class Libp2pHost : IAsyncDisposable
     public PeerId PeerId => Identity.PeerId;
 
     /// <summary>The public key of this host.</summary>
-    internal PublicKey PublicKey => Identity.PublicKey;
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public PublicKey PublicKey => Identity.PublicKey;
 
     /// <summary>The known addresses of other peers.</summary>
     public AddressBook AddressBook { get; } = new();
@@ -138,7 +140,8 @@ public sealed partial class Libp2pHost : IAsyncDisposable
     ];
 
     /// <summary>The latest signed record of <see cref="AnnouncedAddresses"/>, which identify sends.</summary>
-    internal SignedPeerRecord PeerRecord => _description.Record;
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public SignedPeerRecord PeerRecord => _description.Record;
 
     /// <summary>All open connections.</summary>
     public IReadOnlyList<Libp2pConnection> Connections => _connections.Snapshot();

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using System.Security.Cryptography;
@@ -166,7 +167,8 @@ internal static class IdentityFile
 /// The identity file cannot be used: it is damaged, contains another kind of key, or all users can access it. The host never overwrites it, because
 /// with a new identity this peer would no longer be a member of its cluster.
 /// </summary>
-internal sealed class IdentityFileException : Libp2pException
+[EditorBrowsable(EditorBrowsableState.Never)]
+public sealed class IdentityFileException : Libp2pException
 {
     internal IdentityFileException(string path, string problem, Exception? innerException = null)
         : base($"The identity file '{path}' {problem}", innerException) => Path = path;

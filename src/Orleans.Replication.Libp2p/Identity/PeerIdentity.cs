@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
 using Google.Protobuf;
@@ -23,7 +24,8 @@ public sealed class PeerIdentity : IDisposable
     }
 
     /// <summary>The public key.</summary>
-    internal PublicKey PublicKey { get; }
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public PublicKey PublicKey { get; }
 
     /// <summary>The peer id of this identity.</summary>
     public PeerId PeerId => PublicKey.PeerId;
@@ -110,7 +112,8 @@ public sealed class PeerIdentity : IDisposable
 
     /// <summary>Signs data with the private key.</summary>
     /// <param name="data">The data to sign.</param>
-    internal byte[] Sign(ReadOnlySpan<byte> data) => SignatureAlgorithm.Ed25519.Sign(_key, data);
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public byte[] Sign(ReadOnlySpan<byte> data) => SignatureAlgorithm.Ed25519.Sign(_key, data);
 
     /// <summary>Exports the private key protobuf. Keep it secret.</summary>
     public byte[] ToProtobuf()

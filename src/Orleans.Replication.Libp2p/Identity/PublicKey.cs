@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Numerics;
 using System.Security.Cryptography;
@@ -8,7 +9,8 @@ using NSecPublicKey = NSec.Cryptography.PublicKey;
 namespace Orleans.Replication.Libp2p;
 
 /// <summary>The public key of a peer. Immutable. Two keys are equal when their type and data are equal.</summary>
-internal sealed class PublicKey : IEquatable<PublicKey>
+[EditorBrowsable(EditorBrowsableState.Never)]
+public sealed class PublicKey : IEquatable<PublicKey>
 {
     /// <summary>Maximum size of the protobuf form. An RSA key of 8,192 bits needs about 1,100 bytes.</summary>
     public const int MaxProtobufBytes = 2_048;
@@ -95,7 +97,8 @@ internal sealed class PublicKey : IEquatable<PublicKey>
 }
 
 /// <summary>The types of libp2p identity keys, with their numbers on the wire (libp2p specs, peer-ids.md).</summary>
-internal enum KeyType
+[EditorBrowsable(EditorBrowsableState.Never)]
+public enum KeyType
 {
     /// <summary>RSA. The data is a DER SubjectPublicKeyInfo; signatures are PKCS#1 v1.5 with SHA-256.</summary>
     Rsa = 0,

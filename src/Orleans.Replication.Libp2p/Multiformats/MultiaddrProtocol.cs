@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Collections.Frozen;
+using System.ComponentModel;
 using System.Globalization;
 using System.Net;
 using System.Net.Sockets;
@@ -8,7 +9,8 @@ using System.Text;
 namespace Orleans.Replication.Libp2p;
 
 /// <summary>A protocol of the multiaddr table (multiformats/multiaddr, <c>protocols.csv</c>). Immutable; each protocol has one instance.</summary>
-internal sealed class MultiaddrProtocol
+[EditorBrowsable(EditorBrowsableState.Never)]
+public sealed class MultiaddrProtocol
 {
     /// <summary>An IPv4 address.</summary>
     public static readonly MultiaddrProtocol Ip4 = new("ip4", 4, MultiaddrValueKind.Ip4, 4);

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.ComponentModel;
 using System.IO.Pipelines;
 using System.Text;
 
@@ -245,7 +246,8 @@ internal enum MultistreamLineKind
 }
 
 /// <summary>The remote peer violated multistream-select 1.0, or closed the connection before a protocol was negotiated.</summary>
-internal sealed class NegotiationFailedException : Libp2pException
+[EditorBrowsable(EditorBrowsableState.Never)]
+public sealed class NegotiationFailedException : Libp2pException
 {
     internal NegotiationFailedException(string message, Exception? innerException = null)
         : base(message, innerException)

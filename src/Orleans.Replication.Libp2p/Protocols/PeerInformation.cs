@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.ComponentModel;
 using System.IO.Pipelines;
 using Google.Protobuf;
 
@@ -7,16 +8,16 @@ namespace Orleans.Replication.Libp2p;
 /// <summary>The information that a peer sends about itself by identify. Only the public key is proven.</summary>
 public sealed record PeerInformation
 {
-    internal PeerInformation(PublicKey publicKey) => PublicKey = publicKey;
-
     /// <summary>The public key of the peer, which the handshake has proven.</summary>
-    internal PublicKey PublicKey { get; }
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public required PublicKey PublicKey { get; init; }
 
     /// <summary>The addresses of the peer, from its signed record if it has sent one. Addresses with unknown protocols are left out.</summary>
     public IReadOnlyList<Multiaddr> ListenAddresses { get; init; } = [];
 
     /// <summary>The latest address record that the peer has signed; null when it has sent none. The record can be forwarded to other peers.</summary>
-    internal SignedPeerRecord? PeerRecord { get; init; }
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public SignedPeerRecord? PeerRecord { get; init; }
 
     /// <summary>The protocols that the peer supports.</summary>
     public IReadOnlyList<ProtocolId> Protocols { get; init; } = [];
@@ -103,7 +104,7 @@ internal static class IdentifyCodec
         if (message.HasPublicKey && !(PublicKey.TryParse(message.PublicKey.Span, out var claimed) && claimed.Equals(proven)))
             throw new Libp2pException($"Peer {proven.PeerId} sent an identify message with another key than its own.");
 
-        known ??= new PeerInformation(proven);
+        known ??= new PeerInformation { PublicKey = proven };
         var record = message.HasSignedPeerRecord ? ReadRecord(message, proven) : null;
         if (record is not null && known.PeerRecord is { } newest && newest.Sequence > record.Sequence)
             record = newest; // The newer record arrived first.

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Google.Protobuf;
 
@@ -10,7 +11,8 @@ namespace Orleans.Replication.Libp2p;
 /// The domain and the payload type are the ones that go-libp2p and js-libp2p use (<c>libp2p-peer-record</c>, <c>03 01</c>). They differ from the RFC,
 /// whose values no implementation uses.
 /// </remarks>
-internal sealed class SignedPeerRecord
+[EditorBrowsable(EditorBrowsableState.Never)]
+public sealed class SignedPeerRecord
 {
     /// <summary>Maximum size of an envelope: it must fit into one identify message.</summary>
     public const int MaxEnvelopeBytes = 8 * 1024;

@@ -140,7 +140,7 @@ internal sealed partial class YamuxSession : IAsyncDisposable
     /// Opens a stream without a round trip: the SYN is sent with the first data, or with the first read. Waits only while the peer has not
     /// acknowledged 256 open streams.
     /// </summary>
-    /// <exception cref="ResourceLimitExceededException"><see cref="YamuxOptions.MaxOutboundStreams"/> streams are open.</exception>
+    /// <exception cref="StreamLimitExceededException"><see cref="YamuxOptions.MaxOutboundStreams"/> streams are open.</exception>
     /// <exception cref="ConnectionResetException">The session has ended, or is closing.</exception>
     public ValueTask<YamuxStream> OpenStreamAsync(CancellationToken cancellationToken = default)
     {
@@ -225,7 +225,7 @@ internal sealed partial class YamuxSession : IAsyncDisposable
                 if (IsOver || _isClosing)
                     throw OverException(_error);
                 if (_outboundCount >= Options.MaxOutboundStreams)
-                    throw new ResourceLimitExceededException(nameof(YamuxOptions.MaxOutboundStreams), Options.MaxOutboundStreams);
+                    throw new StreamLimitExceededException(Options.MaxOutboundStreams);
                 if (_nextId > uint.MaxValue - 2)
                     throw new ConnectionResetException("The session has used all its stream ids. Open a new connection.");
 
