@@ -39,7 +39,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         _time = time;
         _logger = logger;
         var (own, settings) = (options, new SettingsTable());
-        options = own.Follow(settings);
+        options = own.Follow(settings) with { Tables = ReloadedTable.WrapWhereNeeded(own, logger) };
         Options = options;
         Health = new ReplicaHealth(options.Name, logger);
         State = state;

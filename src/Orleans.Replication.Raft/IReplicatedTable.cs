@@ -45,6 +45,10 @@ public interface IReplicatedTable
     }
 
     /// <summary>Called on every replica when the state was replaced, at the start or by a snapshot. Drop all data that the table keeps outside its records.</summary>
+    /// <remarks>
+    /// A table that has code here, but does not implement <see cref="Changed"/>, cannot update its data on followers. So
+    /// it is also reset and loaded after each log entry that changes it. That is slow for a large table.
+    /// </remarks>
     void Reset()
     {
     }
@@ -68,6 +72,11 @@ public interface IReplicatedTable
 /// <summary>A command with its index and its time.</summary>
 public readonly ref struct CommandContext
 {
+    /// <summary>Creates a context with an empty <see cref="Cache"/>, for example to test a table.</summary>
+    public CommandContext() => Cache = new Dictionary<string, object>();
+
+    internal CommandContext(IDictionary<string, object> cache) => Cache = cache;
+
     /// <summary>The command's index in the group's history. The first command has index 1, and there are no gaps.</summary>
     public required long Index { get; init; }
 
@@ -90,7 +99,7 @@ public readonly ref struct CommandContext
     /// Data that the table keeps in memory between commands, on the leader only. The cache may be emptied between two commands. Do not keep data from <see
     /// cref="IReplicatedTable.Apply"/> anywhere else: the command may never be committed, and then another command gets the same <see cref="Index"/>.
     /// </summary>
-    public required IDictionary<string, object> Cache { get; init; }
+    public IDictionary<string, object> Cache { get; init; }
 }
 
 /// <summary>The result of a command that a table has run.</summary>

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using Microsoft.Extensions.Logging;
 
 namespace Orleans.Replication.Raft;
@@ -206,7 +207,8 @@ public sealed partial class RaftGroup
     /// <summary>Watches a record on this replica for changes. To miss no change, first create the watch, then read the record, then wait. The caller must dispose the watch.</summary>
     /// <exception cref="ArgumentException">The table is unknown.</exception>
     /// <exception cref="GroupUnavailableException">The group is not started or out of service on this member.</exception>
-    internal IRecordWatch WatchRecord(string table, ReadOnlySpan<byte> key)
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public IRecordWatch WatchRecord(string table, ReadOnlySpan<byte> key)
     {
         byte[] full = [.. PrefixOf(table), .. key];
         return Serving.State.Watches.Add(full);
@@ -215,7 +217,8 @@ public sealed partial class RaftGroup
     /// <summary>Like <see cref="WatchRecord"/>, but for all records of a table.</summary>
     /// <exception cref="ArgumentException">The table is unknown.</exception>
     /// <exception cref="GroupUnavailableException">The group is not started or out of service on this member.</exception>
-    internal IRecordWatch WatchTable(string table) => Serving.State.Watches.AddTable(PrefixOf(table));
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public IRecordWatch WatchTable(string table) => Serving.State.Watches.AddTable(PrefixOf(table));
 
     /// <summary>
     /// Transfers leadership to the voter <paramref name="to"/>. If <paramref name="to"/> is null, the leader chooses a voter. Can be called on any replica. Returns when the old leader has stepped down. The new

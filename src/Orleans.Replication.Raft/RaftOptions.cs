@@ -238,7 +238,7 @@ public enum DamagePolicy
 }
 
 /// <summary>A group's name, voters and tables, together with this member's options (<see cref="RaftOptions"/>). Voters and tables must be the same on every member.</summary>
-public sealed record RaftGroupOptions : RaftOptions
+public sealed partial record RaftGroupOptions : RaftOptions
 {
     /// <summary>Creates the default options.</summary>
     public RaftGroupOptions()
@@ -290,6 +290,7 @@ public sealed record RaftGroupOptions : RaftOptions
     internal void Validate(RaftPeer local)
     {
         Require(Name, PathNames.IsGroup(Name), PathNames.GroupRule);
+        Require(StateMachineVersion, StateMachineVersion >= 0, "0 for none, or more");
         var joins = Voters.Count > 0 && Voters.All(voter => voter.Id != local.Id);
         Require(
             Voters.Count, joins || Voters.Count is 1 or 3 or 5, "1, 3 or 5 members: an even number survives no more failures than the odd number below it, and more than 5 make writes slower", nameof(Voters));

@@ -53,7 +53,7 @@ internal sealed class LogDumpCommand : OperatorCommand
         Members = entry.Members.Select(member => new { PeerId = member.Id, Addresses = member.Address.Split(','), member.Role }),
         Commands = entry.Commands.Select(command => new
         {
-            command.Kind,
+            Kind = command.Result,
             command.Session,
             command.Sequence,
             command.Table,
@@ -84,7 +84,7 @@ internal sealed class LogDumpCommand : OperatorCommand
             text.Append(Environment.NewLine);
             text.Append(command.Session == 0
                 ? "    opens a session"
-                : $"    session {command.Session} #{command.Sequence}  {command.Kind}  {command.Table}");
+                : $"    session {command.Session} #{command.Sequence}  {command.Result}  {command.Table}");
             foreach (var change in command.Changes)
                 text.Append($"{Environment.NewLine}        key {TextOf(change.Key.Span)} ({change.Key.Length} bytes)  {(change.IsDeleted ? "deleted" : $"{change.Bytes} bytes")}");
         }

@@ -1,10 +1,12 @@
+using System.ComponentModel;
 using System.Globalization;
 using System.Net;
 
 namespace Orleans.Replication.Raft;
 
 /// <summary>Verifies and repairs the folder of a group on a stopped member. Refuses a folder that is in use.</summary>
-internal static class RaftGroupFolder
+[EditorBrowsable(EditorBrowsableState.Never)]
+public static class RaftGroupFolder
 {
     /// <summary>Verifies everything in the folder: its owner, all log files and entries, the state, and the snapshots. Changes nothing.</summary>
     /// <param name="dataDirectory"><see cref="RaftNodeOptions.DataDirectory"/>.</param>
@@ -44,7 +46,7 @@ internal static class RaftGroupFolder
     /// <param name="group">The group's name.</param>
     /// <returns>Empty when this member has no data of the group.</returns>
     /// <exception cref="RaftStorageException">The file with them is damaged or of another version.</exception>
-    public static IReadOnlyList<string> FindFirstVoters(string dataDirectory, string group) =>
+    internal static IReadOnlyList<string> FindFirstVoters(string dataDirectory, string group) =>
         MembersFile.Read(System.IO.Path.Combine(GroupFolder.PathOf(dataDirectory, group), "members")) is { } members && (members.Admitted || members.LogBegun || members.Base > 0)
             ? members.Addresses ?? members.Voters
             : [];
@@ -71,7 +73,8 @@ internal static class RaftGroupFolder
 /// <param name="LastIndex">The last entry of the log. The group keeps all entries up to it.</param>
 /// <param name="Term">The member's new term.</param>
 /// <param name="Undecided">The number of entries at the end of the log that may not have been committed. They are kept, because they may have been acknowledged.</param>
-internal sealed record RaftRecovery(string Member, string Incarnation, IReadOnlyList<string> FormerVoters, long LastIndex, long Term, long Undecided);
+[EditorBrowsable(EditorBrowsableState.Never)]
+public sealed record RaftRecovery(string Member, string Incarnation, IReadOnlyList<string> FormerVoters, long LastIndex, long Term, long Undecided);
 
 /// <summary>The folder of a group on a stopped member. It stays locked until this object is disposed.</summary>
 internal sealed class HeldFolder : IDisposable

@@ -1,10 +1,12 @@
+using System.ComponentModel;
 using System.Net;
 using System.Text;
 
 namespace Orleans.Replication.Raft;
 
 /// <summary>An entry in the log of a stopped member, for display.</summary>
-internal sealed record RaftLogEntry
+[EditorBrowsable(EditorBrowsableState.Never)]
+public sealed record RaftLogEntry
 {
     /// <summary>The entry's log index.</summary>
     public required long Index { get; init; }
@@ -37,15 +39,27 @@ internal sealed record RaftLogEntry
     public string? Problem { get; init; }
 }
 
-/// <summary>A command in a log entry, with its changes.</summary>
-/// <param name="Kind">
-/// The result: <c>applied</c>, <c>version-mismatch</c>, <c>rejected</c>, <c>failed</c>, <c>open-session</c> or <c>unknown-session</c>. Only <c>applied</c> commands change records.
-/// </param>
+/// <summary>A command in a log entry. The log contains the changes that a command made, but not its request.</summary>
+/// <param name="Kind"><c>open-session</c> for a command that opens a session; otherwise <c>apply</c>.</param>
 /// <param name="Session">The id of the command's session; 0 for a command that opens a session.</param>
 /// <param name="Sequence">The command's number in its session; a nonce for a command that opens a session.</param>
 /// <param name="Table">The table that ran the command; empty for a command that opens a session.</param>
-/// <param name="Changes">The records that the command changed.</param>
-internal sealed record RaftLogCommand(string Kind, ulong Session, ulong Sequence, string Table, IReadOnlyList<RaftLogChange> Changes);
+/// <param name="Key">The key of the first record that the command changed; empty if it changed none.</param>
+/// <param name="ExpectedVersion">Always null: the leader checks the version before the command enters the log.</param>
+/// <param name="PayloadBytes">The size of the changed values in the entry, in bytes.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
+public sealed record RaftLogCommand(
+    string Kind, ulong Session, ulong Sequence, string Table, ReadOnlyMemory<byte> Key, long? ExpectedVersion, int PayloadBytes)
+{
+    /// <summary>
+    /// The result: <c>applied</c>, <c>version-mismatch</c>, <c>rejected</c>, <c>failed</c>, <c>open-session</c> or
+    /// <c>unknown-session</c>. Only <c>applied</c> commands change records.
+    /// </summary>
+    internal string Result { get; init; } = Kind;
+
+    /// <summary>The records that the command changed.</summary>
+    internal IReadOnlyList<RaftLogChange> Changes { get; init; } = [];
+}
 
 /// <summary>A changed record in a log entry.</summary>
 /// <param name="Key">The record's key in its table.</param>
@@ -57,7 +71,8 @@ internal sealed record RaftLogChange(ReadOnlyMemory<byte> Key, bool IsDeleted, i
 /// <param name="Id">The member's identity.</param>
 /// <param name="Address">The member's address, as written by <see cref="RaftNodeOptions.FormatEndPoint"/>.</param>
 /// <param name="Role">Whether the member votes.</param>
-internal sealed record RaftLogMember(string Id, string Address, RaftMemberRole Role);
+[EditorBrowsable(EditorBrowsableState.Never)]
+public sealed record RaftLogMember(string Id, string Address, RaftMemberRole Role);
 
 /// <summary>Converts a log on disk to <see cref="RaftLogEntry"/> objects.</summary>
 internal static class LogDump
@@ -120,11 +135,24 @@ internal static class LogDump
             }
 
             if (effect.Kind != EffectKind.Sessions)
-                commands.Add(new RaftLogCommand(NameOf(effect), effect.Session, effect.Sequence, Encoding.UTF8.GetString(effect.Table.Span), changes));
+                commands.Add(ToCommand(effect, changes));
         }
 
         return entry with { Kind = "commands", Time = header.Time, Commands = commands };
     }
+
+    private static RaftLogCommand ToCommand(in Effect effect, List<RaftLogChange> changes) => new(
+        effect.Kind == EffectKind.SessionOpened ? "open-session" : "apply",
+        effect.Session,
+        effect.Sequence,
+        Encoding.UTF8.GetString(effect.Table.Span),
+        changes is [var first, ..] ? first.Key : default,
+        ExpectedVersion: null,
+        changes.Sum(change => change.Bytes))
+    {
+        Result = NameOf(effect),
+        Changes = changes,
+    };
 
     private static string NameOf(in Effect effect) => effect.Kind switch
     {

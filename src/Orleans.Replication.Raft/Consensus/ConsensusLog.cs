@@ -11,7 +11,7 @@ internal sealed class ConsensusLog(RaftGroup group, ConsensusTable table)
 
     /// <summary>Proposes a command, and waits for its result.</summary>
     /// <returns>The number and the content of the new revision.</returns>
-    /// <inheritdoc cref="IActor{TState}.SetStateAsync" path="/exception"/>
+    /// <inheritdoc cref="IActor{TState}.SetStateAsync(TState, CancellationToken)" path="/exception"/>
     public async ValueTask<(long Revision, RevisionRecord Record)> ProposeAsync(ConsensusCommand command, CancellationToken cancellationToken)
     {
         var ticket = table.Pending.Add();

@@ -7,7 +7,7 @@ namespace Orleans.Replication.Raft;
 /// <remarks>Use the same name, initial state and codecs on every member. All methods are thread-safe.</remarks>
 /// <typeparam name="TState">The type of the state. It may be mutable, because every caller gets its own copy.</typeparam>
 /// <typeparam name="TOperation">The type of the operations, or the common base type of several operations.</typeparam>
-public sealed class OpLogConsensus<TState, TOperation> : StateConsensus<TState>
+public sealed class OpLogConsensus<TState, TOperation> : StateConsensus<TState>, IOpLogConsensus<TState>
     where TOperation : class, IConsensusOperation<TState>
 {
     private readonly TState _initial;
@@ -35,7 +35,7 @@ public sealed class OpLogConsensus<TState, TOperation> : StateConsensus<TState>
     /// <returns>The state directly after this operation.</returns>
     /// <exception cref="InvalidOperationException">There is no actor to submit the operation.</exception>
     /// <exception cref="ArgumentException">The operation is not a <typeparamref name="TOperation"/>.</exception>
-    /// <inheritdoc cref="IActor{TState}.SetStateAsync" path="/exception"/>
+    /// <inheritdoc cref="IActor{TState}.SetStateAsync(TState, CancellationToken)" path="/exception"/>
     public ValueTask<AgreedState<TState>> CommitOpAsync(IConsensusOperation<TState> operation, CancellationToken cancellationToken = default) =>
         Actor.CommitOpAsync(operation, cancellationToken);
 

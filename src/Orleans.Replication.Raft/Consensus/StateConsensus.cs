@@ -8,7 +8,7 @@ namespace Orleans.Replication.Raft;
 /// </summary>
 /// <remarks>Use the same name and codecs on every member. All methods are thread-safe.</remarks>
 /// <typeparam name="TState">The type of the state. It may be mutable, because every caller gets its own copy.</typeparam>
-public class StateConsensus<TState>
+public class StateConsensus<TState> : IConsensus<TState>
 {
     private readonly ConsensusTable _table;
     private volatile ConsensusLog? _log;
@@ -81,19 +81,19 @@ public class StateConsensus<TState>
     /// <summary>Replaces the state. Waits until the new state is committed, and applied on this member.</summary>
     /// <returns>The new state and its revision.</returns>
     /// <exception cref="InvalidOperationException">There is no actor to submit the state.</exception>
-    /// <inheritdoc cref="IActor{TState}.SetStateAsync" path="/exception"/>
+    /// <inheritdoc cref="IActor{TState}.SetStateAsync(TState, CancellationToken)" path="/exception"/>
     public ValueTask<AgreedState<TState>> CommitStateAsync(TState state, CancellationToken cancellationToken = default) => Actor.SetStateAsync(state, cancellationToken);
 
     /// <summary>Makes the state of an earlier revision the newest state. This creates a new revision; the later revisions stay in the log. An inconsistent state becomes consistent.</summary>
     /// <param name="revision">A revision that is still kept.</param>
     /// <param name="cancellationToken">Stops waiting. The rollback may still happen.</param>
     /// <exception cref="InvalidOperationException">There is no actor to submit the rollback.</exception>
-    /// <inheritdoc cref="IActor{TState}.SetStateAsync" path="/exception"/>
+    /// <inheritdoc cref="IActor{TState}.SetStateAsync(TState, CancellationToken)" path="/exception"/>
     public ValueTask<AgreedState<TState>> RollbackAsync(long revision, CancellationToken cancellationToken = default) => Actor.RollbackAsync(revision, cancellationToken);
 
     /// <summary>Sets the state, even if the current state is inconsistent, or if there is no state yet. The state becomes consistent. It does not have to be an earlier state.</summary>
     /// <exception cref="InvalidOperationException">There is no actor to submit the state.</exception>
-    /// <inheritdoc cref="IActor{TState}.SetStateAsync" path="/exception"/>
+    /// <inheritdoc cref="IActor{TState}.SetStateAsync(TState, CancellationToken)" path="/exception"/>
     public ValueTask<AgreedState<TState>> RollbackToAsync(TState state, CancellationToken cancellationToken = default) => Actor.RollbackToAsync(state, cancellationToken);
 
     /// <summary>

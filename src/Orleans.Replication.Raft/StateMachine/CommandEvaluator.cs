@@ -100,6 +100,9 @@ internal sealed class CommandEvaluator
         if (!TryWriteEffect(command, result, note))
         {
             _batch.Undo();
+
+            // The table has accepted the command, so its cache may contain the changes that were just dropped.
+            _tablesByName[command.Table.Span].Cache.Clear();
             (result, note) = Failed($"It changes {_effect.WrittenCount} bytes, but only {_options.MaxCommandBytes} are allowed ({nameof(RaftGroupOptions.MaxCommandBytes)}).");
             TryWriteEffect(command, result, note);
         }
@@ -126,7 +129,7 @@ internal sealed class CommandEvaluator
             if (command.ExpectedVersion is { } expected && state.VersionOf(command.Key.Span) is var current && current != expected)
                 return (new CommandResult(CommandStatus.VersionMismatch, current, default), default);
             var outcome = table.Table.Apply(
-                new CommandContext
+                new CommandContext(table.Cache)
                 {
                     Index = _commands,
                     Timestamp = _time,
@@ -134,7 +137,6 @@ internal sealed class CommandEvaluator
                     ConfigurationIndex = AppliedConfiguration.IndexOf(_store.Get(StateKeys.Configuration)),
                     Key = command.Key.Span,
                     Payload = command.Payload,
-                    Cache = table.Cache,
                 },
                 state);
             if (!outcome.Accepted)

@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using DotNext.Threading;
 
 namespace Orleans.Replication.Raft;
 
 /// <summary>Notifies a caller when a record of this replica, or any record of a table, may have changed. Dispose it to stop watching.</summary>
-internal interface IRecordWatch : IDisposable
+[EditorBrowsable(EditorBrowsableState.Never)]
+public interface IRecordWatch : IDisposable
 {
     /// <summary>
     /// Waits until the record may have changed since the watch was created, or since the last wait. Several changes may end only one wait. When the method returns, the change can

@@ -87,6 +87,7 @@ internal static class GroupRequests
             Founding = group.FoundingStatus,
             KnownEpoch = group.Epochs.For(peer).Receiver,
             LeaderPriority = group.LeaderPriority,
+            StateMachineVersion = group.Options.StateMachineVersion,
             ConfigurationIndex = committed.Index,
             Configuration = UnsafeByteOperations.UnsafeWrap(group.ConfigurationFormat.Encode(committed.Configuration)),
         };

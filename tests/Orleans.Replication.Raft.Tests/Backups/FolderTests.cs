@@ -86,7 +86,7 @@ public sealed class FolderTests
         Assert.Equal(keys, applies.Select(command => Encoding.UTF8.GetString(Assert.Single(command.Changes).Key.Span)));
         Assert.Equal(Enumerable.Range(2, 150), applies.Select(command => (int)command.Sequence));
         Assert.Equal(200_000, applies[10].Changes[0].Bytes);
-        Assert.All(applies, command => Assert.Equal(("applied", "kv"), (command.Kind, command.Table)));
+        Assert.All(applies, command => Assert.Equal(("applied", "kv"), (command.Result, command.Table)));
         Assert.Equal([5L, 6L], RaftGroupFolder.ReadLog(member.Folder, "default", 5, 6).Select(entry => entry.Index));
     }
 

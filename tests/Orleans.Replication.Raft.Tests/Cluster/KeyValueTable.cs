@@ -45,6 +45,11 @@ internal sealed class KeyValueTable : IReplicatedTable
 
     public void Reset() => Resets++;
 
+    // Without this method, the table would be reset after every change (ReloadedTable).
+    public void Changed(in RecordChange change)
+    {
+    }
+
     public static Command Put(string key, string value, long? expected = null) =>
         new("kv", Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes("p" + value), expected);
 
