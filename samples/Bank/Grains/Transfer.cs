@@ -3,8 +3,8 @@ using Orleans.Replication;
 namespace Bank.Grains;
 
 /// <summary>
-/// The replicated operation of this sample: what goes into the log and runs on every replica. It does not guard against running twice; that it
-/// never does is what the audit shows.
+/// The replicated operation of this sample: the leader runs it, and every replica stores the new state. It does not guard
+/// against taking effect twice. The audit shows that it never does.
 /// </summary>
 /// <param name="Desk">Which of the branch's desks took the order.</param>
 /// <param name="Number">The order's number at that desk, never used twice.</param>

@@ -2,7 +2,7 @@ using Orleans.Replication;
 
 namespace KeyValue.Grains;
 
-/// <summary>A counter whose additions are replicated operations: what goes into the log is "add 3", not the sum.</summary>
+/// <summary>A counter whose additions are replicated operations: the leader adds, so concurrent callers need no retries.</summary>
 [Replicated]
 public sealed class CounterGrain([ReplicatedState("count")] IReplicatedState<Count> count) : Grain, ICounterGrain
 {

@@ -30,7 +30,7 @@ internal static class Problems
     public static ProblemHttpResult BadRequest(string detail) =>
         TypedResults.Problem(detail, statusCode: StatusCodes.Status400BadRequest, title: "The request is wrong.");
 
-    /// <summary>409: every replica refused the operation in the same way; nothing was written.</summary>
+    /// <summary>409: the leader refused the operation; nothing was written.</summary>
     public static ProblemHttpResult Rejected(string detail) =>
         TypedResults.Problem(detail, statusCode: StatusCodes.Status409Conflict, title: "The operation was refused; nothing was written.");
 

@@ -1,6 +1,6 @@
 namespace Orleans.Replication.Raft.Tests.Damage;
 
-/// <summary>The file <c>docs/damage.md</c>.</summary>
+/// <summary>The file <c>DamageMatrix.md</c>: the expected results, which <c>docs/damage.md</c> summarizes.</summary>
 internal static class DamageTable
 {
     public const string Head = """
@@ -17,7 +17,7 @@ internal static class DamageTable
 
         """;
 
-    public static string Path { get; } = System.IO.Path.Combine(Root(), "docs", "damage.md");
+    public static string Path { get; } = System.IO.Path.Combine(Root(), "tests/Orleans.Replication.Raft.Tests/Damage/DamageMatrix.md");
 
     // Start at the folder of the test assembly. The compiler's path of the source file is "/_/…" in a deterministic build.
     private static string Root()
