@@ -1,0 +1,14 @@
+namespace Orleans.Replication.Docs.Tests;
+
+/// <summary>Runs the example of the consensus API.</summary>
+public sealed class ConsensusExampleTests
+{
+    [Fact]
+    public async Task The_example_prints_the_output_on_its_page()
+    {
+        const string Consensus = "docs/consensus.md";
+        using var program = new ExampleProcess(new(Consensus, "new RaftNode("));
+
+        Assert.Equal(Page.Read(Consensus).CodeBlocks("text").Single().Code.Split('\n'), await program.RunToEndAsync());
+    }
+}
