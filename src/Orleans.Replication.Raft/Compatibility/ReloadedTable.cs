@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Reflection.Emit;
 using Microsoft.Extensions.Logging;
 
@@ -9,8 +10,11 @@ namespace Orleans.Replication.Raft;
 /// So this wrapper resets and loads the table whenever its memory may differ from the records. Otherwise a new leader
 /// would write records from stale memory.
 /// </summary>
-/// <remarks>The table is called by one thread at a time, as the first release promised.</remarks>
-internal sealed partial class ReloadedTable(IReplicatedTable table) : IReplicatedTable
+/// <remarks>
+/// The table is called by one thread at a time, as the first release promised. While a command runs for longer than
+/// <see cref="RaftOptions.EvaluationTimeout"/>, other commands of this table fail, and the other tables continue.
+/// </remarks>
+internal sealed partial class ReloadedTable(IReplicatedTable table, TimeSpan evaluationTimeout) : IReplicatedTable
 {
     private const string CacheKey = "$" + nameof(ReloadedTable);
 
@@ -28,8 +32,11 @@ internal sealed partial class ReloadedTable(IReplicatedTable table) : IReplicate
     /// <summary>The last command that may have changed the memory and is not known to be committed; 0 if there is none.</summary>
     private long _uncommitted;
 
-    /// <summary>True if a committed change is missing in the memory.</summary>
-    private bool _isStale;
+    /// <summary>True if a committed change is missing in the memory. Also set without the lock.</summary>
+    private volatile bool _isStale;
+
+    /// <summary>The <see cref="Stopwatch"/> timestamp at which the running command began; 0 if no command runs.</summary>
+    private long _runningSince;
 
     public string Name => table.Name;
 
@@ -44,7 +51,7 @@ internal sealed partial class ReloadedTable(IReplicatedTable table) : IReplicate
             if (!IsNeededFor(tables[i].GetType()))
                 continue;
             LogReloaded(logger, tables[i].Name, group.Name);
-            tables[i] = new ReloadedTable(tables[i]);
+            tables[i] = new ReloadedTable(tables[i], group.EvaluationTimeout);
         }
 
         return tables;
@@ -66,29 +73,34 @@ internal sealed partial class ReloadedTable(IReplicatedTable table) : IReplicate
 
     public CommandOutcome Apply(in CommandContext context, IStateTransaction state)
     {
-        lock (_gate)
+        if (!TryEnter())
+            throw new InvalidOperationException($"An earlier command of table '{Name}' is still running.");
+        try
         {
+            Volatile.Write(ref _runningSince, Stopwatch.GetTimestamp());
             if (_isStale || !context.Cache.TryGetValue(CacheKey, out var cached) || cached != _run)
             {
                 // The transaction includes the earlier commands of this entry, which are not committed yet.
-                (_run, _uncommitted) = (null, context.Index);
+                _uncommitted = context.Index;
                 table.Reset();
                 table.Load(state);
                 context.Cache[CacheKey] = _run = Guid.NewGuid().ToByteArray();
             }
 
-            try
-            {
-                var outcome = table.Apply(context, state);
-                if (outcome.Accepted)
-                    _uncommitted = context.Index;
-                return outcome with { Note = _run };
-            }
-            catch
-            {
-                (_run, _uncommitted) = (null, context.Index);
-                throw;
-            }
+            var outcome = table.Apply(context, state);
+            if (outcome.Accepted)
+                _uncommitted = context.Index;
+            return outcome with { Note = _run };
+        }
+        catch
+        {
+            (_run, _uncommitted) = (null, context.Index);
+            throw;
+        }
+        finally
+        {
+            Volatile.Write(ref _runningSince, 0);
+            _gate.Exit();
         }
     }
 
@@ -98,13 +110,13 @@ internal sealed partial class ReloadedTable(IReplicatedTable table) : IReplicate
 
     public void Changed(in RecordChange change)
     {
-        lock (_gate)
-        {
-            if (_run is null || !change.Note.Span.SequenceEqual(_run))
-                _isStale = true;
-            else if (change.Version == _uncommitted)
-                _uncommitted = 0;
-        }
+        if (!TryEnter())
+            return;
+        if (_run is null || !change.Note.Span.SequenceEqual(_run))
+            _isStale = true;
+        else if (change.Version == _uncommitted)
+            _uncommitted = 0;
+        _gate.Exit();
     }
 
     /// <summary>Does nothing: <see cref="Load"/> always follows, and resets the table under the same lock.</summary>
@@ -114,21 +126,43 @@ internal sealed partial class ReloadedTable(IReplicatedTable table) : IReplicate
 
     public void Load(IStateReader state)
     {
-        lock (_gate)
+        _records = state;
+        if (!TryEnter())
+            return;
+        try
         {
-            _records = state;
             LoadCommitted();
+        }
+        finally
+        {
+            _gate.Exit();
         }
     }
 
     public void Applied(long lastCommand)
     {
-        lock (_gate)
+        if (!TryEnter())
+            return;
+        try
         {
             if (_isStale || _uncommitted != 0)
                 LoadCommitted();
             table.Applied(lastCommand);
         }
+        finally
+        {
+            _gate.Exit();
+        }
+    }
+
+    /// <summary>Takes the lock. Returns false, and marks the memory as stale, if a command holds it beyond its time limit.</summary>
+    private bool TryEnter()
+    {
+        var running = Volatile.Read(ref _runningSince) is not 0 and var since ? Stopwatch.GetElapsedTime(since) : TimeSpan.Zero;
+        if (_gate.TryEnter(running < evaluationTimeout ? evaluationTimeout - running : TimeSpan.Zero))
+            return true;
+        _isStale = true;
+        return false;
     }
 
     private void LoadCommitted()

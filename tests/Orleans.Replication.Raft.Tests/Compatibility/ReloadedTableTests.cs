@@ -71,6 +71,33 @@ public sealed class ReloadedTableTests
     }
 
     [Fact]
+    public async Task A_command_that_hangs_stops_only_its_own_table()
+    {
+        using var release = new ManualResetEventSlim();
+        await using var cluster = await TestCluster.StartAsync(
+            1, options => options with { Tables = [.. options.Tables, new TotalTable()], EvaluationTimeout = TimeSpan.FromSeconds(2) });
+        var member = cluster.Members[0];
+        TableOf(member).Counted = release.Wait;
+        try
+        {
+            await Assert.ThrowsAsync<CommandFailedException>(() => CountAsync(member));
+            await member.Group.ProposeAsync(KeyValueTable.Put("another table", "1"));
+            var refused = await Assert.ThrowsAsync<CommandFailedException>(() => CountAsync(member));
+            Assert.Contains("still running", refused.Message, StringComparison.Ordinal);
+        }
+        finally
+        {
+            release.Set();
+        }
+
+        // The count of the refused command is dropped.
+        var deadline = DateTime.UtcNow.AddSeconds(30);
+        while (await Record.ExceptionAsync(() => CountAsync(member)) is CommandFailedException && DateTime.UtcNow < deadline)
+            await Task.Yield();
+        Assert.Equal(1, TableOf(member).Total);
+    }
+
+    [Fact]
     public async Task The_leader_does_not_load_the_table_for_its_own_commands()
     {
         await using var cluster = await StartAsync(1);
