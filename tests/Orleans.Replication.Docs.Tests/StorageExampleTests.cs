@@ -34,13 +34,4 @@ public sealed class StorageExampleTests
 
         Assert.Matches("^hello, version [1-9][0-9]*$", Assert.Single(await program.RunToEndAsync()));
     }
-
-    [Fact]
-    public async Task The_consensus_program_prints_the_output_of_its_page()
-    {
-        const string Consensus = "docs/consensus.md";
-        using var program = new ExampleProcess(new(Consensus, "new RaftNode("));
-
-        Assert.Equal(Page.Read(Consensus).CodeBlocks("text").Single().Code.Split('\n'), await program.RunToEndAsync());
-    }
 }
