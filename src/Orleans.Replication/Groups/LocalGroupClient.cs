@@ -34,7 +34,8 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     public string Members => $"a majority of {string.Join(", ", group.GetStatus().Members)}";
 
     /// <summary>The replica has applied all changes up to this version.</summary>
-    public long AppliedVersion => group.GetStatus().AppliedIndex;
+    /// <remarks>A version is the number of a command. It is not a log index: an entry has any number of commands.</remarks>
+    public long AppliedVersion => group.Replica?.State.Position.Commands ?? 0;
 
     private StateHistory History => (_states ?? throw new InvalidOperationException($"Group '{Name}' has no table of states.")).History;
 

@@ -233,10 +233,31 @@ public sealed class ShardedGrainTests
         var state = StateKey.Encode(Basket(silo, "1").GetGrainId(), "basket");
         Assert.True(shard.TryReadReplica(state, out var record) && record.Version > 0);
 
-        shard.WaitFor(group.GetStatus().AppliedIndex + 1);
+        // Versions count commands, and one log entry can contain many of them.
+        const int Commands = 200;
+        var command = new Command(ReminderStateTable.TableName, ReminderStateTable.Service("s"), ReminderRecord.RemoveAll);
+        shard.WaitFor(record.Version + Commands);
         Assert.False(shard.TryReadReplica(state, out _));
-        await group.ProposeAsync(new Command(ReminderStateTable.TableName, ReminderStateTable.Service("s"), ReminderRecord.RemoveAll), Cancelled);
+        await Task.WhenAll(Enumerable.Range(0, Commands).Select(_ => group.ProposeAsync(command, Cancelled).AsTask()));
         Assert.True(shard.TryReadReplica(state, out _));
+    }
+
+    /// <summary>Each election adds a log entry without a command, so the log index is ahead of the versions.</summary>
+    [Fact]
+    public async Task A_watch_of_a_shard_without_a_version_starts_with_the_next_change()
+    {
+        using var folder = new TestFolder();
+        await using var silo = await TestSilo.StartOneAsync(
+            folder.Sub("silo"), options => options.Shards[ShardSilos.Set] = new() { Count = 1, Replicas = 1 });
+        await Basket(silo, "1").Add(1);
+        var state = silo.Services.GetRequiredKeyedService<IReplicationGroup>(ShardSilos.Set).GetState(StateOf(silo, "1"));
+        await using var watch = state.WatchAsync(null, Cancelled).GetAsyncEnumerator(Cancelled);
+        var next = watch.MoveNextAsync();
+
+        for (var i = 0; i < 5; i++)
+            await Basket(silo, "1").Add(1);
+        Assert.True(await next);
+        Assert.Equal(2, watch.Current.Value.Total);
     }
 
     private static IShardedBasketGrain Basket(TestSilo silo, string key) => silo.Grains.GetGrain<IShardedBasketGrain>(key);
