@@ -114,6 +114,7 @@ public sealed class LeadershipTransferTests
         await using var cluster = await StartWithStoppedClocksAsync();
         var (leader, successor) = (cluster.Leader, cluster.Followers.First());
         await Eventually.TrueAsync("a lease", () => Engine(leader).HoldsLease);
+        await leader.WaitForAcknowledgementAsync(successor);
 
         // The old leader gets no answer from its successor, and remains the leader.
         cluster.Network.MuteTo(leader.Id, successor.Id);

@@ -70,14 +70,20 @@ public sealed class RestartTests
         follower.Wipe();
         if (logIsGone)
             await WriteAndForgetLogAsync(cluster, entries: 250);
+        // The member finds the leader, but receives no entries yet.
+        cluster.Network.HangRounds(follower.Id);
         await follower.StartAsync();
+        await Eventually.TrueAsync(
+            "the wiped member to find the leader",
+            () => follower.Group.GetStatus().WaitsFor?.Contains("is catching up", StringComparison.Ordinal) == true);
         Assert.Equal(RaftRole.Learner, follower.Group.GetStatus().Role);
+        cluster.Network.Resume();
         Assert.Equal("value", await follower.ReadLinearizableAsync("early"));
         await Eventually.TrueAsync("the wiped member's admission", () => follower.Group.GetStatus().Role == RaftRole.Follower);
 
         // The member counts again: with it, the group survives the loss of another member.
         await cluster.Members.First(member => !member.IsLeader && member != follower).StopAsync();
-        await cluster.Members.Single(member => member.IsLeader).Group.ProposeAsync(KeyValueTable.Put("late", "value"));
+        await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("late", "value"));
         Assert.Equal("value", await follower.ReadLinearizableAsync("late"));
     }
 

@@ -55,7 +55,9 @@ public sealed class CrowdTests
         await busy.PingAsync(server.PeerId).InTimeAsync("the other peer is served again");
 
         await newcomer.PingAsync(server.PeerId).InTimeAsync("the third peer takes the place of the silent one");
-        await Eventually.TrueAsync(() => !silent.IsConnected(server.PeerId), "the silent peer is disconnected");
+        await Eventually.TrueAsync(
+            () => !silent.IsConnected(server.PeerId) && server.Connections.All(connection => connection.RemotePeer != silent.PeerId),
+            "the silent peer is disconnected at both ends");
         Assert.True(busy.IsConnected(server.PeerId));
         Assert.Equal(new[] { busy.PeerId, newcomer.PeerId }.Order(), server.Connections.Select(connection => connection.RemotePeer).Order());
     }

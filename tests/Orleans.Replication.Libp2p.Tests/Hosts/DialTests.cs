@@ -89,7 +89,7 @@ public sealed class DialTests
         client.Knows(server);
 
         var connection = await client.ConnectAsync(server.PeerId).InTimeAsync("the dial ends");
-        await Eventually.TrueAsync(() => server.Connections.Count == 1, "the others are given up");
+        await Eventually.TrueAsync(() => server.Connections.Count == 1 && client.Connections.Count == 1, "the others are given up");
 
         Assert.Equal([connection], client.Connections);
         await client.PingAsync(server.PeerId).InTimeAsync("the connection works");

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
+using Microsoft.Extensions.Time.Testing;
 using Orleans.Replication.Libp2p.Tests.Support;
 
 namespace Orleans.Replication.Libp2p.Tests.Hosts;
@@ -80,7 +81,9 @@ public sealed class GaterTests
     public async Task Handshakes_that_end_at_the_same_time_do_not_exceed_the_connection_limit()
     {
         using var identity = PeerIdentity.Generate();
-        await using var server = await TestHost.StartAsync(options => options.Limits.MaxConnectionsPerPeer = 2);
+
+        // Time stands still. Otherwise, a late handshake would displace a connection that has become idle.
+        await using var server = await TestHost.StartAsync(options => options.Limits.MaxConnectionsPerPeer = 2, new FakeTimeProvider());
         var clients = await Task.WhenAll(Enumerable.Range(0, 12).Select(_ => TestHost.StartAsync(options => options.Identity = identity)));
         foreach (var client in clients)
             client.Knows(server);

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Orleans.Replication.Libp2p.Tests.Support;
 
 namespace Orleans.Replication.Libp2p.Tests.Hosts;
@@ -155,11 +156,13 @@ public sealed class IdentifyTests
     /// <summary>Connects, and waits until those of the two that ask have been told.</summary>
     private static async Task ConnectAsync(Libp2pHost client, Libp2pHost server)
     {
+        // The event comes last: a connection has the information before the address book has the addresses.
+        var identified = new ConcurrentQueue<PeerId>();
+        client.PeerIdentified += identified.Enqueue;
+        server.PeerIdentified += identified.Enqueue;
         client.Knows(server);
         await client.ConnectAsync(server.PeerId).InTimeAsync("the client connects");
         await Eventually.TrueAsync(
-            () => client.Connections.All(c => c.RemoteInformation is not null)
-                && server.Connections.Any(c => c.RemotePeer == client.PeerId && c.RemoteInformation is not null),
-            "both ends have described themselves");
+            () => identified.Contains(client.PeerId) && identified.Contains(server.PeerId), "both ends have described themselves");
     }
 }

@@ -69,8 +69,10 @@ public sealed class RelayRefusalTests : IAsyncLifetime
         Assert.Equal(RelayStatus.Ok, await ReserveAsync(others[1]));
         Assert.Equal(RelayStatus.ReservationRefused, await ReserveAsync(others[2]));
 
+        var isGone = new TaskCompletionSource();
+        _relay.PeerDisconnected += _ => isGone.TrySetResult();
         await others[0].DisconnectAsync(_relay.PeerId).InTimeAsync("a peer disconnects");
-        await Eventually.TrueAsync(() => !_relay.IsConnected(others[0].PeerId), "the relay has noticed");
+        await Eventually.TrueAsync(() => isGone.Task.IsCompleted, "the relay has removed the connection");
 
         Assert.Equal(RelayStatus.Ok, await ReserveAsync(others[2]));
     }

@@ -8,14 +8,14 @@ internal static class TestHost
 {
     internal static readonly ProtocolId Echo = new("/echo/1.0.0");
 
-    internal static async Task<Libp2pHost> StartAsync(Action<Libp2pOptions>? configure = null)
+    internal static async Task<Libp2pHost> StartAsync(Action<Libp2pOptions>? configure = null, TimeProvider? time = null)
     {
         // Identify is asked for by the tests that are about it; others count streams.
         var options = new Libp2pOptions { IdentifyOnConnect = false };
         configure?.Invoke(options);
         if (options.ListenAddresses.Count == 0)
             options.ListenAddresses.Add(Multiaddr.Parse("/ip4/127.0.0.1/tcp/0"));
-        var host = new Libp2pHost(options);
+        var host = new Libp2pHost(options, time: time);
         await host.StartAsync();
         return host;
     }

@@ -1,6 +1,5 @@
 using System.Text;
 using Orleans.Replication.Raft.Tests.Cluster;
-using Orleans.Replication.Raft.Tests.Settings;
 
 namespace Orleans.Replication.Raft.Tests.Backups;
 
@@ -62,7 +61,6 @@ public sealed class FolderTests
     {
         await using var cluster = await TestCluster.StartAsync(1);
         var member = cluster.Members[0];
-        await cluster.WaitForSettingsAsync();
         var keys = new List<string>();
         for (var i = 0; i < 150; i++)
         {
@@ -70,10 +68,10 @@ public sealed class FolderTests
             await member.Group.ProposeAsync(KeyValueTable.Put(keys[^1], new string('v', i % 10 == 0 ? 200_000 : i), i % 7 == 0 ? 0 : null));
         }
 
-        var applied = member.Group.GetStatus().AppliedIndex;
+        var committed = member.Group.GetStatus().CommitIndex;
         await member.StopAsync();
         var entries = RaftGroupFolder.ReadLog(member.Folder, "default").ToList();
-        Assert.Equal(Enumerable.Range(1, (int)applied), entries.Select(entry => (int)entry.Index));
+        Assert.Equal(Enumerable.Range(1, (int)committed), entries.Select(entry => (int)entry.Index));
         Assert.All(entries, entry => Assert.Null(entry.Problem));
         Assert.All(entries, entry => Assert.True(entry.Committed));
         var commands = entries.SelectMany(entry => entry.Commands).ToList();
@@ -82,9 +80,10 @@ public sealed class FolderTests
         // On a busy machine, a command may be repeated. Then only the first one changes something.
         var effective = commands.Where(command => command.Changes.Count > 0).ToList();
         Assert.Equal("settings", Encoding.UTF8.GetString(Assert.Single(effective[0].Changes).Key.Span));
-        var applies = effective.Skip(1).ToList();
+        var applies = effective.SkipWhile(command => command.Table == SettingsTable.TableName).ToList();
         Assert.Equal(keys, applies.Select(command => Encoding.UTF8.GetString(Assert.Single(command.Changes).Key.Span)));
-        Assert.Equal(Enumerable.Range(2, 150), applies.Select(command => (int)command.Sequence));
+        var first = effective.Count - applies.Count + 1;
+        Assert.Equal(Enumerable.Range(first, 150), applies.Select(command => (int)command.Sequence));
         Assert.Equal(200_000, applies[10].Changes[0].Bytes);
         Assert.All(applies, command => Assert.Equal(("applied", "kv"), (command.Result, command.Table)));
         Assert.Equal([5L, 6L], RaftGroupFolder.ReadLog(member.Folder, "default", 5, 6).Select(entry => entry.Index));

@@ -22,14 +22,17 @@ internal sealed class TestCluster : IAsyncDisposable
 
     public IEnumerable<string> Ids => Members.Select(member => member.Id);
 
-    public TestMember Leader => Members.Single(member => member.IsLeader);
+    /// <summary>The only leader. Blocks during an election, which a busy machine can cause at any time.</summary>
+    public TestMember Leader => FindLeader() ?? Eventually.GetAsync("one leader", FindLeader).GetAwaiter().GetResult();
 
     public IEnumerable<TestMember> Followers => Members.Where(member => member.IsRunning && !member.IsLeader);
 
+    /// <summary>Starts a group, and waits until it has a leader and has finished the commands of its founding.</summary>
     public static async Task<TestCluster> StartAsync(int members, Func<RaftGroupOptions, RaftGroupOptions>? configure = null, ILoggerFactory? loggers = null)
     {
         var cluster = new TestCluster(members, configure);
         await Task.WhenAll(cluster.Members.Select(member => member.StartAsync(loggers)));
+        await cluster.WaitForSettingsAsync();
         await cluster.WaitForLeaderAsync();
         return cluster;
     }
@@ -63,7 +66,12 @@ internal sealed class TestCluster : IAsyncDisposable
         });
         Assert.All(states, state => Assert.Equal(states[0], state));
 
-        HashSet<long> Applied() => [.. members.Select(member => member.Group.GetStatus().AppliedIndex)];
+        // A state changes shortly before its applied index does. The commit index shows that such an entry is under way.
+        HashSet<long> Applied() =>
+        [
+            .. members.Select(member => member.Group.GetStatus())
+                .SelectMany(status => new[] { status.AppliedIndex, status.CommitIndex }),
+        ];
     }
 
     /// <summary>Waits until there is exactly one leader, and every running member knows it.</summary>
@@ -82,4 +90,6 @@ internal sealed class TestCluster : IAsyncDisposable
             await member.DisposeAsync();
         Directory.Delete(_folder, recursive: true);
     }
+
+    private TestMember? FindLeader() => Members.Where(member => member.IsLeader).ToList() is [var only] ? only : null;
 }

@@ -32,7 +32,7 @@ internal sealed class TestMember(TestNetwork network, string id, IReadOnlyList<R
 
     public bool IsRunning => _node is not null;
 
-    public bool IsLeader => IsRunning && Group.GetStatus().Role == RaftRole.Leader;
+    public bool IsLeader => RunningGroup?.GetStatus().Role == RaftRole.Leader;
 
     public async Task StartAsync(ILoggerFactory? loggers = null)
     {
@@ -98,6 +98,12 @@ internal sealed class TestMember(TestNetwork network, string id, IReadOnlyList<R
     /// <summary>Waits until the member has a role.</summary>
     public Task WaitForRoleAsync(RaftRole role) => Eventually.TrueAsync($"{id} to be {role}", () => Group.GetStatus().Role == role);
 
+    /// <summary>Waits until this leader has received a follower's acknowledgement of the whole log.</summary>
+    /// <remarks>The follower can apply an entry before its acknowledgement arrives here.</remarks>
+    public Task WaitForAcknowledgementAsync(TestMember follower) => Eventually.TrueAsync(
+        $"{follower.Id} to acknowledge the whole log",
+        () => Group.Replica!.Engine is var engine && engine.MatchIndexOf(follower.Id) == engine.LastIndex);
+
     public IReadOnlyList<string> Voters() => [.. Group.GetStatus().Members.Where(member => member.Role == RaftMemberRole.Voter).Select(member => member.Id)];
 
     /// <summary>Makes this member a voter in the group of another member.</summary>
@@ -112,6 +118,11 @@ internal sealed class TestMember(TestNetwork network, string id, IReadOnlyList<R
             {
                 await member.Group.RemoveAsync(id);
                 return;
+            }
+            catch (MembershipChangeException e) when (e.Reason == MembershipChangeRefusal.ChangePending)
+            {
+                // Under load, the successor of a leader may not have caught up yet.
+                await Task.Delay(10);
             }
             catch (Exception e) when (e is GroupUnavailableException or OutcomeUnknownException)
             {

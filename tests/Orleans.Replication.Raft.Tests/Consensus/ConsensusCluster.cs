@@ -27,6 +27,7 @@ internal sealed class ConsensusCluster<TConsensus, TState> : IAsyncDisposable
         var cluster = new ConsensusCluster<TConsensus, TState>(members, make);
         foreach (var member in cluster.Raft.Members)
             await cluster.StartAsync(member);
+        await cluster.Raft.WaitForSettingsAsync();
         await cluster.Raft.WaitForLeaderAsync();
         return cluster;
     }
@@ -42,8 +43,12 @@ internal sealed class ConsensusCluster<TConsensus, TState> : IAsyncDisposable
     /// <summary>Waits until every running member has applied all entries of the leader.</summary>
     public Task WaitUntilEqualAsync() => Eventually.TrueAsync(
         "all members to have applied everything",
-        () => Raft.Members.Where(member => member.IsRunning).Select(member => member.Group.GetStatus()).Select(status => (status.AppliedIndex, status.Leader)).Distinct().Count() == 1
-            && Raft.Members.Any(member => member.IsLeader && member.Group.GetStatus() is var status && status.AppliedIndex == status.CommitIndex));
+        () =>
+        {
+            var all = Raft.Members.Where(member => member.IsRunning).Select(member => member.Group.GetStatus()).ToList();
+            return all.Find(status => status.Role == RaftRole.Leader) is { } leader
+                && all.TrueForAll(status => status.AppliedIndex == leader.CommitIndex && status.Leader == leader.Leader);
+        });
 
     /// <summary>Returns the records of each running member as text.</summary>
     public IEnumerable<string> Records() => Raft.Members.Where(member => member.IsRunning).Select(member =>

@@ -19,6 +19,7 @@ public sealed class OlderCopyTests
         Copy(back.Folder, copy);
         await back.StartAsync();
         await back.ReadLinearizableAsync("key");
+        await WaitUntilEpochIsKnownAsync(cluster, back);
         await behind.StopAsync();
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "acknowledged"));
         await back.StopAsync();
@@ -56,6 +57,7 @@ public sealed class OlderCopyTests
         await Eventually.TrueAsync("the member to vote", () => member.Group.GetStatus().Role == RaftRole.Follower);
         await member.StopAsync();
         await member.StartAsync();
+        await WaitUntilEpochIsKnownAsync(cluster, member);
         await member.StopAsync();
         member.Wipe();
         Directory.Move(lost, member.Folder);
@@ -104,6 +106,13 @@ public sealed class OlderCopyTests
     [InlineData(5, "a", 5, "b", true)]
     public void HasLost_detects_an_older_copy_by_number_and_id(long known, string knownId, long own, string ownId, bool hasLost) =>
         Assert.Equal(hasLost, new Epoch(own, ownId).HasLost(new Epoch(known, knownId)));
+
+    /// <summary>The start of a member announces its epoch, but waits only a short time for the answers.</summary>
+    private static Task WaitUntilEpochIsKnownAsync(TestCluster cluster, TestMember member) => Eventually.TrueAsync(
+        $"the peers to know the epoch of {member.Id}",
+        () => cluster.Members.Where(peer => peer != member).All(peer =>
+            member.Group.Replica!.Epochs.For(peer.Id).Sender is { } own
+            && own.Equals(peer.Group.Replica!.Epochs.For(member.Id).Receiver)));
 
     private static void Copy(string from, string to)
     {

@@ -3,7 +3,6 @@ using System.Diagnostics;
 using System.Diagnostics.Metrics;
 using System.Security.Cryptography;
 using Orleans.Replication.Raft.Tests.Cluster;
-using Orleans.Replication.Raft.Tests.Settings;
 
 namespace Orleans.Replication.Raft.Tests.Diagnostics;
 
@@ -21,7 +20,6 @@ public sealed class MetricsTests
         await using var cluster = await TestCluster.StartAsync(3, options => options with { MaxQueuedProposals = 1 });
         using var readings = new Readings();
         var leader = cluster.Leader;
-        await cluster.WaitForSettingsAsync();
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         await leader.Group.ProposeAsync(KeyValueTable.Refuse("key"));
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "value", expected: 99));

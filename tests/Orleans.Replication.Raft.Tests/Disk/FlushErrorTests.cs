@@ -30,7 +30,9 @@ public sealed class FlushErrorTests
         var disk = disks[member];
         disk.IsFailing = true;
         var others = cluster.Members.Where(other => other != member).ToList();
-        await PutAsync(others[0], "first");
+
+        // The write may wait for an election. By then, the member may have opened its files again.
+        var writing = PutAsync(others[0], "first");
         await Eventually.TrueAsync("the member to be out of service", () => failed.Health.Fault is not null);
         Assert.Contains("Input/output error", failed.Health.Fault, StringComparison.Ordinal);
         Assert.Equal(FaultKind.Disk, failed.Health.Kind);
@@ -39,6 +41,7 @@ public sealed class FlushErrorTests
         Assert.Throws<GroupUnavailableException>(() => member.Read("key"));
 
         // The other members continue without it.
+        await writing;
         await cluster.WaitForLeaderAsync(other => other != member);
         await PutAsync(others[1], "second");
         Assert.Equal(1, disk.Failures);

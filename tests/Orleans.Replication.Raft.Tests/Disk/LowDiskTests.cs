@@ -1,6 +1,5 @@
 using System.Security.Cryptography;
 using Orleans.Replication.Raft.Tests.Cluster;
-using Orleans.Replication.Raft.Tests.Settings;
 
 namespace Orleans.Replication.Raft.Tests.Disk;
 

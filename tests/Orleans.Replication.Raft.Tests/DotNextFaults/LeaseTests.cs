@@ -118,8 +118,7 @@ public sealed class LeaseTests
         ((SteppedClock)leader.Time).Stop();
         await HoldingAsync(cluster);
         var target = cluster.Followers.First();
-        var applied = leader.Group.GetStatus().AppliedIndex;
-        await Eventually.TrueAsync("the target to have everything", () => target.Group.GetStatus().AppliedIndex >= applied);
+        await leader.WaitForAcknowledgementAsync(target);
 
         cluster.Network.MuteTo(leader.Id, target.Id);
         await Assert.ThrowsAsync<GroupUnavailableException>(() => Engine(leader).TransferLeadershipAsync(target.Id, CancellationToken.None));

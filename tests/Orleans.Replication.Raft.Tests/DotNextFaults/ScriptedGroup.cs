@@ -73,5 +73,6 @@ internal sealed class ScriptedGroup : IAsyncDisposable
             .Write(Path.Combine(folder, "members"));
         await Leader.StartAsync();
         await Eventually.TrueAsync("the member to lead", () => Leader.IsLeader);
+        await _cluster.WaitForSettingsAsync();
     }
 }

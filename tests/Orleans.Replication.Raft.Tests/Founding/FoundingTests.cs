@@ -15,8 +15,11 @@ public sealed class FoundingTests
         var late = cluster.Members[2];
         await Task.WhenAll(cluster.Members.Take(2).Select(member => member.StartAsync()));
         await NobodyLeadsAsync(cluster.Members[0]);
-        Assert.All(cluster.Members.Take(2), member => Assert.Contains(
-            "Waiting for member-3, which has not answered: group 'default' can only be founded, or joined, with it.", member.Group.GetStatus().WaitsFor, StringComparison.Ordinal));
+        foreach (var member in cluster.Members.Take(2))
+        {
+            await ReportsAsync(
+                member, "Waiting for member-3, which has not answered: group 'default' can only be founded, or joined, with it.");
+        }
 
         await late.StartAsync();
         var leader = await cluster.WaitForLeaderAsync();
@@ -45,7 +48,7 @@ public sealed class FoundingTests
 
         await Task.WhenAll(wiped.StartAsync(), empty.StartAsync());
         await NobodyLeadsAsync(empty);
-        Assert.Contains("Waiting for member-1, which has not answered", wiped.Group.GetStatus().WaitsFor, StringComparison.Ordinal);
+        await ReportsAsync(wiped, "Waiting for member-1, which has not answered");
         await whole.StartAsync();
         if (lostToo)
         {
@@ -145,6 +148,10 @@ public sealed class FoundingTests
     }
 
     private static string MembersOf(TestMember member) => Path.Combine(member.Folder, "groups", "default", "members");
+
+    /// <summary>On a busy machine, the report also names running members that have answered too late.</summary>
+    private static Task ReportsAsync(TestMember member, string text) => Eventually.TrueAsync(
+        $"{member.Id} to report '{text}'", () => member.Group.GetStatus().WaitsFor?.Contains(text, StringComparison.Ordinal) == true);
 
     private static async Task NobodyLeadsAsync(TestMember member)
     {

@@ -53,6 +53,7 @@ public sealed class MembershipTests
             await added.AddToAsync(cluster.Members[0]).WaitAsync(Limit);
             await added.WaitForRoleAsync(RaftRole.Follower);
             await load.SomeWritesAsync(1_000);
+            await cluster.Members[0].Group.ReadBarrierAsync();
             Assert.Equal(voters, cluster.Members[0].Voters().Count);
         }
 
@@ -220,7 +221,9 @@ public sealed class MembershipTests
         // The group survives the loss of one voter without the learner's help. It does not survive the loss of two, although the learner has all data.
         await cluster.Followers.First(member => member != learner).StopAsync();
         await learner.Group.ProposeAsync(KeyValueTable.Put("key", "two of three"));
-        await cluster.Leader.StopAsync();
+
+        // Stop the leader without a transfer of leadership, which would let the last voter start an election.
+        await cluster.Leader.StopAsync(new CancellationToken(canceled: true));
         var left = cluster.Followers.Single(member => member != learner);
         var term = left.Group.GetStatus().Term;
         await Assert.ThrowsAnyAsync<RaftException>(() => left.Group.ProposeAsync(KeyValueTable.Put("key", "one of three")).AsTask());
@@ -307,8 +310,9 @@ public sealed class MembershipTests
         await member.StopAsync();
         member.Wipe();
         await leader.Group.AddLearnerAsync(TestMember.Peer(member.Id)).WaitAsync(Limit);
+        var committed = leader.Group.GetStatus().CommitIndex; // Read it before the lag, because the log grows.
         var lag = leader.Group.Replica!.Engine.LagOf(member.Id);
-        Assert.True(lag >= leader.Group.GetStatus().CommitIndex, $"An empty member is {lag} behind.");
+        Assert.True(lag >= committed, $"An empty member is {lag} behind.");
         await member.StartAsync();
         await member.AddToAsync(leader).WaitAsync(Limit);
         await load.SomeWritesAsync();

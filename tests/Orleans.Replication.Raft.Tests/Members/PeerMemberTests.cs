@@ -131,6 +131,9 @@ public sealed class PeerMemberTests : IAsyncLifetime
         {
             await BeatAsync(Term);
             await Eventually.TrueAsync("the commit index", () => Volatile.Read(ref told) == times);
+
+            // A heartbeat that overtakes this answer would not cause another message.
+            await Eventually.TrueAsync("the answer to the commit index", () => _member.Log.HasEverything(Term));
         }
     }
 
@@ -145,6 +148,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
             return new RaftResponse { Refused = "not now" };
         });
         _member.Log.Begin(Term);
+        await Eventually.TrueAsync("the first message", () => Volatile.Read(ref messages) > 0);
         for (var i = 0; i < 10; i++)
         {
             _log.AppendAlone(Term);
@@ -153,6 +157,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
         }
 
         Assert.Equal(1, Volatile.Read(ref messages));
+        await Eventually.TrueAsync("the sender to notice the failure", () => !_member.Log.IsFlowing(Term));
         _peer.Become(ScriptedVoter.Accept);
         await BeatAsync(Term);
         await FlushedAsync(11);

@@ -58,6 +58,7 @@ public sealed class GroupSettingsTests
         await cluster.Members[0].Group.ProposeAsync(KeyValueTable.Put("key", "before"));
 
         // Nobody writes for two minutes. Then the first write of another member opens a session, and old sessions expire.
+        await cluster.Members[1].Group.ReadBarrierAsync();
         await cluster.Members[1].Group.SetTimeAsync(cluster.Members[1].Group.Time + TimeSpan.FromMinutes(2));
         await cluster.Members[1].StopAsync();
         await cluster.Members[1].StartAsync();

@@ -39,8 +39,17 @@ public sealed class ConnectionServerTests
 
         await allowed[0].DisposeAsync();
         await Eventually.TrueAsync("a place to be free", () => Volatile.Read(ref _serving) == 2);
-        await using var next = await DialAsync();
-        await Eventually.TrueAsync("the next connection to be served", () => Volatile.Read(ref _serving) == 3);
+
+        // The server frees the place shortly after the handler has returned. Until then, it closes new connections.
+        for (var attempt = 0; Volatile.Read(ref _serving) < 3; attempt++)
+        {
+            Assert.True(attempt < 1000, "The server did not free the place.");
+            allowed.Add(await DialAsync());
+            var closed = IsClosedAsync(allowed[^1]);
+            await Eventually.TrueAsync(
+                "the next connection to be served or closed", () => Volatile.Read(ref _serving) == 3 || closed.IsCompleted);
+        }
+
         foreach (var connection in allowed.Skip(1))
             await connection.DisposeAsync();
     }

@@ -41,11 +41,15 @@ public sealed class GroupChannelTests
     {
         await using var peer = new ScriptedPeer(_network, async (_, connection) =>
         {
+            await connection.EchoAsync((await connection.ReadAsync())!);
             while (await connection.ReadAsync() is not null)
             {
             }
         });
         await using var channel = Channel(peer);
+
+        // Connect first. On a busy machine, that alone can take longer than the time limit.
+        await channel.CallAsync(Question("?"), Long, CancellationToken.None);
         var failure = await Assert.ThrowsAsync<PeerUnavailableException>(() => channel.CallAsync(Question("?"), TimeSpan.FromMilliseconds(200), CancellationToken.None));
         Assert.False(failure.NothingSent);
         Assert.Contains("did not answer within", failure.Message, StringComparison.Ordinal);

@@ -39,7 +39,7 @@ public sealed class RaftChannelTests
     [Fact]
     public async Task A_caller_that_cancels_while_the_peer_is_busy_gets_its_own_token_back()
     {
-        await using var peer = new ScriptedPeer(_network, async (_, connection) => await connection.ReadAsync());
+        await using var peer = new ScriptedPeer(_network, (_, connection) => Task.Delay(Timeout.Infinite, connection.Stopping));
         await using var channel = Channel(peer);
         using var cancel = new CancellationTokenSource();
         var first = channel.CallAsync(Request(1), Long, cancel.Token).AsTask();

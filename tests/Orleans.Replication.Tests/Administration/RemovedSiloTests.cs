@@ -29,6 +29,8 @@ public sealed class RemovedSiloTests
 
         await silos[1].Services.GetRequiredService<ReplicationManager>().RemoveMemberAsync(Group, key.PeerId.ToString(), Cancelled);
 
+        await Wait.UntilAsync(
+            "the silo has committed the removal", () => Task.FromResult(!silos[0].Group.IsMember(key.PeerId.ToString())));
         await Wait.UntilAsync("the open connection is closed", () => Task.FromResult(connection.Closed.IsCancellationRequested));
         await RequireNoRightsAsync(thief, at);
 

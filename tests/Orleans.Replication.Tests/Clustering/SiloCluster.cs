@@ -100,9 +100,11 @@ internal sealed class SiloCluster : IAsyncDisposable
         return _client.Services.GetRequiredService<IClusterClient>();
     }
 
+    /// <summary>Waits until all running silos see a status. For an active silo, also until they can place grains on it.</summary>
     public Task WaitUntilAllSeeAsync(SiloAddress silo, SiloStatus status) => Eventually.TrueAsync(
         $"every running silo to see {silo} as {status}",
-        () => Enumerable.Range(0, Count).Where(i => _members[i].Host is not null).All(i => StatusSeenBy(i, silo) == status));
+        () => Enumerable.Range(0, Count).Where(i => _members[i].Host is not null)
+            .All(i => StatusSeenBy(i, silo) == status && (status != SiloStatus.Active || HasManifestOf(i, silo))));
 
     public async ValueTask DisposeAsync()
     {
@@ -116,6 +118,9 @@ internal sealed class SiloCluster : IAsyncDisposable
             await StopAsync(i);
         _folder.Dispose();
     }
+
+    private bool HasManifestOf(int observer, SiloAddress silo) =>
+        Services(observer).GetRequiredService<IClusterManifestProvider>().Current.Silos.ContainsKey(silo);
 
     private IHost Host(int silo) => _members[silo].Host ?? throw new InvalidOperationException($"Silo {silo} is not running.");
 

@@ -255,7 +255,9 @@ public sealed class DiscoveryTests : IDisposable
         await using var second = Create(1, _ports[1], _ports[..2], voters: 1);
         await second.StartAsync(Cancelled);
         await Wait.UntilAsync("the second silo has a copy", () => Task.FromResult(founder.Group.GetStatus().Members.Count == 2));
-        await founder.Group.PromoteAsync(second.Replication.PeerId, Cancelled);
+
+        // A promotion is refused until the learner is committed and has caught up. This call waits for both.
+        await founder.Group.AddVoterAsync(founder.Group.Peers.Single(), Cancelled);
         await founder.Group.RemoveAsync(founder.Replication.PeerId, Cancelled);
         await founder.DisposeAsync();
 

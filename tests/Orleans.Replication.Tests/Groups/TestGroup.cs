@@ -29,6 +29,7 @@ internal sealed class TestGroup : IAsyncDisposable
     {
         var group = new TestGroup(members, options);
         await Task.WhenAll(group.Members.Select(member => member.StartAsync()));
+        await FoundedCluster.WaitForSettingsAsync(group.Members.Select(member => member.Group));
         await group.WaitForLeaderAsync();
         return group;
     }

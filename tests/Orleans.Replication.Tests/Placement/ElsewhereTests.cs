@@ -26,7 +26,10 @@ public sealed class ElsewhereTests : IDisposable
             silos[2] = Create(2, peers, hasGroup: false);
             await silos[2].StartAsync();
             var oracle = silos[2].Services.GetRequiredService<ISiloStatusOracle>();
-            await Wait.UntilAsync("it knows the others", () => Task.FromResult(oracle.GetApproximateSiloStatuses(onlyActive: true).Count == 3));
+            var manifests = silos[2].Services.GetRequiredService<IClusterManifestProvider>();
+            await Wait.UntilAsync("it knows the others and their grain classes", () => Task.FromResult(
+                oracle.GetApproximateSiloStatuses(onlyActive: true).Count == 3
+                && silos.TrueForAll(silo => manifests.Current.Silos.ContainsKey(silo.Address))));
             for (var i = 0; i < 10; i++)
             {
                 var basket = silos[2].Grains.GetGrain<IPreciousBasketGrain>($"{i}");

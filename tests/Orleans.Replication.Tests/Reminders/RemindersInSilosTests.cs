@@ -26,7 +26,9 @@ public sealed class RemindersInSilosTests
         await using var cluster = await SiloCluster.CreateAsync(3, WithReminders);
         var clocks = Enumerable.Range(0, 12).Select(i => cluster.Grains(0).GetGrain<IClockGrain>($"{i}")).ToArray();
         await Task.WhenAll(clocks.Select(clock => clock.SetAsync(Often)));
+        var gone = cluster.Address(2);
         await cluster.StopAsync(2);
+        await cluster.WaitUntilAllSeeAsync(gone, SiloStatus.Dead);
         var before = (await Task.WhenAll(clocks.Select(clock => clock.GetAsync()))).Select(answer => answer.Ticks).ToArray();
         for (var i = 0; i < clocks.Length; i++)
         {

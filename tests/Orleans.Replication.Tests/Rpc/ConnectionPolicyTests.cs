@@ -48,8 +48,8 @@ public sealed class ConnectionPolicyTests : IDisposable
 
         time.Elapse();
 
-        await Eventually.TrueAsync("the stranger is gone", () => stranger.Connections.Count == 0);
-        Assert.False(silo.IsConnected(stranger.PeerId.ToString()));
+        await Eventually.TrueAsync(
+            "the connection is gone at both ends", () => stranger.Connections.Count == 0 && !silo.IsConnected(stranger.PeerId.ToString()));
         Assert.True(silo.IsConnected(known.PeerId.ToString()));
     }
 

@@ -37,7 +37,9 @@ public sealed class ShardSetTests
         await cluster.Grains(0).GetGrain<ILedgerGrain>("Ада").BookAsync(30, "rent");
         await cluster.Grains(0).GetGrain<IAccountGrain>("Ада").AddAsync(70);
 
+        var gone = cluster.Address(0);
         await cluster.StopAsync(0);
+        await cluster.WaitUntilAllSeeAsync(gone, SiloStatus.Dead);
 
         var grains = cluster.Grains(1);
         foreach (var (key, amount) in vaults)
@@ -76,8 +78,9 @@ public sealed class ShardSetTests
         for (var shard = 0; shard < Shards; shard++)
             Assert.Equal(shards[shard].Count(), await CountAsync(host.GetGroup($"{Set}.{shard}"), ReminderStateTable.TableName));
 
-        var silos = await Task.WhenAll(Enumerable.Range(0, 30).Select(i => Precious(0, i).WhoAsync()));
         var gone = cluster.Address(2);
+        await cluster.WaitUntilAllSeeAsync(gone, SiloStatus.Active);
+        var silos = await Task.WhenAll(Enumerable.Range(0, 30).Select(i => Precious(0, i).WhoAsync()));
         Assert.Contains(silos, grain => grain.Silo == gone.ToParsableString());
         await cluster.StopAsync(2);
         await cluster.WaitUntilAllSeeAsync(gone, SiloStatus.Dead);

@@ -37,7 +37,7 @@ public sealed class GrainStorageFailureTests
 
         // The first start of a group needs all of its voters.
         await Task.WhenAll(group.Members[1].StartAsync(), group.Members[2].StartAsync());
-        await group.WaitForLeaderAsync();
+        await FoundedCluster.WaitForSettingsAsync(group.Members.Select(member => member.Group));
         Assert.False((await ReadAsync(group.Members[0])).RecordExists);
     }
 

@@ -85,6 +85,8 @@ public sealed class PersistentStateTests
     public async Task A_grain_keeps_its_state_when_it_moves_to_another_silo()
     {
         await using var cluster = await SiloCluster.CreateAsync(3);
+        for (var i = 0; i < 3; i++)
+            await cluster.WaitUntilAllSeeAsync(cluster.Address(i), SiloStatus.Active);
         var vault = cluster.Grains(0).GetGrain<IVaultGrain>("1");
         await vault.SetAsync(5);
         var before = await vault.WhoAsync();

@@ -27,9 +27,15 @@ public sealed class GroupWatchTests : IAsyncLifetime
     [Fact]
     public async Task Every_member_returns_every_change_once_and_in_order()
     {
-        var watches = _group.Members.Select(member => TakeAsync(member, 0, 60)).ToArray();
+        var taken = new int[_group.Members.Count];
+        var watches = _group.Members.Select((member, i) => TakeAsync(member, 0, 60, () => Interlocked.Increment(ref taken[i]))).ToArray();
         while (_states.Changes.Count < 60)
+        {
+            // A watch that is further behind than the history gets the current states instead.
+            await Silos.Wait.UntilAsync("the watches keep up", () => Task.FromResult(_states.Changes.Count - taken.Min() <= Kept / 2));
             await _states.ChangeAsync(_random, 2);
+        }
+
         foreach (var watch in watches)
             Assert.Equal(_states.Changes.Take(60), (await watch).Select(change => GroupStates.Seen(_group.Members[0].Transactions, change)));
     }
@@ -154,13 +160,14 @@ public sealed class GroupWatchTests : IAsyncLifetime
         Assert.Throws<ArgumentOutOfRangeException>(() => _group.Members[0].Transactions.WatchAsync(-1, Cancelled));
     }
 
-    private static Task<List<GroupChange>> TakeAsync(GroupMember member, long? from, int count) => Task.Run(
+    private static Task<List<GroupChange>> TakeAsync(GroupMember member, long? from, int count, Action? taken = null) => Task.Run(
         async () =>
         {
             var seen = new List<GroupChange>();
             await foreach (var change in member.Transactions.WatchAsync(from, Cancelled))
             {
                 seen.Add(change);
+                taken?.Invoke();
                 if (seen.Count == count)
                     break;
             }

@@ -97,6 +97,8 @@ public sealed class WatchSymptomTests : IAsyncLifetime
         await _state.WriteAsync(5);
         foreach (var member in _group.Members)
         {
+            // A member that is behind still has the old changes.
+            await member.Group.ReadBarrierAsync(TestContext.Current.CancellationToken);
             var seen = await _state.TakeUntilAsync(member, from, changes => changes[^1].Version == _state.LastVersion);
             Assert.Equal(StateChangeKind.Compacted, seen[0].Kind);
             _state.Check(from, seen);
