@@ -59,13 +59,14 @@ public interface ILockGrain : IGrainWithStringKey
 /// <param name="ExpiresAt">When the lease expires, in the group's time.</param>
 /// <param name="Lease">The duration of the lease.</param>
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.LockGrant")]
-public sealed record LockGrant([property: Id(0)] string Owner, [property: Id(1)] long Token, [property: Id(2)] DateTimeOffset ExpiresAt, [property: Id(3)] TimeSpan Lease)
+[method: System.Text.Json.Serialization.JsonConstructor, Newtonsoft.Json.JsonConstructor]
+public sealed partial record LockGrant([property: Id(0)] string Owner, [property: Id(1)] long Token, [property: Id(2)] DateTimeOffset ExpiresAt, [property: Id(3)] TimeSpan Lease)
 {
     /// <summary>
     /// Returns the grant at a time. When the group's time was set back since the lease started, the lease restarts. Otherwise the lock would be held until the old time
-    /// is reached again.
+    /// is reached again. A grant that the first release stored has no <see cref="Lease"/>, and keeps its end.
     /// </summary>
-    internal LockGrant At(DateTimeOffset now) => ExpiresAt - now > Lease ? this with { ExpiresAt = now + Lease } : this;
+    internal LockGrant At(DateTimeOffset now) => Lease > TimeSpan.Zero && ExpiresAt - now > Lease ? this with { ExpiresAt = now + Lease } : this;
 }
 
 /// <inheritdoc cref="ILockGrain"/>

@@ -89,7 +89,8 @@ public enum WorkStatus
 /// <param name="Outcome">The result when the work is done, otherwise the last error; null when there is neither.</param>
 /// <param name="Lease">The duration of the lease of the last claim.</param>
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.WorkItem")]
-public sealed record WorkItem(
+[method: System.Text.Json.Serialization.JsonConstructor, Newtonsoft.Json.JsonConstructor]
+public sealed partial record WorkItem(
     [property: Id(0)] string Id,
     [property: Id(1)] string Payload,
     [property: Id(2)] WorkStatus Status,
@@ -149,7 +150,8 @@ internal sealed record SchedulerState
 
     /// <summary>
     /// Ends the claims whose lease has expired. Their items wait for another attempt, or have failed. When the group's time was set back since a claim, its lease
-    /// restarts. Otherwise the item would be claimed until the old time is reached again.
+    /// restarts. Otherwise the item would be claimed until the old time is reached again. A claim that the first release stored has no
+    /// <see cref="WorkItem.Lease"/>, and keeps its end.
     /// </summary>
     public SchedulerState At(DateTimeOffset now)
     {
@@ -158,7 +160,7 @@ internal sealed record SchedulerState
         {
             if (item.Status == WorkStatus.Claimed && now >= item.LeaseUntil)
                 state = state.With(Released(item, item.DueAt, $"The lease of {item.Worker} expired without a report."));
-            else if (item.Status == WorkStatus.Claimed && item.LeaseUntil - now > item.Lease)
+            else if (item.Status == WorkStatus.Claimed && item.Lease > TimeSpan.Zero && item.LeaseUntil - now > item.Lease)
                 state = state.With(item with { LeaseUntil = now + item.Lease });
         }
 
