@@ -30,7 +30,7 @@ public interface IReplicatedOperation<TState, TResult>
 }
 
 /// <summary>The place of an operation in the history of its group.</summary>
-public readonly struct OperationContext
+public readonly partial struct OperationContext
 {
     /// <summary>The new version of the state. All operations of one transaction have the same version.</summary>
     public required long Index { get; init; }

@@ -1,3 +1,5 @@
+using System.ComponentModel;
+using System.Reflection;
 using System.Text.RegularExpressions;
 
 namespace Orleans.Replication.Docs.Tests;
@@ -14,7 +16,7 @@ public sealed partial class ReferenceTests
         var reference = string.Join('\n', Page.Read("docs/options.md").Lines);
 
         var missing = PublicTypes.Where(type => type.Name.EndsWith("Options", StringComparison.Ordinal))
-            .SelectMany(type => type.GetProperties().Where(property => property.CanWrite).Select(property => (Type: type.Name, property.Name)))
+            .SelectMany(type => type.GetProperties().Where(property => property.CanWrite && !IsHidden(property)).Select(property => (Type: type.Name, property.Name)))
             .Where(option => !reference.Contains($"`{option.Name}`", StringComparison.Ordinal));
 
         Assert.True(!missing.Any(), $"docs/options.md does not describe {string.Join(", ", missing)}.");
@@ -42,6 +44,9 @@ public sealed partial class ReferenceTests
 
         Assert.True(!missing.Any(), $"docs/safety.md has no rule {string.Join(", ", missing)}.");
     }
+
+    /// <summary>True for a member that exists only for programs of an earlier release.</summary>
+    private static bool IsHidden(MemberInfo member) => member.GetCustomAttribute<EditorBrowsableAttribute>()?.State == EditorBrowsableState.Never;
 
     [GeneratedRegex(@"SAFETY (?<rule>S?\d+)(, (?<rule>S?\d+))*")]
     private static partial Regex Citation();

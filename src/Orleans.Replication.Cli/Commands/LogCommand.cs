@@ -57,6 +57,11 @@ internal sealed class LogDumpCommand : OperatorCommand
             command.Session,
             command.Sequence,
             command.Table,
+            Key = TextOf(command.Key.Span),
+            KeyHex = Convert.ToHexString(command.Key.Span),
+            KeyBytes = command.Key.Length,
+            command.ExpectedVersion,
+            command.PayloadBytes,
             Changes = command.Changes.Select(change => new
             {
                 Key = TextOf(change.Key.Span),

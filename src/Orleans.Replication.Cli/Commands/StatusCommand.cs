@@ -31,6 +31,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                     Divergence = Nothing(group.Divergence),
                     Clock = Nothing(group.Clock),
                     DiskAlarm = Nothing(group.DiskAlarm),
+                    OperationsVersion = Nothing(group.OperationsVersion),
+                    DeclaredOperationsVersion = Nothing(group.OperationsVersion),
                     Members = group.Members.Select(member => new { member.PeerId, Addresses = member.Addresses.ToArray(), member.Role }),
                 }),
                 Shards = shards.Select(shard => new { shard.Name, shard.State }),
@@ -80,6 +82,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
     }
 
     private static string? Nothing(string text) => text.Length == 0 ? null : text;
+
+    private static int? Nothing(int version) => version == 0 ? null : version;
 
     private static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
 }

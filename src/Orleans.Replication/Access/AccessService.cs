@@ -79,6 +79,8 @@ internal sealed class AccessService(
             var status = group.GetStatus();
             if (status.Incarnation is { } incarnation)
                 response.Incarnation = incarnation;
+            if (options.Value.OperationsVersion > 1)
+                response.OperationsVersion = options.Value.OperationsVersion;
             if (request.TellMembers)
                 response.Members.AddRange(status.Members.SelectMany(member => host.GetAddresses(member.Id)));
             request.TellMembers = false; // Only the first response contains the members.

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -55,6 +56,17 @@ public static partial class RaftReplicationExtensions
         return builder;
     }
 
+    /// <inheritdoc cref="UseRaftClustering(ISiloBuilder, Action{RaftClusteringOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static ISiloBuilder UseRaftClustering(
+        this ISiloBuilder builder, Action<OptionsBuilder<RaftClusteringOptions>>? configureOptions)
+    {
+        builder.UseRaftClustering();
+        configureOptions?.Invoke(builder.Services.AddOptions<RaftClusteringOptions>());
+        return builder;
+    }
+
     /// <summary>
     /// Gets the gateways from the silos, over libp2p. The client creates its own identity, which the silos do not need to know. Each silo must enable
     /// <see cref="RaftClusteringOptions.ServeGateways"/>.
@@ -87,6 +99,18 @@ public static partial class RaftReplicationExtensions
         services.AddTransient<IConfigurationValidator, RaftGatewayListOptionsValidator>();
         services.TryAddSingleton(TimeProvider.System);
         services.AddSingleton<IGatewayListProvider, RaftGatewayListProvider>();
+        return builder;
+    }
+
+    /// <inheritdoc cref="UseRaftClustering(IClientBuilder, string[])"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static IClientBuilder UseRaftClustering(
+        this IClientBuilder builder, Action<OptionsBuilder<RaftGatewayListOptions>> configureOptions)
+    {
+        ArgumentNullException.ThrowIfNull(configureOptions);
+        builder.UseRaftClustering(seedMultiaddrs: []);
+        configureOptions(builder.Services.AddOptions<RaftGatewayListOptions>());
         return builder;
     }
 

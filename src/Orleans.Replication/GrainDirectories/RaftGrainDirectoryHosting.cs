@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
@@ -29,10 +30,64 @@ public static partial class RaftReplicationExtensions
     public static ISiloBuilder AddRaftGrainDirectory(this ISiloBuilder builder, string name, Action<RaftGrainDirectoryOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
-        builder.Services.AddProviderOptions("Grain directory", name, configureOptions, options => options.Group, canShard: true);
-        ShutdownLimit.AddTo(builder.Services);
-        builder.Services.AddGrainDirectory(name, CreateGrainDirectory);
+        builder.Services.AddRaftGrainDirectory(name, configureOptions);
         return builder;
+    }
+
+    /// <inheritdoc cref="UseRaftGrainDirectoryAsDefault(ISiloBuilder, Action{RaftGrainDirectoryOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static ISiloBuilder UseRaftGrainDirectoryAsDefault(
+        this ISiloBuilder builder, Action<OptionsBuilder<RaftGrainDirectoryOptions>>? configureOptions) =>
+        builder.AddRaftGrainDirectory(GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, configureOptions);
+
+    /// <inheritdoc cref="AddRaftGrainDirectory(ISiloBuilder, string, Action{RaftGrainDirectoryOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static ISiloBuilder AddRaftGrainDirectory(
+        this ISiloBuilder builder, string name, Action<OptionsBuilder<RaftGrainDirectoryOptions>>? configureOptions)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        builder.Services.AddRaftGrainDirectory(name, configureOptions);
+        return builder;
+    }
+}
+
+/// <summary>Adds a grain directory to the services of a silo.</summary>
+public static class RaftGrainDirectoryServiceCollectionExtensions
+{
+    /// <inheritdoc cref="RaftReplicationExtensions.UseRaftGrainDirectoryAsDefault(ISiloBuilder, Action{RaftGrainDirectoryOptions})"/>
+    public static IServiceCollection UseRaftGrainDirectoryAsDefault(
+        this IServiceCollection services, Action<RaftGrainDirectoryOptions>? configureOptions = null) =>
+        services.AddRaftGrainDirectory(GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, configureOptions);
+
+    /// <inheritdoc cref="RaftReplicationExtensions.UseRaftGrainDirectoryAsDefault(ISiloBuilder, Action{RaftGrainDirectoryOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static IServiceCollection UseRaftGrainDirectoryAsDefault(
+        this IServiceCollection services, Action<OptionsBuilder<RaftGrainDirectoryOptions>>? configureOptions) =>
+        services.AddRaftGrainDirectory(GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, configureOptions);
+
+    /// <inheritdoc cref="RaftReplicationExtensions.AddRaftGrainDirectory(ISiloBuilder, string, Action{RaftGrainDirectoryOptions})"/>
+    public static IServiceCollection AddRaftGrainDirectory(
+        this IServiceCollection services, string name, Action<RaftGrainDirectoryOptions>? configureOptions = null)
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        services.AddProviderOptions("Grain directory", name, configureOptions, options => options.Group, canShard: true);
+        ShutdownLimit.AddTo(services);
+        services.AddGrainDirectory(name, CreateGrainDirectory);
+        return services;
+    }
+
+    /// <inheritdoc cref="RaftReplicationExtensions.AddRaftGrainDirectory(ISiloBuilder, string, Action{RaftGrainDirectoryOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static IServiceCollection AddRaftGrainDirectory(
+        this IServiceCollection services, string name, Action<OptionsBuilder<RaftGrainDirectoryOptions>>? configureOptions)
+    {
+        services.AddRaftGrainDirectory(name);
+        configureOptions?.Invoke(services.AddOptions<RaftGrainDirectoryOptions>(name));
+        return services;
     }
 
     private static RaftGrainDirectory CreateGrainDirectory(IServiceProvider services, string name)

@@ -75,6 +75,7 @@ internal sealed partial class ReplicationHost(
                 Name = name,
                 Set = ShardSets.SetOf(options.Value, name),
                 Genesis = genesis,
+                StateMachineVersion = options.Value.OperationsVersion,
                 Voters = voters,
                 Tables = tables.Create(name),
                 AutoAdmit = false,
@@ -186,7 +187,13 @@ internal sealed partial class ReplicationHost(
             ParseEndPoint = SiloEndPoint.Parse,
         };
         var groups = options.Value.Groups.Append(ReplicationGroups.Default).Distinct(StringComparer.Ordinal)
-            .Select(name => new RaftGroupOptions(options.Value) { Name = name, Voters = endpoints.Voters, Tables = tables.Create(name) });
+            .Select(name => new RaftGroupOptions(options.Value)
+            {
+                Name = name,
+                Voters = endpoints.Voters,
+                Tables = tables.Create(name),
+                StateMachineVersion = options.Value.OperationsVersion,
+            });
         try
         {
             return new RaftNode(node, groups, loggers);

@@ -38,13 +38,8 @@ public static partial class RaftReplicationExtensions
     public static ISiloBuilder AddRaftReplication(this ISiloBuilder builder, Action<RaftReplicationOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
-        var isFirst = !builder.Services.Any(service => service.ServiceType == typeof(IReplicationHost));
-        if (isFirst)
-            AddReplicas(builder.Services);
-        if (configure is not null)
-            builder.Services.Configure(configure);
-        if (isFirst)
-            UnlistedProviders.AddTo(builder);
+        builder.Services.AddRaftReplication(configure);
+        UnlistedProviders.AddTo(builder);
         return builder;
     }
 
@@ -81,8 +76,7 @@ public static partial class RaftReplicationExtensions
         }
 
         RemoteAccess.Add(services, configure);
-        if (isFirst)
-            UnlistedProviders.AddTo(builder);
+        UnlistedProviders.AddTo(builder);
         return builder;
     }
 
@@ -102,7 +96,7 @@ public static partial class RaftReplicationExtensions
 
     /// <summary>
     /// Adds a table to a group. Every silo of the cluster must add the same tables: a replica that receives a command for an unknown table goes out of service. The table is created before any
-    /// group exists, so it must not depend on a group. For a table that needs a factory, register a keyed <see cref="IReplicatedTable"/> instead, with the group's name as key.
+    /// group exists, so it must not depend on a group.
     /// </summary>
     /// <typeparam name="TTable">The table.</typeparam>
     /// <param name="services">The silo's services.</param>
@@ -119,7 +113,18 @@ public static partial class RaftReplicationExtensions
         return services;
     }
 
-    private static void AddReplicas(IServiceCollection services)
+    /// <inheritdoc cref="AddReplicatedTable{TTable}"/>
+    /// <param name="factory">Creates the table. It receives the silo's services and <paramref name="group"/>.</param>
+    public static IServiceCollection AddReplicatedTable(
+        this IServiceCollection services, string group, Func<IServiceProvider, string, IReplicatedTable> factory)
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        ArgumentException.ThrowIfNullOrEmpty(group);
+        ArgumentNullException.ThrowIfNull(factory);
+        return services.AddKeyedSingleton(group, (provider, _) => factory(provider, group));
+    }
+
+    internal static void AddReplicas(IServiceCollection services)
     {
         UnhandledConfigurationErrors.Observe();
         if (services.Any(service => service.ServiceType == typeof(AccessClient)))
@@ -143,6 +148,7 @@ public static partial class RaftReplicationExtensions
         services.TryAddSingleton<ISiloTransport, Libp2pTransport>();
         services.AddSingleton<KnownSilos>();
         services.AddSingleton<ReplicationManager>();
+        services.AddSingleton<IReplicationManager>(provider => provider.GetRequiredService<ReplicationManager>());
         services.AddSingleton<RpcService, AdminService>();
         services.AddSingleton<RpcService, JoinService>();
         services.AddSingleton<RpcService, DiscoveryService>();
@@ -164,5 +170,23 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<GroupActivations>());
         services.AddReplicatedGrains();
         services.AddMissingClusteringError();
+    }
+}
+
+/// <summary>Adds replication to the services of a silo.</summary>
+public static class RaftReplicationServiceCollectionExtensions
+{
+    /// <inheritdoc cref="RaftReplicationExtensions.AddRaftReplication(ISiloBuilder, Action{RaftReplicationOptions})"/>
+    /// <remarks>
+    /// Only the method of <see cref="ISiloBuilder"/> adds the providers in <c>Orleans:LogConsistency</c> and
+    /// <c>Orleans:TransactionalState</c>, because the services have no configuration yet.
+    /// </remarks>
+    public static IServiceCollection AddRaftReplication(
+        this IServiceCollection services, Action<RaftReplicationOptions>? configure = null)
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        if (!services.Any(service => service.ServiceType == typeof(IReplicationHost)))
+            RaftReplicationExtensions.AddReplicas(services);
+        return configure is null ? services : services.Configure(configure);
     }
 }

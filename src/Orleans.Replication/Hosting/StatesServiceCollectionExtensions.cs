@@ -24,8 +24,11 @@ internal static class StatesServiceCollectionExtensions
     }
 
     /// <summary>Sets the <see cref="RaftReplicationOptions"/> from the configuration. Processes without replicas use some of them too.</summary>
-    public static void BindReplicationOptions(this IServiceCollection services) =>
+    public static void BindReplicationOptions(this IServiceCollection services)
+    {
         services.AddOptions<RaftReplicationOptions>().Configure<IServiceProvider>((options, provider) => provider.GetService<IConfiguration>().BindReplication(options));
+        services.AddSingleton<IConfigurationValidator, FormerOptionsValidator>();
+    }
 
     /// <summary>
     /// Adds a clear error message for a silo without clustering. Without it, Orleans only reports that a service cannot be resolved. Every clustering provider replaces this registration.

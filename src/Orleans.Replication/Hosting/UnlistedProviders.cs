@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Groups;
@@ -13,8 +14,12 @@ internal static class UnlistedProviders
 {
     private const string ProviderType = "Raft";
 
+    /// <summary>Adds the providers. Further calls for the same silo do nothing.</summary>
     public static void AddTo(ISiloBuilder silo)
     {
+        if (silo.Services.Any(service => service.ServiceType == typeof(Added)))
+            return;
+        silo.Services.AddSingleton(new Added());
         foreach (var section in Find(silo, "LogConsistency"))
             silo.AddRaftLogConsistencyProvider(section.Key).Services.BindSerializingProviderOptions<RaftLogConsistencyOptions>(section.Key, section);
         foreach (var section in Find(silo, "TransactionalState"))
@@ -23,4 +28,6 @@ internal static class UnlistedProviders
 
     private static IEnumerable<IConfigurationSection> Find(ISiloBuilder silo, string kind) =>
         silo.Configuration.GetSection($"Orleans:{kind}").GetChildren().Where(section => section["ProviderType"] == ProviderType);
+
+    private sealed class Added;
 }

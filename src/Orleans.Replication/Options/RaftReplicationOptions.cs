@@ -9,7 +9,7 @@ namespace Orleans.Configuration;
 /// <see cref="Groups"/> and <see cref="ClusterId"/> must be the same on every silo. To change the settings of an existing group, use <c>orleans-replication settings set</c> or
 /// <see cref="RaftGroup.ChangeSettingsAsync"/>.
 /// </summary>
-public sealed record RaftReplicationOptions : RaftOptions
+public sealed partial record RaftReplicationOptions : RaftOptions
 {
     /// <summary>The configuration section of these options.</summary>
     public const string ConfigurationSection = "Orleans:Replication";

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
@@ -20,11 +21,34 @@ public static partial class RaftReplicationExtensions
     public static ISiloBuilder UseRaftReminderService(this ISiloBuilder builder, Action<RaftReminderOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
-        var services = builder.Services;
+        builder.Services.UseRaftReminderService(configureOptions);
+        return builder;
+    }
+
+    /// <inheritdoc cref="UseRaftReminderService(ISiloBuilder, Action{RaftReminderOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static ISiloBuilder UseRaftReminderService(
+        this ISiloBuilder builder, Action<OptionsBuilder<RaftReminderOptions>>? configureOptions)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        builder.Services.UseRaftReminderService(configureOptions);
+        return builder;
+    }
+}
+
+/// <summary>Adds reminders to the services of a silo.</summary>
+public static class RaftReminderServiceCollectionExtensions
+{
+    /// <inheritdoc cref="RaftReplicationExtensions.UseRaftReminderService(ISiloBuilder, Action{RaftReminderOptions})"/>
+    public static IServiceCollection UseRaftReminderService(
+        this IServiceCollection services, Action<RaftReminderOptions>? configureOptions = null)
+    {
+        ArgumentNullException.ThrowIfNull(services);
         if (configureOptions is not null)
             services.Configure(configureOptions);
         if (services.Any(descriptor => descriptor.ServiceType == typeof(RaftReminderTable)))
-            return builder;
+            return services;
 
         services.AddReminders();
         services.ConfigureFormatter<RaftReminderOptions>();
@@ -33,7 +57,18 @@ public static partial class RaftReplicationExtensions
             new ProviderGroupValidator("The reminder service", provider.GetRequiredService<IOptions<RaftReminderOptions>>().Value.Group, provider, canShard: true));
         services.AddSingleton(CreateReminderTable);
         services.AddSingleton<IReminderTable>(provider => provider.GetRequiredService<RaftReminderTable>());
-        return builder;
+        return services;
+    }
+
+    /// <inheritdoc cref="RaftReplicationExtensions.UseRaftReminderService(ISiloBuilder, Action{RaftReminderOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static IServiceCollection UseRaftReminderService(
+        this IServiceCollection services, Action<OptionsBuilder<RaftReminderOptions>>? configureOptions)
+    {
+        services.UseRaftReminderService();
+        configureOptions?.Invoke(services.AddOptions<RaftReminderOptions>());
+        return services;
     }
 
     private static RaftReminderTable CreateReminderTable(IServiceProvider services)

@@ -92,7 +92,7 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
             // The caller may have been removed from the group while it sent the request.
             if (service.Callers.Members)
                 host.RequireRight(service.Callers, peer, hello);
-            host.Count(TResponse.Service, service.KindOf(request));
+            host.Count(TResponse.Service, service.KindOf(request), peer);
             call = new RpcCall<TResponse>(peer, hello.Group, group, SendPartAsync, stream);
             return await service.AnswerAsync(call, request, gone).ConfigureAwait(false);
         }
@@ -122,7 +122,9 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
 
         if (!RpcFailures.IsExpected(error))
             host.LogFailed(error, peer, TResponse.Service);
-        return RpcFailures.Describe(error, call.MayHaveChanged);
+        var failure = RpcFailures.Describe(error, call.MayHaveChanged);
+        host.CountFailure(TResponse.Service, failure.Kind);
+        return failure;
     }
 
     private IDisposable Hold(long bytes) =>

@@ -1,5 +1,6 @@
 using System.Diagnostics.Metrics;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Compatibility;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Rpc;
@@ -16,6 +17,7 @@ internal sealed partial class RpcHost : IDisposable
     private readonly Meter _meter = new("Orleans.Replication");
     private readonly Counter<long> _requests;
     private readonly Counter<long> _refused;
+    private readonly FormerMetrics _former;
     private readonly string _self;
 
     /// <summary>Makes a host, and offers all services on the transport, which starts afterwards.</summary>
@@ -34,6 +36,7 @@ internal sealed partial class RpcHost : IDisposable
         _refused = _meter.CreateCounter<long>("orleans.replication.rpc.refused", "{request}", "Requests that were refused, by 'service' and 'reason'.");
         _meter.CreateObservableUpDownCounter(
             "orleans.replication.rpc.connections", () => Connections.Authenticated, "{connection}", "Connections of authenticated clients, tools, and silos that are not members.");
+        _former = new FormerMetrics(_meter, Connections);
         foreach (var service in services)
             service.Register(this, transport);
     }
@@ -84,10 +87,21 @@ internal sealed partial class RpcHost : IDisposable
     }
 
     /// <summary>Counts an admitted request.</summary>
-    public void Count(string service, string kind) => _requests.Add(1, new("service", service), new("kind", kind));
+    public void Count(string service, string kind, string peer)
+    {
+        _requests.Add(1, new("service", service), new("kind", kind));
+        _former.Count(service, kind, peer);
+    }
 
     /// <summary>Counts a refused request.</summary>
-    public void CountRefusal(string service, FailureKind reason) => _refused.Add(1, new("service", service), new("reason", reason.ToString()));
+    public void CountRefusal(string service, FailureKind reason)
+    {
+        _refused.Add(1, new("service", service), new("reason", reason.ToString()));
+        _former.CountRefusal(service, reason);
+    }
+
+    /// <summary>Counts an admitted request that failed.</summary>
+    public void CountFailure(string service, FailureKind reason) => _former.CountFailure(service, reason);
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "A request of peer {Peer} to service '{Service}' was refused: {Reason} Further refusals for the same reason are only counted.")]
     public partial void LogRefused(string peer, string service, string reason);

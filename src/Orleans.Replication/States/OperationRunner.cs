@@ -1,6 +1,9 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
@@ -14,6 +17,9 @@ internal sealed class OperationRunner(IServiceProvider services)
 {
     private readonly Serializer _serializer = services.GetRequiredService<Serializer>();
     private readonly ConcurrentDictionary<Type, OperationType> _types = new();
+
+    /// <summary>See <see cref="OperationContext.Version"/>.</summary>
+    public int Version { get; } = services.GetService<IOptions<RaftReplicationOptions>>()?.Value.OperationsVersion ?? 1;
 
     /// <summary>Runs an operation, and writes the state if it has changed.</summary>
     /// <param name="operation">The operation, serialized by Orleans as an object.</param>
@@ -85,6 +91,8 @@ internal sealed class OperationRunner(IServiceProvider services)
 
     private OperationType CreateType(Type operation)
     {
+        if (operation.GetCustomAttribute<SinceVersionAttribute>() is { } since && since.Version > Version)
+            throw new OperationNotYetAvailableException(operation.ToString(), since.Version, Version);
         var contracts = operation.GetInterfaces()
             .Where(contract => contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IReplicatedOperation<,>))
             .ToArray();

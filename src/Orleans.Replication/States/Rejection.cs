@@ -14,7 +14,10 @@ internal static class Rejection
     /// <summary>The operation threw an exception, or is invalid. The type name is the type of the exception.</summary>
     private const byte Thrown = 1;
 
-    /// <summary>The leader does not know the operation. The type name is the type of the operation.</summary>
+    /// <summary>
+    /// The leader does not know the operation. The type name is the type of the operation. For an operation with a
+    /// <see cref="SinceVersionAttribute"/>, its version and the leader's follow. A reader may ignore them.
+    /// </summary>
     private const byte Unknown = 2;
 
     /// <summary>The leader cannot read the state as the type that the operation needs.</summary>
@@ -22,6 +25,8 @@ internal static class Rejection
 
     public static byte[] Encode(Exception error) => error switch
     {
+        OperationNotYetAvailableException { RequiredVersion: > 0 } early =>
+            Begin(Unknown, early.Operation, early.Reason).Int64(early.RequiredVersion).Int64(early.VersionInForce).ToArray(),
         OperationNotYetAvailableException early => Encode(Unknown, early.Operation, early.Reason),
         UnreadableStateException => Encode(Unreadable, string.Empty, error.Message),
         _ => Encode(Thrown, error.GetType().FullName ?? error.GetType().Name, MessageOf(error)),
@@ -37,6 +42,7 @@ internal static class Rejection
             return kind switch
             {
                 Thrown => new OperationRejectedException(message, type),
+                Unknown when !reader.IsEnd => new OperationNotYetAvailableException(type, (int)reader.Int64(), (int)reader.Int64()),
                 Unknown => new OperationNotYetAvailableException(type, message),
                 Unreadable => new ReplicationConfigurationException(message),
                 _ => Malformed(),
@@ -63,6 +69,8 @@ internal static class Rejection
         }
     }
 
-    private static byte[] Encode(byte kind, string errorType, string message) =>
-        FieldWriter.Record().Byte(kind).Text(errorType[..Math.Min(errorType.Length, MaxTypeChars)]).Text(message[..Math.Min(message.Length, MaxMessageChars)]).ToArray();
+    private static byte[] Encode(byte kind, string errorType, string message) => Begin(kind, errorType, message).ToArray();
+
+    private static FieldWriter Begin(byte kind, string errorType, string message) =>
+        FieldWriter.Record().Byte(kind).Text(errorType[..Math.Min(errorType.Length, MaxTypeChars)]).Text(message[..Math.Min(message.Length, MaxMessageChars)]);
 }

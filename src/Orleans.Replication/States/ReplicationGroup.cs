@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Access;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Shards;
@@ -22,6 +23,9 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
 
     /// <inheritdoc/>
     public string Name => name;
+
+    /// <inheritdoc/>
+    public int OperationsVersion => services.GetService<AccessClient>()?.OperationsVersion ?? Options.OperationsVersion;
 
     private RaftReplicationOptions Options => services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
 

@@ -17,6 +17,9 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
 
     private const int MaxStepsDescribed = 5;
 
+    /// <summary>The distance between the seeds of two steps of a transaction: odd, so that no two steps get the same.</summary>
+    private const ulong SeedDistance = 0x9E3779B97F4A7C15;
+
     private static readonly byte[] Existed = [1];
     private static readonly byte[] Missing = [0];
 
@@ -76,12 +79,20 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
     private string Describe(TransactionBody.Step step) =>
         $"{(step.Kind == StateCommandKind.Apply ? $"operation {operations.TypeOf(step.Body)}" : step.Kind)} on {StateKey.Describe(step.Key.Span)}";
 
-    private CommandOutcome Run(in TransactionBody.Step step, ReadOnlySpan<byte> key, in CommandContext context, IStateTransaction states, LargeStates? large)
+    private CommandOutcome Run(
+        in TransactionBody.Step step, ReadOnlySpan<byte> key, in CommandContext context, IStateTransaction states, LargeStates? large, int number = 0)
     {
         switch (step.Kind)
         {
             case StateCommandKind.Apply:
-                var place = new OperationContext { Index = context.Index, Timestamp = context.Timestamp, GrainId = StateKey.GrainOf(key) };
+                var place = new OperationContext
+                {
+                    Index = context.Index,
+                    Timestamp = context.Timestamp,
+                    GrainId = StateKey.GrainOf(key),
+                    Seed = unchecked(context.Seed + ((ulong)number * SeedDistance)),
+                    Version = operations.Version,
+                };
                 return operations.Run(step.Body, place, key, states, large);
             case StateCommandKind.Write:
                 Nesting.Check(StateFormat.Body(new ReadOnlySequence<byte>(step.Body)).FirstSpan, "The value of", key);
@@ -118,7 +129,7 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
             var step = transaction.Steps[i];
             if (!StateKey.IsKey(FieldReader.Key(step.Key.Span)))
                 throw new UnreadableStateException("The key in a step of a transaction is not the key of a state.");
-            var outcome = Run(step, step.Key.Span, context, states, large: null);
+            var outcome = Run(step, step.Key.Span, context, states, large: null, number: i);
             if (!outcome.Accepted)
                 return TransactionAnswer.Refused(i, outcome.Payload);
             results[i] = step.Kind == StateCommandKind.Apply ? outcome.Payload : default;

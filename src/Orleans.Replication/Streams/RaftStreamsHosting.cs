@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
@@ -45,6 +46,20 @@ public static partial class RaftReplicationExtensions
         return builder.AddPersistentStreams(name, RaftStreamAdapterFactory.Create, configureStream ?? (_ => { }));
     }
 
+    /// <inheritdoc cref="AddRaftStreams(ISiloBuilder, string, Action{RaftStreamOptions}, Action{ISiloPersistentStreamConfigurator})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static ISiloBuilder AddRaftStreams(
+        this ISiloBuilder builder,
+        string name,
+        Action<OptionsBuilder<RaftStreamOptions>>? configureOptions,
+        Action<ISiloPersistentStreamConfigurator>? configureStream = null)
+    {
+        builder.AddRaftStreams(name, configureStream: configureStream);
+        configureOptions?.Invoke(builder.Services.AddOptions<RaftStreamOptions>(name));
+        return builder;
+    }
+
     /// <summary>Lets the client subscribe to the streams of the changes of replicated states, from the provider that has the same name on the silos.</summary>
     /// <param name="builder">The client.</param>
     /// <param name="name">The provider's name, the same as on the silos.</param>
@@ -56,6 +71,17 @@ public static partial class RaftReplicationExtensions
 
         RaftStreamAdapterFactory.AddOptions(builder.Services, name, configureOptions);
         return builder.AddPersistentStreams(name, RaftStreamAdapterFactory.Create, null);
+    }
+
+    /// <inheritdoc cref="AddRaftStreams(IClientBuilder, string, Action{RaftStreamOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static IClientBuilder AddRaftStreams(
+        this IClientBuilder builder, string name, Action<OptionsBuilder<RaftStreamOptions>>? configureOptions)
+    {
+        builder.AddRaftStreams(name);
+        configureOptions?.Invoke(builder.Services.AddOptions<RaftStreamOptions>(name));
+        return builder;
     }
 
     /// <summary>
