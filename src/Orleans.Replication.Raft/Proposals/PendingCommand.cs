@@ -31,6 +31,25 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
     /// <summary>The trace activity; null if nobody listens.</summary>
     public Activity? Activity { get; init; }
 
+    /// <summary>True while this member appends the command as the leader, and the trace does not show that yet.</summary>
+    public bool IsAppending { get; set; }
+
+    /// <summary>
+    /// Adds the append to the trace, once. The caller of the command also calls this, because the entry can be applied
+    /// before the thread that appended it continues.
+    /// </summary>
+    public void TraceAppended()
+    {
+        if (Activity is not { } activity)
+            return;
+        lock (activity)
+        {
+            if (IsAppending)
+                Tracing.Appended(activity);
+            IsAppending = false;
+        }
+    }
+
     /// <summary>The time limit for the result, in ticks of the clock.</summary>
     public long Deadline => deadline;
 

@@ -179,11 +179,21 @@ internal sealed class ProposalRouter(
     {
         public ReadOnlyMemory<byte> Encoded => pending.Encoded;
 
-        public bool TryTake() => pending.TryBeginSend(router.Now, router.Epoch);
+        public bool TryTake()
+        {
+            if (!pending.TryBeginSend(router.Now, router.Epoch))
+                return false;
+            pending.IsAppending = true;
+            return true;
+        }
 
-        public void Accept() => Tracing.Appended(pending.Activity);
+        public void Accept() => pending.TraceAppended();
 
-        public void Refuse() => pending.Refused();
+        public void Refuse()
+        {
+            pending.IsAppending = false;
+            pending.Refused();
+        }
 
         public void End(long committed)
         {

@@ -82,6 +82,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
                     if (await pending.Task.ConfigureAwait(false) is { } result)
                     {
                         outcome = ProposalOutcome.Of(result.Status);
+                        pending.TraceAppended();
                         Tracing.Applied(activity, result);
                         return result;
                     }
