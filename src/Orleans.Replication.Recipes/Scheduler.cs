@@ -87,7 +87,7 @@ public enum WorkStatus
 /// <param name="Token">The token of the last claim; 0 before the first.</param>
 /// <param name="LeaseUntil">When the lease of the last claim expires.</param>
 /// <param name="Outcome">The result when the work is done, otherwise the last error; null when there is neither.</param>
-/// <param name="Lease">The duration of the lease of the last claim.</param>
+/// <param name="Lease">The duration of the lease of the last claim; zero if it is unknown, as in data of format 1.</param>
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.WorkItem")]
 [method: System.Text.Json.Serialization.JsonConstructor, Newtonsoft.Json.JsonConstructor]
 public sealed partial record WorkItem(
