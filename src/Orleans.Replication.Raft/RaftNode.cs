@@ -4,6 +4,7 @@ using System.Net;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging;
 using AsyncReaderWriterLock = DotNext.Threading.AsyncReaderWriterLock;
+using Orleans.Replication.Raft.Migration;
 
 namespace Orleans.Replication.Raft;
 
@@ -76,6 +77,7 @@ public sealed class RaftNode : IAsyncDisposable
             ObjectDisposedException.ThrowIf(_stopped, this);
             if (_started)
                 return;
+            Format1Folder.RefuseAny(_options.DataDirectory);
             PrivateFile.ProtectDataFolder(_options.DataDirectory, GroupFolder.GroupsIn(_options.DataDirectory), _logger);
             GroupFolder.DeleteRemoved(_options.DataDirectory);
             foreach (var group in _groups.Values)

@@ -1,4 +1,5 @@
 using System.Text.Json.Serialization;
+using Orleans.Replication.Raft.Migration;
 
 namespace Orleans.Replication.Raft;
 
@@ -53,7 +54,7 @@ internal static class BackupFile
         }
     }
 
-    /// <summary>Verifies a backup, and unpacks its state into an empty folder.</summary>
+    /// <summary>Verifies a backup, and unpacks its state into an empty folder. Converts a state of format 1.</summary>
     /// <exception cref="RaftStorageException">The file does not exist, or cannot be opened.</exception>
     public static async Task<Unpacked> UnpackAsync(string path, string folder, CancellationToken cancellationToken)
     {
@@ -66,6 +67,9 @@ internal static class BackupFile
         var verification = new RaftVerification { Problems = reader.Problems, Backup = info, Files = reader.Files, Bytes = reader.Bytes };
         if (info is null || reader.Problems.Count > 0)
             return new Unpacked(verification, null);
+
+        if (Format1State.ConvertUnpacked(folder, cancellationToken) is { } unreadable)
+            return new Unpacked(verification with { Problems = [unreadable] }, null);
 
         var state = StateCheck.Run(folder, "The state in the backup");
         List<string> problems = [.. state.Problems];

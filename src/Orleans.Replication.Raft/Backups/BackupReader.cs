@@ -54,8 +54,10 @@ internal sealed class BackupReader(Stream source) : IDisposable
         try
         {
             var info = JsonSerializer.Deserialize(header.AsSpan(head.Length), BackupHeaderJson.Default.RaftBackupInfo);
+
+            // The header of a state in format 1 has no ClusterTables.
             return PathNames.IsGroup(info?.Group)
-                ? info
+                ? info! with { ClusterTables = info.ClusterTables ?? [] }
                 : Unreadable($"The header contains the invalid group name '{info?.Group}'. Other software has created or changed this backup. Do not use it.");
         }
         catch (JsonException e)

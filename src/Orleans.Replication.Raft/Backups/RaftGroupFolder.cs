@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Globalization;
 using System.Net;
+using Orleans.Replication.Raft.Migration;
 
 namespace Orleans.Replication.Raft;
 
@@ -117,6 +118,7 @@ internal sealed class HeldFolder : IDisposable
         var path = GroupFolder.PathOf(dataDirectory, group);
         if (!Directory.Exists(path))
             throw new RaftStorageException($"There is no folder '{path}': '{dataDirectory}' has no group '{group}'.");
+        Format1Folder.Refuse(path);
         return new HeldFolder(dataDirectory, path, group, GroupFolder.TakeLock(path));
     }
 

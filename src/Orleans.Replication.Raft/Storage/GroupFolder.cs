@@ -1,4 +1,5 @@
 using System.Globalization;
+using Orleans.Replication.Raft.Migration;
 
 namespace Orleans.Replication.Raft;
 
@@ -240,7 +241,10 @@ internal sealed class GroupFolder : IDisposable
         {
             var files = Directory.EnumerateFiles(
                 GroupsIn(dataDirectory), "members", new EnumerationOptions { RecurseSubdirectories = true, MaxRecursionDepth = 2 });
-            return files.Select(path => MembersFile.Read(path)!.LogId).ToHashSet();
+
+            // A restore may have moved a folder of format 1 aside. It has no part in this log.
+            return files.Where(path => !Format1Folder.IsFormat1(System.IO.Path.GetDirectoryName(path)!))
+                .Select(path => MembersFile.Read(path)!.LogId).ToHashSet();
         }
         catch (RaftStorageException)
         {

@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.RegularExpressions;
+using Orleans.Replication.Raft.Migration;
 
 namespace Orleans.Replication.Raft;
 
@@ -90,11 +91,12 @@ internal sealed partial record MembersFile(
     private static void RequireVersion(string path, JsonElement file)
     {
         var version = file.ValueKind == JsonValueKind.Object && file.TryGetProperty(nameof(Version), out var number) ? number.ToString() : "unknown";
+        if (version == "1")
+            throw Format1Folder.Refusal(Path.GetDirectoryName(path)!);
         if (version != FormatVersion.ToString(CultureInfo.InvariantCulture))
         {
             throw new RaftStorageException(
-                $"'{path}' has format version {version}; this software supports version {FormatVersion}. Start this member with an empty data folder. It will get the data from its peers. "
-                + "If all members have this version, start all of them with empty folders.");
+                $"'{path}' has format version {version}; this software supports version {FormatVersion}. Use the software that has written it.");
         }
     }
 

@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Raft.Migration;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Shards;
 using Orleans.Replication.Tables;
@@ -143,6 +144,9 @@ internal sealed partial class ReplicationHost(
         var folder = Path.GetFullPath(options.Value.DataDirectory);
         try
         {
+            // First, because the network writes to the data folder, and may wait for other silos.
+            Format1Folder.RefuseAny(folder);
+
             // Created here and not injected, because the services of the network depend on this host.
             _network = ActivatorUtilities.CreateInstance<SiloNetwork>(services);
             var endpoints = await _network.StartAsync(cancellationToken).ConfigureAwait(false);

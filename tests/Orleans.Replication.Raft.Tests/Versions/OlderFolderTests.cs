@@ -16,7 +16,7 @@ public sealed class OlderFolderTests
         await File.WriteAllTextAsync(Path.Combine(folder, "members"), members, TestContext.Current.CancellationToken);
         var refused = await Assert.ThrowsAsync<RaftStorageException>(() => member.StartAsync());
         Assert.False(refused.IsDamage);
-        Assert.Contains("has format version 1; this software supports version 2. Start this member with an empty data folder", refused.Message, StringComparison.Ordinal);
+        Assert.Contains("orleans-replication migrate FILE --from DIR DIR DIR", refused.Message, StringComparison.Ordinal);
         Assert.Equal(members, await File.ReadAllTextAsync(Path.Combine(folder, "members"), TestContext.Current.CancellationToken));
     }
 }
