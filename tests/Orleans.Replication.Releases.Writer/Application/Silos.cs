@@ -1,0 +1,157 @@
+using System.Globalization;
+using System.Net;
+using System.Text.Json.Serialization.Metadata;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using Orleans.Configuration;
+using Orleans.Hosting;
+using Orleans.Journaling.Json;
+using Orleans.Replication.Libp2p;
+using Orleans.Replication.Raft;
+
+namespace Orleans.Replication.Releases;
+
+/// <summary>Three silos in this process, with every provider. This code must compile against every release.</summary>
+internal sealed class Silos : IAsyncDisposable
+{
+    public const int Count = 3;
+    public const int PortCount = 2 * Count;
+    public const string Other = "other";
+    public const string Set = "orders";
+    public const string AdminToken = "admin-token-of-the-stored-test-data";
+
+    private readonly List<IHost> _hosts = [];
+    private readonly string[] _addresses;
+    private readonly int[] _ports;
+
+    private Silos(string folder, int format, int[] ports)
+    {
+        (HasShards, _ports) = (format >= 2, ports);
+        _addresses = [.. PeerIdsIn(folder).Select((peer, i) => $"{ListenAddress(i)}/p2p/{peer}")];
+    }
+
+    public static IReadOnlyList<string> Groups { get; } = ["default", Other];
+
+    /// <summary>True if the cluster has a shard set, and uses Discovery.</summary>
+    public bool HasShards { get; }
+
+    /// <summary>The address of the first silo.</summary>
+    public string Address => _addresses[0];
+
+    /// <summary>The services of the first silo.</summary>
+    public IServiceProvider Services => _hosts[0].Services;
+
+    /// <summary>The replicas of all groups on all silos.</summary>
+    public IEnumerable<RaftGroup> Replicas => _hosts.SelectMany(host => host.Services.GetRequiredService<IReplicationHost>().Groups);
+
+    /// <summary>Returns the data folders of the silos.</summary>
+    public static string[] FoldersIn(string folder) => [.. Enumerable.Range(1, Count).Select(i => Path.Combine(folder, $"silo-{i}"))];
+
+    /// <summary>Returns the peer ids of the silos. Creates missing identities.</summary>
+    public static string[] PeerIdsIn(string folder) => [.. FoldersIn(folder).Select(data =>
+    {
+        using var identity = PeerIdentity.LoadOrCreate(Path.Combine(Directory.CreateDirectory(data).FullName, "identity.key"));
+        return identity.PeerId.ToString();
+    })];
+
+    /// <param name="folder">The folder that contains the data folders.</param>
+    /// <param name="format">The data format of the release that founded the cluster. It selects the features.</param>
+    /// <param name="ports"><see cref="PortCount"/> free ports.</param>
+    public static async Task<Silos> StartAsync(string folder, int format, int[] ports)
+    {
+        var silos = new Silos(folder, format, ports);
+        try
+        {
+            silos._hosts.AddRange(FoldersIn(folder).Select(silos.Build));
+            using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(2));
+            await Task.WhenAll(silos._hosts.Select(host => Task.Run(() => host.StartAsync(limit.Token))));
+            return silos;
+        }
+        catch
+        {
+            await silos.DisposeHostsAsync();
+            throw;
+        }
+    }
+
+    /// <summary>Stops the silos in good order.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        await Task.WhenAll(_hosts.Select(host => host.StopAsync()));
+        await DisposeHostsAsync();
+    }
+
+    private async Task DisposeHostsAsync()
+    {
+        foreach (var host in _hosts)
+            await ((IAsyncDisposable)host).DisposeAsync();
+    }
+
+    private string ListenAddress(int silo) => $"/ip4/127.0.0.1/tcp/{_ports[silo]}";
+
+    private IHost Build(string data, int index)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration.AddInMemoryCollection(SettingsOf(data, index).Select(
+            setting => KeyValuePair.Create<string, string?>($"Orleans:Replication:{setting.Key}", setting.Value)));
+        builder.Logging.AddSimpleConsole().SetMinimumLevel(LogLevel.Critical);
+        builder.UseOrleans(silo =>
+        {
+            silo.Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("stored", "stored-service"));
+            silo.Configure<ClusterMembershipOptions>(membership => membership.DefunctSiloCleanupPeriod = null);
+            silo.ConfigureEndpoints(IPAddress.Loopback, _ports[Count + index], gatewayPort: 0);
+            AddProviders(silo);
+        });
+        return builder.Build();
+    }
+
+    private void AddProviders(ISiloBuilder silo)
+    {
+        silo.AddRaftReplication();
+        silo.UseRaftClustering();
+        silo.UseRaftReminderService();
+        silo.UseTransactions();
+        silo.AddRaftGrainStorage("plain");
+        silo.AddRaftGrainStorage("PubSubStore");
+        silo.AddRaftGrainStorage(Other, (RaftGrainStorageOptions options) => (options.Group, options.DeleteStateOnClear) = (Other, true));
+        if (HasShards)
+            silo.AddRaftGrainStorage(Set, (RaftGrainStorageOptions options) => options.Group = Set);
+        silo.AddRaftLogConsistencyProvider("events");
+        silo.AddRaftTransactionalStateStorageAsDefault();
+        silo.AddRaftJournalStorageAsDefault();
+        silo.Configure<JsonJournalOptions>(options => options.SerializerOptions.TypeInfoResolver = new DefaultJsonTypeInfoResolver());
+        silo.AddRaftGrainDirectory("directory");
+        silo.AddRaftStreams("changes");
+        silo.Services.Configure<RaftStreamOptions>("changes", options => options.Queues = 1);
+        silo.Services.AddReplicatedTable<OwnTable>();
+
+        var consensus = new StateConsensus<string>("consensus");
+        silo.Services.AddSingleton(consensus).AddKeyedSingleton(Other, consensus.Table);
+    }
+
+    /// <summary>Returns the options as text, so that those of later releases need no conditional compilation.</summary>
+    private Dictionary<string, string> SettingsOf(string data, int index)
+    {
+        var settings = new Dictionary<string, string>
+        {
+            ["DataDirectory"] = data,
+            ["ListenAddresses:0"] = ListenAddress(index),
+            ["Groups:0"] = Other,
+            ["AdminToken"] = AdminToken,
+            ["ProposalTimeout"] = "00:00:30",
+            ["ReadTimeout"] = "00:00:30",
+        };
+        for (var i = 0; i < Count; i++)
+            settings[HasShards ? $"Discovery:{i}" : $"Peers:{i}"] = HasShards ? $"127.0.0.1:{_ports[i]}" : _addresses[i];
+        if (HasShards)
+        {
+            settings["ClusterSecret"] = "cluster-secret-of-the-stored-test-data";
+            settings[$"Shards:{Set}:Count"] = "2";
+            settings["LogSegmentBytes"] = (128 << 10).ToString(CultureInfo.InvariantCulture);
+        }
+
+        return settings;
+    }
+}

@@ -1,0 +1,109 @@
+// Writes the archive of a release: Writer FORMAT TOOL ARCHIVE. TOOL is the orleans-replication.dll of that release.
+//
+//   stopped/    three data folders after round 1, stopped in good order
+//   backups/    the backups of the same data
+//   killed/     the same folders after round 2 and a SIGKILL; round 2 is only in the logs
+//   restarted/  the backups that the release took after it had started a copy of killed/
+//
+// Each of these folders has expected.json: the records, as the public API of the release returned them.
+using System.Diagnostics;
+using System.Formats.Tar;
+using System.Globalization;
+using System.IO.Compression;
+using Orleans.Replication.Releases;
+
+// These ports stay in the stored data. No test listens on them, so a silo never meets a copy of its peer from another test.
+int[] ports = [.. Enumerable.Range(31_001, Silos.PortCount)];
+var format = int.Parse(args[0], CultureInfo.InvariantCulture);
+if (args[1] == "--die")
+{
+    var dying = await Silos.StartAsync(args[2], format, ports);
+    await Records.WriteAsync(dying, round: 2);
+    Records.Save(await Records.ReadAsync(dying), args[2]);
+    Process.GetCurrentProcess().Kill();
+}
+
+var (tool, archive) = (args[1], args[2]);
+var work = Directory.CreateTempSubdirectory("release-").FullName;
+var content = Path.Combine(work, "content");
+try
+{
+    var stopped = Path.Combine(content, "stopped");
+    await using (var silos = await Silos.StartAsync(stopped, format, ports))
+    {
+        // Round 0 is in a snapshot, and round 1 in the log after it.
+        await Records.WriteAsync(silos, round: 0);
+        await Task.WhenAll(silos.Replicas.Select(group => group.TakeSnapshotAsync()));
+        await Records.WriteAsync(silos, round: 1);
+        Records.Save(await Records.ReadAsync(silos), stopped);
+        await BackUpAsync(silos, Path.Combine(content, "backups"));
+    }
+
+    var killed = Copy(stopped, Path.Combine(content, "killed"));
+    const int KilledBySignal9 = 128 + 9;
+    await RunAsync(KilledBySignal9, typeof(Silos).Assembly.Location, args[0], "--die", killed);
+
+    await using (var silos = await Silos.StartAsync(Copy(killed, Path.Combine(work, "again")), format, ports))
+    {
+        if (Records.Load(killed).Except(await Records.ReadAsync(silos)).ToList() is [var lost, ..])
+            throw new InvalidOperationException($"The release has lost {lost} in the kill.");
+        await BackUpAsync(silos, Path.Combine(content, "restarted"));
+    }
+
+    Pack();
+}
+finally
+{
+    Directory.Delete(work, recursive: true);
+}
+
+async Task BackUpAsync(Silos silos, string folder)
+{
+    Directory.CreateDirectory(folder);
+    Records.Save(await Records.ReadAsync(silos), folder);
+    foreach (var group in Silos.Groups)
+        await RunAsync(0, tool, "backup", Path.Combine(folder, group + ".backup"), "--group", group, "--at", silos.Address);
+    if (silos.HasShards)
+        await RunAsync(0, tool, "backup", Path.Combine(folder, Silos.Set), "--set", Silos.Set, "--at", silos.Address);
+}
+
+static async Task RunAsync(int expectedExitCode, params string[] arguments)
+{
+    var start = new ProcessStartInfo("dotnet", arguments) { Environment = { ["ORLEANS_REPLICATION_TOKEN"] = Silos.AdminToken } };
+    using var process = Process.Start(start)!;
+    await process.WaitForExitAsync();
+    if (process.ExitCode != expectedExitCode)
+        throw new InvalidOperationException($"'{string.Join(' ', arguments)}' ended with exit code {process.ExitCode}.");
+}
+
+static string Copy(string source, string target)
+{
+    foreach (var file in Directory.EnumerateFiles(source, "*", SearchOption.AllDirectories))
+    {
+        var copy = Path.Combine(target, Path.GetRelativePath(source, file));
+        Directory.CreateDirectory(Path.GetDirectoryName(copy)!);
+        File.Copy(file, copy);
+    }
+
+    return target;
+}
+
+void Pack()
+{
+    using var tar = new TarWriter(new GZipStream(File.Create(archive), CompressionLevel.SmallestSize));
+
+    // RocksDB's LOG files are no data, and contain paths. Files with the same name compress best next to each other.
+    var files = Directory.EnumerateFiles(content, "*", SearchOption.AllDirectories)
+        .Where(file => !Path.GetFileName(file).StartsWith("LOG", StringComparison.Ordinal))
+        .OrderBy(Path.GetFileName, StringComparer.Ordinal).ThenBy(file => new FileInfo(file).Length);
+    foreach (var file in files)
+    {
+        using var data = File.OpenRead(file);
+        tar.WriteEntry(new UstarTarEntry(TarEntryType.RegularFile, Path.GetRelativePath(content, file))
+        {
+            DataStream = data,
+            Mode = UnixFileMode.UserRead | UnixFileMode.UserWrite,
+            ModificationTime = DateTimeOffset.UnixEpoch,
+        });
+    }
+}
