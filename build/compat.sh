@@ -1,0 +1,156 @@
+#!/usr/bin/env bash
+# Checks that programs of each release in build/releases.txt work with the packages of this checkout.
+#   build/compat.sh
+# 1. Microsoft's ApiCompat compares the public API. build/compat/COMMIT.xml lists the accepted differences, each after
+#    a comment with its reason. Any other difference fails, and so does an entry that is no longer needed.
+# 2. The unchanged samples of the release are built against the packages. Bank and Consensus run to their end.
+# The last line is "N passed, N failed". The exit code is 1 after a failure, and 3 if this clone lacks a release.
+set -uo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
+
+root="$PWD"
+work="$(mktemp -d)"
+trap 'rm -rf "$work"' EXIT
+passed=0
+failed=0
+
+# check NAME COMMAND...: counts the result. Prints the output only after a failure.
+check() {
+  local name="$1" start=$SECONDS
+  shift
+  if ("$@") > "$work/output" 2>&1 < /dev/null; then
+    passed=$((passed + 1))
+    echo "ok      $name ($((SECONDS - start)) s)"
+  else
+    failed=$((failed + 1))
+    echo "FAILED  $name"
+    cat "$work/output"
+    return 1
+  fi
+}
+
+finish() {
+  echo "$passed passed, $failed failed"
+  [ "$failed" -eq 0 ]
+  exit
+}
+
+# Prints "ID VERSION" for each package in a folder.
+packages_in() {
+  (cd "$1" && printf '%s\n' *.nupkg) | sed -E 's/\.nupkg$//; s/\.([0-9])/ \1/'
+}
+
+pack() {
+  dotnet new sln --name Packages --format slnx --output "$work" &&
+    dotnet sln "$work/Packages.slnx" add --in-root src/*/*.csproj &&
+    dotnet pack "$work/Packages.slnx" --configuration Release --verbosity quiet --output "$work/feed" &&
+    dotnet tool restore
+}
+
+# NuGet's cache may have older packages with the same version. The samples get a cache with links to all others.
+link_cache() {
+  local cache package
+  cache="$(dotnet nuget locals global-packages --list | sed 's/^global-packages: //')"
+  mkdir "$work/cache"
+  for package in "${cache%/}"/*; do
+    [[ "${package##*/}" == orleans.replication* ]] || ln -s "$package" "$work/cache/"
+  done
+}
+
+# compare_api COMMIT FOLDER
+compare_api() {
+  local id assembly left="" right="" suppressions="$root/build/compat/$1.xml"
+  for id in $(packages_in "$2/feed" | cut -d ' ' -f 1); do
+    packages_in "$work/feed" | grep "^$id " > /dev/null || { echo "The package $id no longer exists."; return 1; }
+    # The tool has no API, and its assembly has another name.
+    for assembly in "$2/source/src/$id"/bin/Release/*/"$id.dll"; do
+      [ -e "$assembly" ] || continue
+      left="$left,$assembly"
+      right="$right,$root/${assembly#"$2/source/"}"
+    done
+  done
+  if [ ! -e "$suppressions" ]; then
+    dotnet apicompat --left "${left#,}" --right "${right#,}" --enable-rule-cannot-change-parameter-name
+    return
+  fi
+  dotnet apicompat --left "${left#,}" --right "${right#,}" --enable-rule-cannot-change-parameter-name \
+    --suppression-file "$suppressions" && print_reasons "$suppressions"
+}
+
+# Prints each accepted difference below its reason. Fails for one without a reason; an empty line ends a reason.
+print_reasons() {
+  awk '
+    /^ *$/ { reason = 0 }
+    /<!--/ { reason = comment = 1 }
+    comment { text = $0; gsub(/ *(<!--|-->) */, "", text); sub(/^ +/, "", text); if (text != "") print "        " text }
+    /-->/ { comment = 0 }
+    /<Suppression>/ {
+      text = $0; gsub(/<[^>]*>/, " ", text); gsub(/ +/, " ", text); print "          " text
+      if (!reason) { print "This difference has no reason."; wrong = 1 }
+    }
+    END { exit wrong }' "$1"
+}
+
+# build_samples COMMIT
+build_samples() {
+  local folder="$work/$1" id version restored
+  mkdir "$folder" && git archive "$1" | tar -x -C "$folder" && cd "$folder" || return
+  rm -rf src tests samples/Nethermind ./*.slnx
+  cp "$root/build/compat/Samples.targets" Directory.Build.targets
+  {
+    echo "<Project><ItemGroup>"
+    packages_in "$work/feed" | sed -E 's|(.*) (.*)|<Packed Include="\1" Version="[\2]" />|'
+    echo "</ItemGroup></Project>"
+  } > Packages.props
+  dotnet new sln --name Samples --format slnx || return
+  find samples -name '*.csproj' -exec dotnet sln Samples.slnx add --in-root {} + || return
+  # The SDK's own rules change with the SDK. Warnings of the compiler and of the packages are still errors.
+  dotnet build Samples.slnx --configuration Release --verbosity quiet -p:EnableNETAnalyzers=false \
+    -p:EnforceCodeStyleInBuild=false -p:RestorePackagesPath="$work/cache" -p:RestoreAdditionalProjectSources="$work/feed" || return
+  # Another package source may have a package with the same version.
+  while read -r id version; do
+    restored="$(echo "$id/$version/$id.$version.nupkg" | tr '[:upper:]' '[:lower:]')"
+    [ ! -e "$work/cache/$restored" ] || cmp "$work/cache/$restored" "$work/feed/$id.$version.nupkg" || return
+  done < <(packages_in "$work/feed")
+}
+
+# run_sample COMMIT NAME
+run_sample() {
+  local limit=()
+  command -v timeout > /dev/null && limit=(timeout --kill-after 10 300)
+  cd "$work/$1" || return
+  for _ in 1 2 3; do
+    ${limit[@]+"${limit[@]}"} dotnet "samples/$2/bin/Release/net10.0/$2.dll" 2>&1 | tee run.log && return
+    # The Bank of 43a1c2b has a race of its own: its display may ask for a silo's process before it has started.
+    # Only this error is a reason for another run.
+    [ "$1 $2" = "43a1c2b Bank" ] && grep -q 'No process is associated with this object' run.log || return 1
+  done
+  return 1
+}
+
+commits=($(sed -E '/^(#|$)/d; s/ .*//' build/releases.txt))
+folders=()
+for commit in "${commits[@]}"; do
+  folder="$(build/build-release.sh "$commit")"
+  case $? in
+    0) folders+=("$folder") ;;
+    3) exit 3 ;;
+    *) echo "FAILED  $commit: the build of the release"; failed=1; finish ;;
+  esac
+done
+
+check "the packages of this checkout" pack || finish
+link_cache
+for i in "${!commits[@]}"; do
+  commit="${commits[i]}"
+  check "$commit: public API" compare_api "$commit" "${folders[i]}" && sed -n '/^        /p' "$work/output"
+  if [ -d "${folders[i]}/source/samples/Nethermind" ]; then
+    echo "skipped $commit: samples/Nethermind, because not every package source has Nethermind.Libp2p"
+  fi
+  check "$commit: the samples build" build_samples "$commit" || continue
+  for sample in Bank Consensus; do
+    check "$commit: $sample runs to its end" run_sample "$commit" "$sample"
+  done
+done
+finish
