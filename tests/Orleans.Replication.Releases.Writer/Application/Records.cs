@@ -135,6 +135,8 @@ internal sealed class Records(Silos silos)
             async () =>
             {
                 var found = await state.ReadVersionedAsync();
+                if (!found.Exists)
+                    return Missing;
                 var past = await state.ReadAtAsync(found.Version);
                 var hash = Convert.ToHexString(SHA256.HashData(Encoding.UTF8.GetBytes(found.Value.Text)));
                 return new($"{hash}, in the history {past.Value.Text.Length} characters at {past.Version}", found.Version);
