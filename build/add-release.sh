@@ -5,6 +5,7 @@
 # Then marks the public API of the commit as shipped, and raises the package version. Commit the result.
 # FORMAT is the data format of the release. Default: that of the release before it.
 # For a commit that is listed already, only its data is written again. Needs the ports 31001 to 31006.
+# The tests need a clock that is later than the one here: a silo declares only older incarnations of itself dead.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1 LC_ALL=C
