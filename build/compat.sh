@@ -75,7 +75,9 @@ compare_api() {
     return
   fi
   dotnet apicompat --left "${left#,}" --right "${right#,}" --enable-rule-cannot-change-parameter-name \
-    --suppression-file "$suppressions" && print_reasons "$suppressions"
+    --suppression-file "$suppressions" 2>&1 | tee "$work/differences" || return
+  # ApiCompat reports an entry that is no longer needed, but its exit code is 0.
+  ! grep -q 'Unnecessary suppressions' "$work/differences" && print_reasons "$suppressions"
 }
 
 # Prints each accepted difference below its reason. Fails for one without a reason; an empty line ends a reason.
