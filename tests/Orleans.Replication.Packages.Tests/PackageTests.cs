@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using System.Xml.Linq;
 
 namespace Orleans.Replication.Packages.Tests;
@@ -14,6 +15,24 @@ public sealed class PackageTests
         var own = Feed.Dependencies(Path.Combine(Feed.Folder, package)).Where(dependency => dependency.Key.StartsWith("Orleans.Replication", StringComparison.Ordinal));
 
         Assert.All(own, dependency => Assert.Matches(@"^\[[^,]+\]$", dependency.Value));
+    }
+
+    [Theory]
+    [InlineData("Orleans.Replication.Raft", "DotNext.Net.Cluster")]
+    [InlineData("Orleans.Replication.Journaling", "Microsoft.Orleans.Journaling")]
+    public void A_dependency_without_a_stable_interface_has_an_exact_version(string package, string dependency) =>
+        Assert.Matches(@"^\[[^,]+\]$", Feed.Dependencies(Feed.Find(package))[dependency]);
+
+    [Theory]
+    [MemberData(nameof(Packages))]
+    public void The_version_of_a_package_is_above_those_of_all_releases(string package)
+    {
+        var version = Version.Parse(Regex.Match(package, @"\d+\.\d+\.\d+").Value);
+        var released = File.ReadLines(Path.Combine(Root(), "build/releases.txt"))
+            .Where(line => line is [not '#', ..])
+            .Max(line => Version.Parse(line.Split(' ')[1]));
+
+        Assert.True(version > released, $"{package} needs a version above {released}, which is released.");
     }
 
     [Fact]
