@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Reflection;
 using System.Reflection.Emit;
 using Microsoft.Extensions.Logging;
 
@@ -19,6 +20,9 @@ internal sealed partial class ReloadedTable(IReplicatedTable table, TimeSpan eva
     private const string CacheKey = "$" + nameof(ReloadedTable);
 
     private readonly Lock _gate = new();
+
+    /// <summary>False if the table only drops its memory. Then that is enough before its next command.</summary>
+    private readonly bool _loads = Find(table.GetType(), nameof(Load)) is not null;
 
     /// <summary>The committed records. The reader that <see cref="Load"/> receives always reads the current ones.</summary>
     private IStateReader? _records;
@@ -50,7 +54,8 @@ internal sealed partial class ReloadedTable(IReplicatedTable table, TimeSpan eva
         {
             if (!IsNeededFor(tables[i].GetType()))
                 continue;
-            LogReloaded(logger, tables[i].Name, group.Name);
+            if (Find(tables[i].GetType(), nameof(Load)) is not null)
+                LogReloaded(logger, tables[i].Name, group.Name);
             tables[i] = new ReloadedTable(tables[i], group.EvaluationTimeout);
         }
 
@@ -60,10 +65,7 @@ internal sealed partial class ReloadedTable(IReplicatedTable table, TimeSpan eva
     /// <summary>True if the type has code in <c>Reset</c>, and does not implement <c>Changed</c>.</summary>
     public static bool IsNeededFor(Type type)
     {
-        var map = type.GetInterfaceMap(typeof(IReplicatedTable));
-        var changed = map.TargetMethods[Array.FindIndex(map.InterfaceMethods, method => method.Name == nameof(Changed))];
-        var reset = map.TargetMethods[Array.FindIndex(map.InterfaceMethods, method => method.Name == nameof(Reset))];
-        if (changed.DeclaringType != typeof(IReplicatedTable) || reset.DeclaringType == typeof(IReplicatedTable))
+        if (Find(type, nameof(Changed)) is not null || Find(type, nameof(Reset)) is not { } reset)
             return false;
 
         // The first release required Reset, so a table without memory has an empty one.
@@ -81,7 +83,7 @@ internal sealed partial class ReloadedTable(IReplicatedTable table, TimeSpan eva
             if (_isStale || !context.Cache.TryGetValue(CacheKey, out var cached) || cached != _run)
             {
                 // The transaction includes the earlier commands of this entry, which are not committed yet.
-                _uncommitted = context.Index;
+                (_uncommitted, _isStale) = (context.Index, false);
                 table.Reset();
                 table.Load(state);
                 context.Cache[CacheKey] = _run = Guid.NewGuid().ToByteArray();
@@ -145,7 +147,7 @@ internal sealed partial class ReloadedTable(IReplicatedTable table, TimeSpan eva
             return;
         try
         {
-            if (_isStale || _uncommitted != 0)
+            if (_loads && (_isStale || _uncommitted != 0))
                 LoadCommitted();
             table.Applied(lastCommand);
         }
@@ -153,6 +155,14 @@ internal sealed partial class ReloadedTable(IReplicatedTable table, TimeSpan eva
         {
             _gate.Exit();
         }
+    }
+
+    /// <summary>Returns a table's own implementation of a method; null if it uses the default one.</summary>
+    private static MethodInfo? Find(Type type, string name)
+    {
+        var map = type.GetInterfaceMap(typeof(IReplicatedTable));
+        var method = map.TargetMethods[Array.FindIndex(map.InterfaceMethods, method => method.Name == name)];
+        return method.DeclaringType == typeof(IReplicatedTable) ? null : method;
     }
 
     /// <summary>Takes the lock. Returns false, and marks the memory as stale, if a command holds it beyond its time limit.</summary>
@@ -174,7 +184,7 @@ internal sealed partial class ReloadedTable(IReplicatedTable table, TimeSpan eva
 
     [LoggerMessage(
         Level = LogLevel.Warning,
-        Message = "Table '{Table}' of group '{Group}' implements Reset, but not Changed. Apply runs only on the leader, so "
+        Message = "Table '{Table}' of group '{Group}' implements Reset and Load, but not Changed. Apply runs only on the leader, so "
             + "the table is reset and loaded after each change. To avoid this cost, update its memory in Changed.")]
     private static partial void LogReloaded(ILogger logger, string table, string group);
 }

@@ -109,6 +109,21 @@ public sealed class ReloadedTableTests
         Assert.Equal((21, loads), (TableOf(member).Total, TableOf(member).Loads));
     }
 
+    [Fact]
+    public async Task A_table_without_Load_is_reset_only_before_it_runs_a_command_on_stale_memory()
+    {
+        await using var cluster = await TestCluster.StartAsync(3, options => options with { Tables = [.. options.Tables, new LazyTable()] });
+        var total = 0;
+        foreach (var member in cluster.Members.Concat(cluster.Members))
+        {
+            await LeadAsync(cluster, member);
+            for (var i = 0; i < 10; i++)
+                Assert.Equal(++total, await CountAsync(member));
+        }
+
+        Assert.All(cluster.Members, member => Assert.InRange(((LazyTable)member.Group.Tables[^1]).Resets, 1, 10));
+    }
+
     [Theory]
     [InlineData(typeof(TotalTable), true)]
     [InlineData(typeof(EmptyResetTable), false)]
@@ -161,6 +176,26 @@ public sealed class ReloadedTableTests
         public void Reset() => Total = 0;
 
         public void Load(IStateReader state) => (Total, Loads) = (state.TryGet("n"u8, out var record) ? record.Value.Span[0] : 0, Loads + 1);
+    }
+
+    /// <summary>Reads its record only when its memory is empty.</summary>
+    private sealed class LazyTable : IReplicatedTable
+    {
+        private int? _total;
+
+        public string Name => "total";
+
+        public int Resets { get; private set; }
+
+        public CommandOutcome Apply(in CommandContext context, IStateTransaction state)
+        {
+            _total = (_total ?? (state.TryGet(context.Key, out var record) ? record.Value.Span[0] : 0)) + 1;
+            byte[] value = [(byte)_total];
+            state.Put(context.Key, value);
+            return CommandOutcome.Ok(value);
+        }
+
+        public void Reset() => (_total, Resets) = (null, Resets + 1);
     }
 
     private sealed class EmptyResetTable : IReplicatedTable
