@@ -50,7 +50,8 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         Disk = new DiskSpace(logs.Disk, options.MinFreeDiskBytes, () => State.UnwrittenBytes, () => State.FileBytes);
         _snapshotTaker = new SnapshotTaker(options, Snapshots, State, Disk, logger, time, _metrics);
 
-        var applier = new EntryApplier(options, settings, State);
+        var versions = new VersionTable(options);
+        var applier = new EntryApplier(options, settings, versions, State);
         (_nodeLog, _records) = logs.Open(folder.Members.LogId);
         ReplaceDamagedSnapshots(folder, options, _records.Entries, time);
         if (Snapshots.Current is { } snapshot && snapshot.Index > State.Position.Index)
@@ -73,7 +74,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         };
 
         var leaseClock = LeaseClock.Of(time);
-        var channels = new GroupChannels(connections, DescribeChannel, heartbeats);
+        var channels = new GroupChannels(connections, DescribeChannel, () => versions.Current, heartbeats);
         Peers = new GroupPeers(node.Local.Id, options.Voters, channels);
         Engine = new DotNextEngine(
             options, node.Local.Id, log, machine, ConfigurationFormat, channels, Snapshots, Health, folder.IsAdmitted,
@@ -83,12 +84,15 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         var clock = new GroupClock(Engine, () => State.Position, leaseClock);
         var checks = CoalescedTime.Of(time);
         Clocks = new ClockWatch(options, Engine, clock, State, logger, checks);
-        Queue = new ProposalQueue(options, Engine, () => new CommandEvaluator(options, settings, State), clock.Next, logs.Rounds, time, logger, _metrics);
+        Queue = new ProposalQueue(
+            options, Engine, () => new CommandEvaluator(options, settings, versions, State), clock.Next, logs.Rounds, time, logger, _metrics);
         _tenure = new LeaderTenure(() => (Engine.Leader, Engine.Term));
         _router = new ProposalRouter(options, node.Local.Id, Engine, _tenure, Queue, Peers, time);
         Proposer = new Proposer(options, _router, logger, time, _metrics);
         applier.Listener = Proposer;
         Settings = new GroupSettingsKeeper(own, settings, State, Engine, Proposer, logger, time);
+        var wasEmpty = State.Position.Index == 0 && !folder.IsLogBegun;
+        Versions = new VersionKeeper(options, versions, Engine, Peers, Proposer, IsNew, MarkFolder, logger, checks);
         Reads = new ReadIndexSource(options, node.Local.Id, Engine, _tenure, Peers, time, byLease: false);
         LeaseReads = new ReadIndexSource(options, node.Local.Id, Engine, _tenure, Peers, time, byLease: true);
         Epochs = new EpochExchange(options, folder, Engine, Peers, Health, checks);
@@ -100,6 +104,14 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         _autopilot = new Autopilot(node, options, Engine, LeaderMembership, Membership, waiting, logger, checks);
         _diskWatch = new DiskWatch(options, Disk, State, _snapshotTaker, Engine, logger, checks);
         _preference = new LeaderPreference(options, node.Local.Id, () => LeaderPriority, Engine, Peers, logger, checks);
+
+        bool IsNew() => wasEmpty && folder.Members.Genesis is not null && !logs.FolderVersion.IsHeldBack(options.NewestVersion);
+
+        void MarkFolder(int version)
+        {
+            folder.RaiseVersion(version);
+            logs.FolderVersion.Raise(version);
+        }
     }
 
     /// <summary>Raised with the id of a removed member, after the removal is committed.</summary>
@@ -152,6 +164,11 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     public Proposer Proposer { get; }
 
     public GroupSettingsKeeper Settings { get; }
+
+    public VersionKeeper Versions { get; }
+
+    /// <summary>Completes when the group has the newest cluster version, and this member's folder is marked with it.</summary>
+    public Task Upgrading { get; private set; } = Task.CompletedTask;
 
     public ClockWatch Clocks { get; }
 
@@ -241,6 +258,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         _asking = _roster.RunAsync(_stopping.Token);
         _steering = Task.WhenAll(Settings.RunAsync(_stopping.Token), Epochs.RunAsync(_stopping.Token), Clocks.RunAsync(_stopping.Token), _autopilot.RunAsync(_stopping.Token), _preference.RunAsync(_stopping.Token), _diskWatch.RunAsync(_stopping.Token));
         _comparing = _divergence.RunAsync(_stopping.Token);
+        Upgrading = Versions.RunAsync(_stopping.Token);
         _isStarted = true;
     }
 
@@ -256,7 +274,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
 
     /// <inheritdoc cref="RaftGroup.BackupAsync(Stream, CancellationToken)"/>
     public Task<RaftBackupInfo> BackupAsync(Stream destination, CancellationToken cancellationToken) =>
-        new GroupBackup(_folder, Voters(), Options.Tables, State, Snapshots, _time).WriteAsync(destination, cancellationToken);
+        new GroupBackup(_folder, Voters(), Options.Tables, Versions.Table, State, Snapshots, _time).WriteAsync(destination, cancellationToken);
 
     /// <inheritdoc cref="RaftGroup.TakeSnapshotAsync"/>
     public Task<long> TakeSnapshotAsync(CancellationToken cancellationToken) => _snapshotTaker.TakeAsync(cancellationToken);
@@ -266,7 +284,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         _metrics.End();
         await _stopping.CancelAsync().ConfigureAwait(false);
         EndWatches("is stopped.");
-        await Task.WhenAll(_admitting, _asking, _steering, _comparing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(_admitting, _asking, _steering, _comparing, Upgrading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Engine.LeadershipChanged -= _router.OnLeadershipChanged;
         Engine.LeadershipChanged -= _tenure.OnLeadershipChanged;
         Engine.LeadershipChanged -= LogLeader;
@@ -361,7 +379,14 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             Health.Fail(loss, FaultKind.Damage);
     }
 
-    private OpenChannel DescribeChannel(string peer) => new() { Group = Options.Name, Incarnation = _folder.Incarnation ?? Raft.Incarnation.Unknown, Epochs = Epochs.For(peer) };
+    private OpenChannel DescribeChannel(string peer) => new()
+    {
+        Group = Options.Name,
+        Incarnation = _folder.Incarnation ?? Raft.Incarnation.Unknown,
+        Epochs = Epochs.For(peer),
+        Speaks = (uint)Options.NewestVersion,
+        ClusterVersion = (uint)Versions.Table.Current,
+    };
 
     private void LogLeader()
     {

@@ -38,6 +38,15 @@ public sealed class RaftStorageException(string message, Exception? innerExcepti
     /// </summary>
     public bool IsDamage { get; private init; }
 
+    /// <summary>True if newer software has written the data. It must not be reported as damaged.</summary>
+    internal bool IsNewer { get; private init; }
+
+    /// <summary>Creates an exception with <see cref="IsNewer"/> set.</summary>
+    internal static RaftStorageException Newer(string what, long version, int newest) => new(
+        $"{what} has format version {version}, so a newer release of Orleans.Replication wrote it. This software supports "
+        + $"versions up to {newest}. Nothing was changed. Keep the data, and use a newer release.")
+    { IsNewer = true };
+
     /// <summary>Creates an exception with <see cref="IsDamage"/> set.</summary>
     internal static RaftStorageException Damage(string message, Exception? innerException = null) => new(message, innerException) { IsDamage = true };
 }

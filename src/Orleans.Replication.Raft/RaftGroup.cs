@@ -102,6 +102,7 @@ public sealed partial class RaftGroup
             Divergence = replica?.Divergence,
             Clock = replica?.Clocks.Alarm,
             Incarnation = replica?.Incarnation,
+            ClusterVersion = replica?.Versions.Table.Current ?? 0,
             DiskAlarm = replica?.DiskAlarm ?? _diskFault,
         };
     }
@@ -372,6 +373,29 @@ public sealed partial class RaftGroup
         ArgumentNullException.ThrowIfNull(change);
         return Serving.Settings.ChangeAsync(change, cancellationToken);
     }
+
+    /// <summary>
+    /// Raises the cluster version to the newest one of this software, without waiting for
+    /// <see cref="RaftOptions.UpgradeHoldTime"/>. This cannot be undone: older members are refused afterwards. Can be called
+    /// on any member, and repeated. In a silo, call it for the group <c>default</c>; the other groups follow.
+    /// </summary>
+    /// <returns>The cluster version.</returns>
+    /// <exception cref="GroupUnavailableException">
+    /// Nothing was changed: a member is older or does not answer, or there is no leader. The message names the members.
+    /// </exception>
+    /// <exception cref="OutcomeUnknownException">The time limit passed, and the version may have risen.</exception>
+    public Task<int> RaiseClusterVersionAsync(CancellationToken cancellationToken = default) =>
+        RaiseClusterVersionAsync(membersOnly: false, cancellationToken);
+
+    /// <inheritdoc cref="VersionKeeper.RaiseAsync"/>
+    internal Task<int> RaiseClusterVersionAsync(bool membersOnly, CancellationToken cancellationToken) =>
+        Serving.Versions.RaiseAsync(membersOnly, cancellationToken);
+
+    /// <inheritdoc cref="RaftOptions.NewestVersion"/>
+    internal int NewestVersion => _options.NewestVersion;
+
+    /// <summary>The cluster version that this replica knows; the oldest one while the replica is closed.</summary>
+    internal int ClusterVersion => _replica?.Versions.Table.Current ?? ClusterVersions.Unstated;
 
     /// <summary>The group's time: the timestamp of the last command that this replica has applied.</summary>
     /// <exception cref="GroupUnavailableException">The group is not started or out of service on this member.</exception>

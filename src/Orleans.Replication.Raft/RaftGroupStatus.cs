@@ -47,6 +47,12 @@ public sealed record RaftGroupStatus
     /// </summary>
     public string? Incarnation { get; init; }
 
+    /// <summary>
+    /// The cluster version of the group, as this replica knows it: the formats and messages that its members use. It rises
+    /// after an upgrade (<see cref="RaftOptions.UpgradeHoldTime"/>). 0 while this replica is stopped.
+    /// </summary>
+    public int ClusterVersion { get; init; }
+
     /// <summary>Why this replica is out of service; null while it is healthy.</summary>
     public string? Fault { get; init; }
 

@@ -69,6 +69,7 @@ public sealed class RaftNode : IAsyncDisposable
 
     /// <summary>Opens the folders, applies the committed entries, and starts to take part in the groups. Does not wait for a leader.</summary>
     /// <exception cref="RaftStorageException">A folder cannot be used.</exception>
+    /// <exception cref="NotSupportedException">The application uses another version of DotNext.Net.Cluster that does not fit.</exception>
     public async Task StartAsync(CancellationToken cancellationToken = default)
     {
         await _changing.EnterWriteLockAsync(cancellationToken).ConfigureAwait(false);
@@ -78,6 +79,8 @@ public sealed class RaftNode : IAsyncDisposable
             if (_started)
                 return;
             Format1Folder.RefuseAny(_options.DataDirectory);
+            EngineFields.Require();
+            _logs.FolderVersion.Open(_groups.Values.Select(group => group.NewestVersion).DefaultIfEmpty(ClusterVersions.Newest).Max());
             PrivateFile.ProtectDataFolder(_options.DataDirectory, GroupFolder.GroupsIn(_options.DataDirectory), _logger);
             GroupFolder.DeleteRemoved(_options.DataDirectory);
             foreach (var group in _groups.Values)

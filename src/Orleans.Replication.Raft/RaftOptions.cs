@@ -168,6 +168,17 @@ public abstract record RaftOptions
     /// </summary>
     public TimeSpan DivergenceCheckInterval { get; set; } = TimeSpan.FromSeconds(10);
 
+    /// <summary>
+    /// How long the cluster version stays after all members were upgraded. Until it rises, they can go back to the earlier
+    /// release. Default: 24 hours; 0 or more. With <see cref="Timeout.InfiniteTimeSpan"/>, only
+    /// <see cref="RaftGroup.RaiseClusterVersionAsync(CancellationToken)"/> raises it. The leader's value counts. The time
+    /// starts again when an older member returns, and when all members were stopped together.
+    /// </summary>
+    public TimeSpan UpgradeHoldTime { get; set; } = TimeSpan.FromHours(24);
+
+    /// <summary>The newest cluster version that this member speaks. Tests change it to act as another release.</summary>
+    internal int NewestVersion { get; set; } = ClusterVersions.Newest;
+
     /// <summary>Returns only the name of the type, because the options of a silo contain secrets.</summary>
     public sealed override string ToString() => GetType().Name;
 
@@ -202,6 +213,7 @@ public abstract record RaftOptions
         Require(SnapshotBytesPerSecond, SnapshotBytesPerSecond is 0 or >= 64 << 10, "0 for no limit, or at least 65,536");
         Require(SnapshotPartTimeout, SnapshotPartTimeout >= TimeSpan.FromMilliseconds(100) && SnapshotPartTimeout <= TimeSpan.FromMinutes(10), "100 ms to 10 minutes");
 
+        Require(UpgradeHoldTime, UpgradeHoldTime >= TimeSpan.Zero || UpgradeHoldTime == Timeout.InfiniteTimeSpan, "0 or more");
         Require(OnDamage, Enum.IsDefined(OnDamage), string.Join(" or ", Enum.GetNames<DamagePolicy>()));
         Require(MinFreeDiskBytes, MinFreeDiskBytes is null or >= 0, "empty for the default, 0 to disable the check, or a number of bytes");
         Require(DiskProbeInterval, DiskProbeInterval >= TimeSpan.FromMilliseconds(10) && DiskProbeInterval <= TimeSpan.FromHours(1), "10 ms to 1 hour");
@@ -272,6 +284,12 @@ public sealed partial record RaftGroupOptions : RaftOptions
     /// </summary>
     internal Genesis? Genesis { get; init; }
 
+    /// <summary>Returns the cluster version of another group, which decides it for this one. Null if this group decides.</summary>
+    internal Func<int>? FollowedVersion { get; init; }
+
+    /// <summary>Returns processes without a replica that must also speak a cluster version before it rises.</summary>
+    internal Func<IEnumerable<VersionReport>>? OtherProcesses { get; init; }
+
     /// <summary>True if a group can have this name. The name must be a valid folder name on every operating system.</summary>
     public static bool IsName(string? name) => PathNames.IsGroup(name);
 
@@ -297,7 +315,12 @@ public sealed partial record RaftGroupOptions : RaftOptions
         Require("the same member twice", Voters.Select(voter => voter.Id).Distinct().Count() == Voters.Count, "different members", nameof(Voters));
         Require("two tables with the same name", Tables.Select(table => table.Name).Distinct().Count() == Tables.Count, "different names", nameof(Tables));
         foreach (var name in Tables.Select(table => table.Name))
-            Require(name, name.Length >= 1 && Encoding.UTF8.GetByteCount(name) <= 64 && name != SettingsTable.TableName, $"names of 1 to 64 bytes other than '{SettingsTable.TableName}'", nameof(Tables));
+        {
+            Require(
+                name, name.Length >= 1 && Encoding.UTF8.GetByteCount(name) <= 64 && name is not (SettingsTable.TableName or VersionTable.TableName),
+                $"names of 1 to 64 bytes other than '{SettingsTable.TableName}' and '{VersionTable.TableName}'", nameof(Tables));
+        }
+
         Validate();
     }
 }

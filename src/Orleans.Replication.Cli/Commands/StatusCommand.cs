@@ -17,6 +17,7 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
             new
             {
                 PeerId = reply.PeerId,
+                ClusterVersion = VersionText.ToJson(reply.Version),
                 Groups = reply.Groups.Select(group => new
                 {
                     group.Name,
@@ -46,6 +47,7 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                     reply.Groups.Select(group => (string[])[
                         group.Name, group.Role, Text(group.Term), group.Leader.Length == 0 ? "none" : group.Leader, Text(group.CommitIndex), Text(group.AppliedIndex),
                         Text(group.Members.Count)]));
+                people.Line(VersionText.Describe(reply.Version));
                 foreach (var faulty in reply.Groups.Where(group => group.Fault.Length > 0))
                     people.Line($"Group '{faulty.Name}' is out of service on this silo: {faulty.Fault}");
                 foreach (var damaged in reply.Groups.Where(group => group.Quarantine.Length > 0))

@@ -35,11 +35,14 @@ internal sealed record SetBackup(int Version, string Set, int Count, int Replica
     }
 
     /// <returns>Null if the description is missing or invalid.</returns>
+    /// <exception cref="RaftStorageException">The description has a newer version.</exception>
     public static SetBackup? Read(string folder)
     {
         try
         {
             var backup = JsonSerializer.Deserialize<SetBackup>(File.ReadAllText(Path.Combine(folder, FileName)), Json);
+            if (backup?.Version > FormatVersion)
+                throw RaftStorageException.Newer($"'{Path.Combine(folder, FileName)}'", backup.Version, FormatVersion);
             return backup is { Version: FormatVersion, Replicas: >= 1 and <= 5, Checksums.Count: > 0 } && backup.Count == backup.Checksums.Count && PathNames.IsGroup(backup.Set) ? backup : null;
         }
         catch (Exception error) when (error is FileNotFoundException or JsonException)
@@ -52,7 +55,7 @@ internal sealed record SetBackup(int Version, string Set, int Count, int Replica
     public static async Task<List<(string What, RaftVerification Result)>> VerifyAsync(string folder, string? scratch, CancellationToken cancellationToken)
     {
         if (Read(folder) is not { } backup)
-            return [(FileName, new() { Problems = ["The file is missing or damaged, or has another format version. Without it, the folder is not a complete backup of a shard set."] })];
+            return [(FileName, new() { Problems = ["The file is missing or damaged. Without it, the folder is not a complete backup of a shard set."] })];
         var found = new List<(string, RaftVerification)>();
         for (var i = 0; i < backup.Count; i++)
         {

@@ -24,6 +24,8 @@ internal sealed class SetRestore(string folder, RaftRestoreOptions options)
         if (options.Incarnation is { } name && !Incarnation.IsName(name))
             throw new ArgumentException($"'{name}' is not a valid incarnation. Use 1 to 64 letters, digits or '-'.");
 
+        DataFolderVersion.RequireKnown(_data);
+
         // A running silo may have no shards, but it always locks the group 'default'.
         using var held = GroupFolder.Exists(_data, "default") ? HeldFolder.Take(_data, "default") : null;
         var (backup, cluster) = await VerifyAsync(cancellationToken).ConfigureAwait(false);

@@ -89,6 +89,7 @@ internal static class BackupFile
 /// The format of a backup. It is one little-endian file, which can be read from start to end without seeking.
 /// <code>
 /// header:  "ORLRBKUP", version u32, length u32, JSON (RaftBackupInfo), XxHash3 u64 of everything before
+///          (the same in all later versions, so that a newer backup can be told from a damaged one)
 /// a file:  'F', name length u8, name (ASCII), length i64, XxHash3 u64 of these; content; XxHash3 u64 of the content
 /// trailer: 'E', files u32, bytes of content i64, SHA-256 of everything before
 /// </code>
@@ -96,6 +97,7 @@ internal static class BackupFile
 /// </summary>
 internal static class BackupFormat
 {
+    /// <summary>The version of a backup of a group whose cluster version has never risen.</summary>
     public const int Version = 1;
     public const int MaxHeaderBytes = 1 << 20;
     public const int MaxFiles = 1_000_000;
@@ -106,6 +108,9 @@ internal static class BackupFormat
     public const int TrailerBytes = 1 + sizeof(uint) + sizeof(long);
 
     public static ReadOnlySpan<byte> Magic => "ORLRBKUP"u8;
+
+    /// <summary>Returns the version of a backup. From 3 on, it is the cluster version, so that older software refuses it.</summary>
+    public static int VersionAt(int clusterVersion) => clusterVersion > ClusterVersions.Unstated ? clusterVersion : Version;
 }
 
 [JsonSerializable(typeof(RaftBackupInfo))]

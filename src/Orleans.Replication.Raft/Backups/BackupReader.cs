@@ -31,6 +31,7 @@ internal sealed class BackupReader(Stream source) : IDisposable
     public byte[]? Digest { get; private set; }
 
     /// <returns>The header; null if it cannot be read. Then the rest cannot be read either.</returns>
+    /// <exception cref="RaftStorageException">The header is intact, and has a newer version.</exception>
     public async Task<RaftBackupInfo?> ReadHeaderAsync(CancellationToken cancellationToken)
     {
         var head = new byte[BackupFormat.Magic.Length + (2 * sizeof(uint))];
@@ -39,8 +40,6 @@ internal sealed class BackupReader(Stream source) : IDisposable
         if (!head.AsSpan(0, BackupFormat.Magic.Length).SequenceEqual(BackupFormat.Magic))
             return Unreadable("This file is not a backup, or its first bytes are damaged: it does not start with 'ORLRBKUP'.");
         var version = BinaryPrimitives.ReadUInt32LittleEndian(head.AsSpan(8));
-        if (version != BackupFormat.Version)
-            return Unreadable($"The backup has format version {version}, or its header is damaged. This software supports version {BackupFormat.Version}.");
         var length = BinaryPrimitives.ReadUInt32LittleEndian(head.AsSpan(12));
         if (length > BackupFormat.MaxHeaderBytes)
             return Unreadable($"The header is damaged: its length is given as {length} bytes.");
@@ -48,9 +47,15 @@ internal sealed class BackupReader(Stream source) : IDisposable
         if (!await TryReadAsync(header.AsMemory(head.Length), "the header", cancellationToken).ConfigureAwait(false)
             || !await IsHashRightAsync(XxHash3.HashToUInt64(header), "The header", cancellationToken).ConfigureAwait(false))
         {
-            return null;
+            return version <= ClusterVersions.Newest
+                ? null
+                : Unreadable($"It states format version {version}, which is newer than this software. Verify it with a newer release too.");
         }
 
+        if (version > ClusterVersions.Newest)
+            throw RaftStorageException.Newer("The backup", version, ClusterVersions.Newest);
+        if (version != BackupFormat.VersionAt((int)version))
+            return Unreadable($"The backup has format version {version}, which no release writes.");
         try
         {
             var info = JsonSerializer.Deserialize(header.AsSpan(head.Length), BackupHeaderJson.Default.RaftBackupInfo);

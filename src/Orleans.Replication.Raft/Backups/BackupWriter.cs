@@ -10,7 +10,9 @@ namespace Orleans.Replication.Raft;
 /// Writes a backup of a running replica to a stream. The backup is a checkpoint of the state. The checkpoint is consistent, because the changes of each log entry are written in
 /// one batch with the position (SAFETY 5). The replica continues to apply entries. Only RocksDB's flush at the start slows it down.
 /// </summary>
-internal sealed class GroupBackup(GroupFolder folder, IReadOnlyList<string> voters, IReadOnlyList<IReplicatedTable> tables, StateStore state, SnapshotStore snapshots, TimeProvider time)
+internal sealed class GroupBackup(
+    GroupFolder folder, IReadOnlyList<string> voters, IReadOnlyList<IReplicatedTable> tables, VersionTable versions,
+    StateStore state, SnapshotStore snapshots, TimeProvider time)
 {
     public async Task<RaftBackupInfo> WriteAsync(Stream destination, CancellationToken cancellationToken)
     {
@@ -23,7 +25,7 @@ internal sealed class GroupBackup(GroupFolder folder, IReadOnlyList<string> vote
             var members = folder.Members;
             var info = new RaftBackupInfo
             {
-                FormatVersion = BackupFormat.Version,
+                FormatVersion = BackupFormat.VersionAt(versions.Current),
                 Cluster = members.Cluster,
                 Group = members.Group,
                 Incarnation = members.Incarnation ?? string.Empty,
@@ -74,7 +76,7 @@ internal sealed class BackupWriter(Stream destination) : IDisposable
         var json = JsonSerializer.SerializeToUtf8Bytes(info, BackupHeaderJson.Default.RaftBackupInfo);
         var header = new byte[BackupFormat.Magic.Length + (2 * sizeof(uint)) + json.Length];
         BackupFormat.Magic.CopyTo(header);
-        BinaryPrimitives.WriteUInt32LittleEndian(header.AsSpan(8), BackupFormat.Version);
+        BinaryPrimitives.WriteUInt32LittleEndian(header.AsSpan(8), (uint)info.FormatVersion);
         BinaryPrimitives.WriteUInt32LittleEndian(header.AsSpan(12), (uint)json.Length);
         json.CopyTo(header.AsSpan(16));
         await WriteHashedAsync(header, cancellationToken).ConfigureAwait(false);

@@ -13,6 +13,7 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
     public async Task<RaftRestoreResult> RunAsync(CancellationToken cancellationToken)
     {
         Validate();
+        DataFolderVersion.RequireKnown(options.DataDirectory);
         var groups = GroupFolder.GroupsIn(options.DataDirectory);
         PrivateFile.CreateFolder(options.DataDirectory);
         PrivateFile.CreateFolder(groups);
@@ -63,7 +64,8 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
 
         // SAFETY 12: as in a new group, this member does not vote until all voters have agreed to found the restored group. If only this member was restored again, it catches up instead.
         var voters = options.Voters.Order(StringComparer.Ordinal).ToList();
-        new MembersFile(MembersFile.FormatVersion, options.Cluster ?? info.Cluster, info.Group, options.Member, voters, Admitted: voters.Count == 1)
+        var version = Math.Max(MembersFile.FormatVersion, info.FormatVersion);
+        new MembersFile(version, options.Cluster ?? info.Cluster, info.Group, options.Member, voters, Admitted: voters.Count == 1)
         {
             Folder = Genesis.NewFolderId(),
             FirstTerm = info.Term + 1,

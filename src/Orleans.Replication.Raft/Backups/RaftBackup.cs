@@ -18,7 +18,7 @@ public static class RaftBackup
     /// <param name="path">The path of the backup.</param>
     /// <param name="scratch">A folder in which the state is unpacked temporarily. It needs as much space as the backup. Null uses the system's temporary folder.</param>
     /// <param name="cancellationToken">Cancels the verification.</param>
-    /// <exception cref="RaftStorageException">The file does not exist, or cannot be opened.</exception>
+    /// <exception cref="RaftStorageException">The file does not exist, cannot be opened, or is from a newer release.</exception>
     public static async Task<RaftVerification> VerifyAsync(string path, string? scratch = null, CancellationToken cancellationToken = default)
     {
         var folder = Path.Combine(scratch ?? Path.GetTempPath(), "orleans-replication-verify-" + Guid.NewGuid().ToString("N"));

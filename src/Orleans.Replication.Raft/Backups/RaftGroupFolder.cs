@@ -115,6 +115,7 @@ internal sealed class HeldFolder : IDisposable
     /// <exception cref="RaftStorageException">The folder does not exist, or is in use.</exception>
     public static HeldFolder Take(string dataDirectory, string group)
     {
+        DataFolderVersion.RequireKnown(dataDirectory);
         var path = GroupFolder.PathOf(dataDirectory, group);
         if (!Directory.Exists(path))
             throw new RaftStorageException($"There is no folder '{path}': '{dataDirectory}' has no group '{group}'.");

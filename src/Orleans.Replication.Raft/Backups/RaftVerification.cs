@@ -150,7 +150,7 @@ internal sealed class FolderCheck(HeldFolder folder)
         {
             return read();
         }
-        catch (RaftStorageException e)
+        catch (RaftStorageException e) when (!e.IsNewer)
         {
             _problems.Add(e.Message);
             return null;
@@ -184,7 +184,7 @@ internal sealed class StateCheck
             check.Position = Database.ReadPosition(folder);
             Database.ReadAll(folder, check.Look);
         }
-        catch (RaftStorageException e)
+        catch (RaftStorageException e) when (!e.IsNewer)
         {
             check._problems.Add($"{what}: {e.Message}");
         }

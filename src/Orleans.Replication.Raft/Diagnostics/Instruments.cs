@@ -47,6 +47,9 @@ internal static class Instruments
     static Instruments()
     {
         Gauge("orleans.replication.raft.term", "{term}", "The current term; of a set, the highest one.", status => status.Engine.Term, Enumerable.Max);
+        Gauge(
+            "orleans.replication.raft.cluster.version", "{version}", "The cluster version; of a set, the lowest one.",
+            replica => replica.Versions.Table.Current, Enumerable.Min);
         Observe("orleans.replication.raft.role", "{replica}", "Always 1; of a set, the number of replicas with the role. The tag role contains the replica's role.", group => [group.With(1, "role", group.Replica.Engine.Role.ToString().ToLowerInvariant())]);
         Gauge("orleans.replication.raft.leader.known", "{replica}", "1 while this replica knows a leader, else 0; of a set, 1 while all replicas do.", replica => replica.Engine.Leader is null ? 0 : 1, Enumerable.Min);
         Gauge("orleans.replication.raft.fault", "{replica}", "1 while this replica is out of service, else 0.", replica => replica.Health.Fault is null ? 0 : 1);

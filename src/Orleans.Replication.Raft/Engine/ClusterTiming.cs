@@ -35,33 +35,15 @@ internal sealed class ClusterTiming(RaftGroupOptions options, bool standby) : IC
 /// </summary>
 internal static class EngineTimeouts
 {
-    /// <returns>False if this version of the engine has other fields. Then the new timeouts apply after the next start.</returns>
-    public static bool TrySet(RaftCluster<PeerMember> engine, ElectionTimeout timeouts)
+    public static void Set(RaftCluster<PeerMember> engine, ElectionTimeout timeouts)
     {
-        try
-        {
-            Fields<PeerMember>.Range(engine) = timeouts;
-            Volatile.Write(ref Fields<PeerMember>.Drawn(engine), timeouts.RandomTimeout(Random.Shared));
-            return true;
-        }
-        catch (MissingFieldException)
-        {
-            return false;
-        }
+        Fields<PeerMember>.Range(engine) = timeouts;
+        Volatile.Write(ref Fields<PeerMember>.Drawn(engine), timeouts.RandomTimeout(Random.Shared));
     }
 
     /// <summary>Lets the engine vote, although it has received a message of a leader a short time ago. Without this, a transfer of leadership takes an election timeout.</summary>
-    public static void ForgetLeader(RaftCluster<PeerMember> engine)
-    {
-        try
-        {
-            Timestamp.VolatileWrite(ref Fields<PeerMember>.HeardAt(engine), default);
-        }
-        catch (MissingFieldException)
-        {
-            // This version of the engine has other fields.
-        }
-    }
+    public static void ForgetLeader(RaftCluster<PeerMember> engine) =>
+        Timestamp.VolatileWrite(ref Fields<PeerMember>.HeardAt(engine), default);
 
     private static class Fields<TMember>
         where TMember : class, IRaftClusterMember, IDisposable
@@ -78,8 +60,7 @@ internal static class EngineTimeouts
 }
 
 /// <summary>
-/// Pauses the engine's election timer. DotNext 6.12.2 does this itself while it writes log entries, but has no public method for it. With a version that has other fields, the timer cannot be paused,
-/// and groups without traffic cost more.
+/// Pauses the engine's election timer. DotNext 6.12.2 does this itself while it writes log entries, but has no public method for it.
 /// </summary>
 internal sealed class ElectionTimer(RaftCluster<PeerMember> engine)
 {

@@ -147,11 +147,10 @@ internal sealed partial class DotNextEngine
         return new RaftResponse { Term = Term, Result = 1 };
     }
 
-    /// <summary>Starts an election now. The engine has no method for that. So its election timer gets a very short time, once. If that is not possible, the election starts when the timer ends.</summary>
+    /// <summary>Starts an election now. The engine has no method for that. So its election timer gets a very short time, once.</summary>
     private async Task StartElectionAsync()
     {
-        if (!EngineTimeouts.TrySet(this, new ElectionTimeout { LowerValue = 1, UpperValue = 1 }))
-            return;
+        EngineTimeouts.Set(this, new ElectionTimeout { LowerValue = 1, UpperValue = 1 });
         try
         {
             // Do not cancel this with the old leader's connection. This member would stay without a timer.
@@ -169,7 +168,7 @@ internal sealed partial class DotNextEngine
     private void RestoreElectionTimeout()
     {
         if (ElectionTimeout < _options.MinElectionTimeout)
-            EngineTimeouts.TrySet(this, new ClusterTiming(_options, standby: false).ElectionTimeout);
+            EngineTimeouts.Set(this, new ClusterTiming(_options, standby: false).ElectionTimeout);
     }
 
     /// <summary>Lets the engine vote for the leader's successor at once. The engine has a rule like <see cref="VotePromise"/>, but does not know that leadership is being transferred.</summary>

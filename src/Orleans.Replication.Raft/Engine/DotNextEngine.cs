@@ -298,12 +298,7 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
 
     public async Task UpdateTimingAsync(CancellationToken cancellationToken)
     {
-        if (!EngineTimeouts.TrySet(this, new ClusterTiming(_options, standby: false).ElectionTimeout))
-        {
-            LogTimingLater(_options.Name);
-            return;
-        }
-
+        EngineTimeouts.Set(this, new ClusterTiming(_options, standby: false).ElectionTimeout);
         if (Leadership is { IsCancellationRequested: false } leadership && _beating.IsCompleted)
             _beating = BeatAsync(leadership);
 
@@ -410,9 +405,6 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
         await EnableStandbyModeAsync(cancellationToken).ConfigureAwait(false);
         await UpdateModeAsync(cancellationToken).ConfigureAwait(false);
     }
-
-    [LoggerMessage(Level = LogLevel.Warning, Message = "The new election timeouts of group '{Group}' will apply on this member only after a restart. Until then, it uses the old timeouts.")]
-    private partial void LogTimingLater(string group);
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "A replica that is out of service could not stop taking part in elections.")]
     private partial void LogStandAsideFailed(Exception exception);

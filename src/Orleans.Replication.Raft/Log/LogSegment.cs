@@ -56,6 +56,8 @@ internal sealed class LogSegment(ILogFile file, long number, long salt)
         Span<byte> header = stackalloc byte[HeaderBytes];
         if (file.Read(header, 0) < HeaderBytes || XxHash3.HashToUInt64(header[..32]) != BinaryPrimitives.ReadUInt64LittleEndian(header[32..]))
             return null;
+        if (header[7] > Magic[7])
+            throw RaftStorageException.Newer($"File {number} of the log", header[7], Magic[7]);
         if (!header[..8].SequenceEqual(Magic))
             throw new RaftStorageException($"File {number} of the log has format version {header[7]}; this software supports version {Magic[7]}.");
         return BinaryPrimitives.ReadInt64LittleEndian(header[8..]) == number && file.Length >= BinaryPrimitives.ReadInt64LittleEndian(header[24..])

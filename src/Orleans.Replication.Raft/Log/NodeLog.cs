@@ -383,6 +383,9 @@ internal sealed class LogHolder(string dataDirectory, int segmentBytes) : IDispo
     /// <summary>The disk with the data of all groups. The folder must exist.</summary>
     public FreeSpace Disk => _disk ??= new(dataDirectory);
 
+    /// <summary>The version of the folder that contains the log.</summary>
+    public DataFolderVersion FolderVersion { get; } = new(dataDirectory);
+
     /// <summary>The common rounds of all groups that use the log.</summary>
     public CommonRounds Rounds { get; } = new(TimeProvider.System);
 

@@ -44,6 +44,8 @@ internal sealed record SnapshotManifest(
             throw RaftStorageException.Damage($"'{path}' is damaged: {e.Message}", e);
         }
 
+        if (manifest?.Version > FormatVersion)
+            throw RaftStorageException.Newer($"'{path}'", manifest.Version, FormatVersion);
         if (manifest is not { Version: FormatVersion or VersionWithoutFiles } || manifest.Group != group)
         {
             throw new RaftStorageException(

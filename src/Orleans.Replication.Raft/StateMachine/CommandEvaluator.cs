@@ -17,6 +17,7 @@ namespace Orleans.Replication.Raft;
 internal sealed class CommandEvaluator
 {
     private readonly RaftGroupOptions _options;
+    private readonly VersionTable _versions;
     private readonly StateStore _store;
     private readonly byte[] _group;
     private readonly StateBatch _batch = new();
@@ -29,15 +30,16 @@ internal sealed class CommandEvaluator
     private DateTimeOffset _time;
     private long _commands;
 
-    public CommandEvaluator(RaftGroupOptions options, SettingsTable settings, StateStore store)
+    public CommandEvaluator(RaftGroupOptions options, SettingsTable settings, VersionTable versions, StateStore store)
     {
         _options = options;
+        _versions = versions;
         _store = store;
         _group = Encoding.UTF8.GetBytes(options.Name);
         _sessions = new SessionTable(store, settings);
         _sessions.Load();
         _tablesByName = _tables.GetAlternateLookup<ReadOnlySpan<byte>>();
-        foreach (var table in options.Tables.Append(settings))
+        foreach (var table in options.Tables.Append(settings).Append(versions))
             _tables.Add(Encoding.UTF8.GetBytes(table.Name), (table, new TableTransaction(store, _batch, StateKeys.Table(table.Name)), []));
     }
 
@@ -122,6 +124,13 @@ internal sealed class CommandEvaluator
     {
         if (!_tablesByName.TryGetValue(command.Table.Span, out var table))
             return Failed($"The leader has no table '{Encoding.UTF8.GetString(command.Table.Span)}'. Register the same tables on every member.");
+        if (table.Table is IVersionedTable { Layout: var layout } && layout > _versions.Current)
+        {
+            return Failed(
+                $"Table '{table.Table.Name}' needs cluster version {layout}, and the cluster has version {_versions.Current}. "
+                + "Upgrade all silos, then run 'orleans-replication raise-version'.");
+        }
+
         var state = table.State;
         state.Begin(_commands);
         try

@@ -15,16 +15,18 @@ internal sealed class EntryApplier
     private readonly StateStore _store;
     private readonly StateBatch _batch = new();
     private readonly SettingsTable _settings;
+    private readonly VersionTable _versions;
     private readonly Dictionary<byte[], IReplicatedTable> _tables = new(ByteKeyComparer.Instance);
     private readonly Dictionary<byte[], IReplicatedTable>.AlternateLookup<ReadOnlySpan<byte>> _tablesByName;
     private readonly List<Done> _done = [];
 
-    public EntryApplier(RaftGroupOptions options, SettingsTable settings, StateStore store)
+    public EntryApplier(RaftGroupOptions options, SettingsTable settings, VersionTable versions, StateStore store)
     {
         _group = Encoding.UTF8.GetBytes(options.Name);
         _store = store;
         _settings = settings;
-        foreach (var table in options.Tables.Append(settings))
+        _versions = versions;
+        foreach (var table in options.Tables.Append(settings).Append(versions))
             _tables.Add(Encoding.UTF8.GetBytes(table.Name), table);
         _tablesByName = _tables.GetAlternateLookup<ReadOnlySpan<byte>>();
 
@@ -171,6 +173,8 @@ internal sealed class EntryApplier
 
     private void ReloadTables()
     {
+        // The versions come first: no other table may read records of a newer layout.
+        _versions.Load(new TableReader(_store, StateKeys.Table(VersionTable.TableName)));
         foreach (var (name, table) in _tables)
         {
             table.Reset();

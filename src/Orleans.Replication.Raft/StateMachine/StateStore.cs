@@ -389,6 +389,8 @@ internal readonly record struct AppliedPosition(long Index, long Term, long Comm
     /// <exception cref="RaftStorageException">The position has another format version.</exception>
     public static AppliedPosition Decode(ReadOnlySpan<byte> source)
     {
+        if (source is [> FormatVersion and var newer, ..])
+            throw RaftStorageException.Newer("The state on disk", newer, FormatVersion);
         if (source.Length != EncodedBytes || source[0] != FormatVersion)
         {
             throw new RaftStorageException(

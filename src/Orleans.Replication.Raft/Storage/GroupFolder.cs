@@ -217,6 +217,13 @@ internal sealed class GroupFolder : IDisposable
             Change(members => members with { Incarnation = incarnation });
     }
 
+    /// <summary>Saves that the group's files need software that speaks a cluster version.</summary>
+    public void RaiseVersion(int version)
+    {
+        if (_members.Version < version)
+            Change(members => members with { Version = version });
+    }
+
     public void Dispose() => _lock.Dispose();
 
     private void Change(Func<MembersFile, MembersFile> change)

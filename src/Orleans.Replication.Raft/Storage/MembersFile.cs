@@ -9,7 +9,7 @@ using Orleans.Replication.Raft.Migration;
 namespace Orleans.Replication.Raft;
 
 /// <summary>The owner and the status of a group's folder, stored in <c>groups/&lt;group&gt;/members</c>.</summary>
-/// <param name="Version">The format version of all files in the folder.</param>
+/// <param name="Version">The format version of all files in the folder. It rises with the cluster version of the group.</param>
 /// <param name="Cluster">The cluster.</param>
 /// <param name="Group">The group.</param>
 /// <param name="Member">The member that owns the log and the votes.</param>
@@ -18,9 +18,11 @@ namespace Orleans.Replication.Raft;
 /// <param name="LogBegun">True if the log may contain entries that this member has acknowledged. Then the log must exist.</param>
 /// <param name="Addresses">The addresses of the voters, in the same order. Null after a restore or a recovery; then the addresses come from the settings.</param>
 internal sealed partial record MembersFile(
-    int Version, string Cluster, string Group, string Member, IReadOnlyList<string> Voters, bool Admitted, bool LogBegun = false, IReadOnlyList<string>? Addresses = null)
+    [property: JsonConverter(typeof(FolderVersionJson))] int Version,
+    string Cluster, string Group, string Member, IReadOnlyList<string> Voters, bool Admitted, bool LogBegun = false, IReadOnlyList<string>? Addresses = null)
 {
-    public const int FormatVersion = 2;
+    /// <summary>The version of a new folder, which the oldest supported release can still open.</summary>
+    public const int FormatVersion = ClusterVersions.Unstated;
 
     /// <summary>The group's id in the node's log. A new folder gets a new id, and so an empty log.</summary>
     [JsonIgnore]
@@ -93,10 +95,12 @@ internal sealed partial record MembersFile(
         var version = file.ValueKind == JsonValueKind.Object && file.TryGetProperty(nameof(Version), out var number) ? number.ToString() : "unknown";
         if (version == "1")
             throw Format1Folder.Refusal(Path.GetDirectoryName(path)!);
-        if (version != FormatVersion.ToString(CultureInfo.InvariantCulture))
+        if (FolderVersionJson.Parse(version) is > ClusterVersions.Newest and var newer)
+            throw RaftStorageException.Newer($"'{path}'", newer, ClusterVersions.Newest);
+        if (FolderVersionJson.Parse(version) is not >= FormatVersion)
         {
             throw new RaftStorageException(
-                $"'{path}' has format version {version}; this software supports version {FormatVersion}. Use the software that has written it.");
+                $"'{path}' has format version {version}, which no release writes. Use the software that has written it.");
         }
     }
 

@@ -88,6 +88,8 @@ internal static class GroupRequests
             KnownEpoch = group.Epochs.For(peer).Receiver,
             LeaderPriority = group.LeaderPriority,
             StateMachineVersion = group.Options.StateMachineVersion,
+            Speaks = (uint)group.Options.NewestVersion,
+            HeldTicks = group.Versions.Held?.Ticks ?? 0,
             ConfigurationIndex = committed.Index,
             Configuration = UnsafeByteOperations.UnsafeWrap(group.ConfigurationFormat.Encode(committed.Configuration)),
         };

@@ -35,6 +35,8 @@ internal static class Handshake
             return null;
         if (replica?.Peers.Contains(peer) != true)
             return RefuseNonMember(open, peer, replica);
+        if (IsSameIncarnation(open, replica) && CompareVersions(open, peer, replica) is { } older)
+            return Refuse(older, new GroupResponse { Answer = Answer.Refused, Reason = older });
         var reason = IsSameIncarnation(open, replica)
             ? replica.Epochs.Judge(peer, open.Epochs)
             : $"'{peer}' has incarnation '{open.Incarnation}' of group '{open.Group}', but this member has '{replica.Incarnation}'. One of them was restored or recovered, or they were "
@@ -53,9 +55,16 @@ internal static class Handshake
     /// False if an accepted channel must be checked again. A removed peer may not send requests of the group protocol any more. Raft messages need the same incarnation, and a replica with an empty
     /// folder learns its incarnation only later.
     /// </summary>
-    public static bool IsStillValid(OpenChannel open, string peer, GroupReplica replica) => open.Purpose == Purpose.Group ? replica.Peers.Contains(peer) : IsSameIncarnation(open, replica);
+    public static bool IsStillValid(OpenChannel open, string peer, GroupReplica replica) =>
+        ClusterVersions.Of(open.Speaks) >= replica.Versions.Table.Current
+        && (open.Purpose == Purpose.Group ? replica.Peers.Contains(peer) : IsSameIncarnation(open, replica));
 
     public static ChannelResponse Refuse(string reason, GroupResponse? details = null) => new() { Refused = reason, Group = details };
+
+    /// <summary>SAFETY 15: both ends must speak the cluster version that the other one knows.</summary>
+    private static string? CompareVersions(OpenChannel open, string peer, GroupReplica replica) =>
+        ClusterVersions.RefuseOlder($"'{peer}'", ClusterVersions.Of(open.Speaks), replica.Versions.Table.Current)
+        ?? ClusterVersions.RefuseOlder("the receiving member", replica.Options.NewestVersion, ClusterVersions.Of(open.ClusterVersion));
 
     private static bool IsSameIncarnation(OpenChannel open, GroupReplica replica) => Incarnation.IsSame(replica.Incarnation, open.Incarnation, asksOnly: open.Purpose == Purpose.Group);
 }

@@ -6,7 +6,8 @@ namespace Orleans.Replication.Raft;
 /// Sends one kind of requests of one group to one peer, over a <see cref="SharedConnection"/>. The channel opens with its first request, which needs no additional round trip. It opens again
 /// after it was reset, after the peer has closed it, and on each new connection. A failure of a channel does not end the requests of other channels.
 /// </summary>
-internal sealed class PeerChannel(PeerLink link, Purpose purpose, Func<OpenChannel> describe, Func<Task> release, TimeProvider time) : IAsyncDisposable
+internal sealed class PeerChannel(
+    PeerLink link, Purpose purpose, Func<OpenChannel> describe, Func<int>? version, Func<Task> release, TimeProvider time) : IAsyncDisposable
 {
     /// <summary>
     /// The numbers of channels increase within a process, and from one process to the next. So the receiver can ignore messages of an old channel (SAFETY S14). If the clock was set back between
@@ -45,7 +46,7 @@ internal sealed class PeerChannel(PeerLink link, Purpose purpose, Func<OpenChann
             if (response is null)
                 opening.Connection.Withdraw(pending);
             else
-                opening.IsAccepted = response.Refused.Length == 0;
+                Accept(opening, request, response);
             if (response is not null && (request.Raft is null ? response.Group is not null : response.Raft is not null))
                 return response;
             cancellationToken.ThrowIfCancellationRequested();
@@ -78,6 +79,20 @@ internal sealed class PeerChannel(PeerLink link, Purpose purpose, Func<OpenChann
 
         Reset();
         await release().ConfigureAwait(false);
+    }
+
+    /// <summary>Records whether the peer has accepted the channel.</summary>
+    /// <exception cref="PeerUnavailableException">
+    /// The peer is too old for the group. Software of version 2 does not know this, so its answer must not count (SAFETY 15).
+    /// </exception>
+    private void Accept(Opening opening, ChannelRequest request, ChannelResponse response)
+    {
+        var isAnswer = response.Refused.Length == 0 && response.KindCase != ChannelResponse.KindOneofCase.Failed;
+        if (isAnswer && request.Open is not null)
+            opening.Speaks = ClusterVersions.Of(response.Speaks);
+        opening.IsAccepted = response.Refused.Length == 0 && opening.Speaks > 0;
+        if (isAnswer && version?.Invoke() is { } needed && needed > opening.Speaks)
+            throw new PeerUnavailableException($"{ClusterVersions.RefuseOlder($"Peer {PeerId}", opening.Speaks, needed)}.");
     }
 
     private Opening Open()
@@ -120,6 +135,9 @@ internal sealed class PeerChannel(PeerLink link, Purpose purpose, Func<OpenChann
 
         /// <summary>True if the peer has accepted the last request. Then the next one does not describe the channel.</summary>
         public bool IsAccepted { get; set; }
+
+        /// <summary>The newest cluster version that the peer speaks; 0 before its first answer.</summary>
+        public int Speaks { get; set; }
     }
 }
 

@@ -23,7 +23,8 @@ internal sealed class PeerConnections(RaftNodeOptions node, TimeProvider time)
     /// <param name="peer">The other member.</param>
     /// <param name="purpose">The kind of requests.</param>
     /// <param name="describe">Returns the channel's group, with its current incarnation and epochs.</param>
-    public PeerChannel CreateChannel(RaftPeer peer, Purpose purpose, Func<OpenChannel> describe)
+    /// <param name="version">Returns the cluster version of the group; null for a channel without a group.</param>
+    public PeerChannel CreateChannel(RaftPeer peer, Purpose purpose, Func<OpenChannel> describe, Func<int>? version = null)
     {
         var key = (peer, TrafficOf(purpose));
         lock (_gate)
@@ -32,7 +33,7 @@ internal sealed class PeerConnections(RaftNodeOptions node, TimeProvider time)
             var hello = new Hello { Version = WireVersion.Current, Cluster = node.ClusterId, Sender = node.Local.Id };
             link ??= new PeerLink(purpose == Purpose.Group ? node.GroupConnections : node.RaftConnections, peer, hello, time);
             _links[key] = (link, channels + 1);
-            return new PeerChannel(link, purpose, describe, () => ReleaseAsync(key), time);
+            return new PeerChannel(link, purpose, describe, version, () => ReleaseAsync(key), time);
         }
     }
 
@@ -97,14 +98,15 @@ internal sealed class PeerLink(IConnectionFactory connections, RaftPeer peer, He
 /// <summary>Creates the channels of one group.</summary>
 /// <param name="connections">The connections of all groups of this member.</param>
 /// <param name="describe">Describes the group for the peer with the given id.</param>
+/// <param name="version">Returns the cluster version of the group.</param>
 /// <param name="heartbeats">The heartbeats of all groups of this member.</param>
-internal sealed class GroupChannels(PeerConnections connections, Func<string, OpenChannel> describe, SharedHeartbeats heartbeats)
+internal sealed class GroupChannels(PeerConnections connections, Func<string, OpenChannel> describe, Func<int> version, SharedHeartbeats heartbeats)
 {
     public SharedHeartbeats SharedHeartbeats => heartbeats;
 
     /// <summary>Creates a channel for Raft messages.</summary>
-    public RaftChannel ForRaft(RaftPeer peer, Purpose purpose) => new(connections.CreateChannel(peer, purpose, () => describe(peer.Id)));
+    public RaftChannel ForRaft(RaftPeer peer, Purpose purpose) => new(connections.CreateChannel(peer, purpose, () => describe(peer.Id), version));
 
     /// <summary>Creates a channel for requests of the group protocol.</summary>
-    public GroupChannel ForGroup(RaftPeer peer) => new(connections.CreateChannel(peer, Purpose.Group, () => describe(peer.Id)));
+    public GroupChannel ForGroup(RaftPeer peer) => new(connections.CreateChannel(peer, Purpose.Group, () => describe(peer.Id), version));
 }

@@ -42,7 +42,7 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
                 return refusal.Clone();
             }
 
-            return (open.Purpose, request) switch
+            ChannelResponse response = (open.Purpose, request) switch
             {
                 (Purpose.Group, { Group: { } group }) => new() { Group = await GroupRequests.AnswerAsync(_replica!, peer, group, _closing.Token).ConfigureAwait(false) },
                 (Purpose.Heartbeats, { Raft.Heartbeats: { } heartbeats }) => new() { Raft = (_heartbeats ??= new(peer, server.FindGroup, server.Time)).Answer(heartbeats) },
@@ -50,6 +50,9 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
                     new() { Raft = await _replica!.Engine.HandleAsync(peer, raft, _snapshots!, _closing.Token, open.Purpose is Purpose.Learner or Purpose.LearnerSnapshot).ConfigureAwait(false) },
                 _ => throw new ProtocolViolationException($"The request does not belong on a channel for {open.Purpose}."),
             };
+            if (request.Open is not null && _replica is not null)
+                response.Speaks = (uint)_replica.Options.NewestVersion;
+            return response;
         }
         catch (Exception e)
         {

@@ -355,6 +355,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
             Cluster = _cluster,
             Group = group,
             Incarnation = IncarnationOf(group) ?? string.Empty,
+            Speaks = (uint)(_replication?.NewestVersion ?? ClusterVersions.Newest),
         };
         request.TellMembers = members.ToldAt is not { } toldAt || _time.GetElapsedTime(toldAt) > TellInterval;
         request.Shards = _replication is null ? 0 : (uint)ShardSets.CountOf(_replication, group);

@@ -38,6 +38,7 @@ internal sealed class AccessService(
     {
         var group = call.Group;
         RequireSameCount(group.Name, (int)request.Shards);
+        RequireVersion(call, request);
         shards?.RequireServing(group);
         switch (request.KindCase)
         {
@@ -86,6 +87,21 @@ internal sealed class AccessService(
             request.TellMembers = false; // Only the first response contains the members.
             return response;
         }
+    }
+
+    /// <summary>
+    /// Refuses a caller that is too old. Only silos use the tables of providers, and they must speak the cluster version.
+    /// Clients use only the states, and must know the layout of that table.
+    /// </summary>
+    private static void RequireVersion(RpcCall<AccessResponse> call, AccessRequest request)
+    {
+        if (call.Speaks >= call.Group.ClusterVersion)
+            return;
+        var isSilo = request is { Propose.Table: not ("" or StatesTable.TableName) } or { Scan.Ranges.Count: > 0 } or { WatchTable: not null };
+        if (isSilo)
+            call.RequireVersion(call.Group.ClusterVersion, "The calling silo");
+        else if (call.Group.Replica is { } replica)
+            call.RequireVersion(replica.Versions.Table.LayoutOf(StatesTable.TableName), "The states have a new format. The client");
     }
 
     private void RequireSameCount(string group, int count)

@@ -53,6 +53,7 @@ internal sealed partial class AdminService(
             case AdminRequest.KindOneofCase.Snapshot:
                 return Done(await manager.TakeSnapshotAsync(group, cancellationToken).ConfigureAwait(false));
             case AdminRequest.KindOneofCase.Backup:
+                call.RequireVersion(call.Group.ClusterVersion, "The backup has a new format. The tool");
                 var destination = new ChunkStream(call.SendAsync);
                 await using (destination.ConfigureAwait(false))
                     return Done((await manager.BackupAsync(group, destination, request.Backup.Stale, cancellationToken).ConfigureAwait(false)).Index);
@@ -65,6 +66,10 @@ internal sealed partial class AdminService(
                 var time = request.Time.Ticks == 0 ? DateTimeOffset.UtcNow : new DateTimeOffset(request.Time.Ticks, TimeSpan.Zero);
                 await manager.SetTimeAsync(group, time, cancellationToken).ConfigureAwait(false);
                 return Done();
+            case AdminRequest.KindOneofCase.RaiseVersion:
+                var deciding = host.GetGroup(ReplicationGroups.Default);
+                await deciding.RaiseClusterVersionAsync(request.RaiseVersion.MembersOnly, cancellationToken).ConfigureAwait(false);
+                return new AdminResponse { Status = new StatusReply { PeerId = host.PeerId, Version = DescribeVersion() } };
             case AdminRequest.KindOneofCase.Shards when shards is not null:
                 if (request.Shards.Silo.Length > 0)
                     await shards.SetLeavingAsync(request.Shards.Silo, request.Shards.Leaves, cancellationToken).ConfigureAwait(false);
@@ -129,7 +134,22 @@ internal sealed partial class AdminService(
     private StatusReply Describe(string group)
     {
         var statuses = group.Length == 0 ? manager.GetStatus() : [manager.GetStatus(group)];
-        return new StatusReply { PeerId = host.PeerId, Groups = { statuses.Select(Describe) } };
+        return new StatusReply { PeerId = host.PeerId, Groups = { statuses.Select(Describe) }, Version = DescribeVersion() };
+    }
+
+    private VersionStatus? DescribeVersion()
+    {
+        if (host.Groups.FirstOrDefault(group => group.Name == ReplicationGroups.Default)?.Started is not { Versions: var versions })
+            return null;
+        var status = new VersionStatus
+        {
+            Cluster = (uint)versions.Table.Current,
+            Speaks = (uint)options.Value.NewestVersion,
+            WaitsFor = { versions.Obstacles.Select(silo => new SiloVersion { Silo = silo.Name, Speaks = (uint)(silo.Speaks ?? 0) }) },
+        };
+        if (status.Cluster < status.Speaks && versions.Held is { } held && options.Value.UpgradeHoldTime != Timeout.InfiniteTimeSpan)
+            status.RisesInTicks = Math.Max(0, (options.Value.UpgradeHoldTime - held).Ticks);
+        return status;
     }
 
     private GroupStatus Describe(RaftGroupStatus status) => new()

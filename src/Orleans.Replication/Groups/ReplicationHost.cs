@@ -79,6 +79,7 @@ internal sealed partial class ReplicationHost(
                 StateMachineVersion = options.Value.OperationsVersion,
                 Voters = voters,
                 Tables = tables.Create(name),
+                FollowedVersion = ReadClusterVersion,
                 AutoAdmit = false,
                 ReplaceDeadVoters = false,
                 LeaderPriority = 0,
@@ -146,6 +147,7 @@ internal sealed partial class ReplicationHost(
         {
             // First, because the network writes to the data folder, and may wait for other silos.
             Format1Folder.RefuseAny(folder);
+            DataFolderVersion.RequireKnown(folder, options.Value.NewestVersion);
 
             // Created here and not injected, because the services of the network depend on this host.
             _network = ActivatorUtilities.CreateInstance<SiloNetwork>(services);
@@ -175,6 +177,9 @@ internal sealed partial class ReplicationHost(
         }
     }
 
+    /// <summary>The group <c>default</c> decides the cluster version for all groups.</summary>
+    private int ReadClusterVersion() => Find(ReplicationGroups.Default)?.ClusterVersion ?? ClusterVersions.Unstated;
+
     private RaftNode CreateNode(string folder, ReplicationEndpoints endpoints)
     {
         var node = new RaftNodeOptions
@@ -197,6 +202,8 @@ internal sealed partial class ReplicationHost(
                 Voters = endpoints.Voters,
                 Tables = tables.Create(name),
                 StateMachineVersion = options.Value.OperationsVersion,
+                FollowedVersion = name == ReplicationGroups.Default ? null : ReadClusterVersion,
+                OtherProcesses = () => SiloVersions.Read(services),
             });
         try
         {

@@ -2,7 +2,9 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
+using Orleans.Metadata;
 using Orleans.Replication;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Placement;
 using Orleans.Replication.States;
 using Orleans.Runtime;
@@ -36,10 +38,14 @@ internal static class StatesServiceCollectionExtensions
     public static void AddMissingClusteringError(this IServiceCollection services) => services.TryAddSingleton<IMembershipTable>(static _ => throw new ReplicationConfigurationException(
         "The silo has no clustering, so it cannot find other silos. Call silo.UseRaftClustering(), or write \"Orleans\": { \"Clustering\": { \"ProviderType\": \"Raft\" } } to the configuration."));
 
-    /// <summary>Adds the facets for grain constructors, and the placement of <see cref="ReplicatedAttribute">replicated grains</see>.</summary>
+    /// <summary>
+    /// Adds the facets for grain constructors, the placement of <see cref="ReplicatedAttribute">replicated grains</see>,
+    /// and the silo's cluster version.
+    /// </summary>
     public static void AddReplicatedGrains(this IServiceCollection services)
     {
         services.AddSingleton<IAttributeToFactoryMapper<ReplicatedStateAttribute>, ReplicatedStateAttributeMapper>();
+        services.AddSingleton<IGrainPropertiesProvider, SiloVersions>();
         services.AddPlacementDirector<ReplicatedPlacement, LocalReplicaDirector>();
         services.AddPlacementDirector<StatePlacement, StateDirector>();
         services.AddGrainDirectory(ReplicatedPlacement.DirectoryName, (provider, _) => ActivatorUtilities.CreateInstance<ReplicaDirectory>(provider));

@@ -86,6 +86,7 @@ internal sealed partial class JoinClient(
             foreach (var group in groups)
             {
                 var hello = new Hello { Version = Hello.CurrentVersion, Cluster = options.Value.ClusterId ?? cluster.Value.ClusterId, Group = group };
+                hello.Speaks = (uint)options.Value.NewestVersion;
                 var exchange = await transport.OpenAsync<JoinReply>(peer, either.Token).ConfigureAwait(false);
                 await using (exchange.ConfigureAwait(false))
                     Log(peer, (await exchange.AskAsync(token, hello, request, either.Token).ConfigureAwait(false)).Failure);

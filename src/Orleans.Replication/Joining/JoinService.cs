@@ -24,6 +24,7 @@ internal sealed partial class JoinService(IOptions<RaftReplicationOptions> optio
 
     public override ValueTask<JoinReply?> AnswerAsync(RpcCall<JoinReply> call, JoinRequest request, CancellationToken cancellationToken)
     {
+        call.RequireVersion(call.Group.ClusterVersion, "The joining silo");
         var endPoint = ReadAddress(call.Peer, request.Addresses)
             ?? throw new ArgumentException($"The request must have 1 to {MaxAddresses} addresses, each with a TCP port and with /p2p/{call.Peer} at the end.");
         var id = call.Peer;

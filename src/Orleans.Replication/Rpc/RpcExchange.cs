@@ -78,6 +78,8 @@ internal sealed class RpcExchange<TResponse>(string self, string peer, Connectio
     /// <exception cref="IOException">The silo is lost, or ended the stream.</exception>
     public async ValueTask<TResponse> AskAsync(string? secret, Hello hello, IMessage request, CancellationToken cancellationToken)
     {
+        if (hello.Speaks == 0)
+            hello.Speaks = Raft.ClusterVersions.Newest;
         hello.Token = RpcToken.Prove(secret, self, peer);
         MayBeReceived = true;
         using var answered = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);

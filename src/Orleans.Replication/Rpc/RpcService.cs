@@ -94,6 +94,19 @@ internal sealed class RpcCall<TResponse>(string peer, string groupName, RaftGrou
     /// <summary>The stream of the request. A service that uses it directly must wait until the stream has ended before it returns.</summary>
     public ConnectionContext Stream => stream ?? throw new InvalidOperationException("The request has no stream.");
 
+    /// <summary>The newest cluster version that the caller speaks.</summary>
+    public int Speaks { get; init; } = ClusterVersions.Newest;
+
+    /// <summary>Refuses a caller that does not speak a cluster version (SAFETY 15).</summary>
+    /// <param name="version">The version that the request needs.</param>
+    /// <param name="caller">The kind of caller, as the subject of a sentence.</param>
+    /// <exception cref="RpcException">The caller is older.</exception>
+    public void RequireVersion(int version, string caller)
+    {
+        if (ClusterVersions.RefuseOlder(caller, Speaks, version) is { } reason)
+            throw new RpcException(FailureKind.WrongVersion, $"{reason}.");
+    }
+
     /// <summary>Set this to true before a change starts. An unexpected exception is then reported as an unknown outcome.</summary>
     public bool MayHaveChanged { get; set; }
 

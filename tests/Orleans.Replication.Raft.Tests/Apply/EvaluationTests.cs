@@ -18,7 +18,7 @@ public sealed class EvaluationTests : IDisposable
 
     public EvaluationTests()
     {
-        _applier = new EntryApplier(Options, _settings, _state.State) { Listener = _results };
+        _applier = new EntryApplier(Options, _settings, new VersionTable(Options), _state.State) { Listener = _results };
         Apply(Evaluate(CommandFormat.EncodeOpenSession(1)));
     }
 
@@ -166,7 +166,7 @@ public sealed class EvaluationTests : IDisposable
 
     private byte[] Evaluate(params byte[][] commands)
     {
-        var evaluator = new CommandEvaluator(Options, _settings, _state.State);
+        var evaluator = new CommandEvaluator(Options, _settings, new VersionTable(Options), _state.State);
         evaluator.Begin(DateTimeOffset.UnixEpoch);
         foreach (var command in commands)
             evaluator.Run(CommandFormat.Decode(command));

@@ -79,11 +79,10 @@ public sealed class FolderTests
 
         // On a busy machine, a command may be repeated. Then only the first one changes something.
         var effective = commands.Where(command => command.Changes.Count > 0).ToList();
-        Assert.Equal("settings", Encoding.UTF8.GetString(Assert.Single(effective[0].Changes).Key.Span));
-        var applies = effective.SkipWhile(command => command.Table == SettingsTable.TableName).ToList();
+        Assert.Equal(["settings", "versions"], effective[..2].Select(command => Encoding.UTF8.GetString(Assert.Single(command.Changes).Key.Span)).Order());
+        var applies = effective[2..];
         Assert.Equal(keys, applies.Select(command => Encoding.UTF8.GetString(Assert.Single(command.Changes).Key.Span)));
-        var first = effective.Count - applies.Count + 1;
-        Assert.Equal(Enumerable.Range(first, 150), applies.Select(command => (int)command.Sequence));
+        Assert.Equal(Enumerable.Range(3, 150), applies.Select(command => (int)command.Sequence));
         Assert.Equal(200_000, applies[10].Changes[0].Bytes);
         Assert.All(applies, command => Assert.Equal(("applied", "kv"), (command.Result, command.Table)));
         Assert.Equal([5L, 6L], RaftGroupFolder.ReadLog(member.Folder, "default", 5, 6).Select(entry => entry.Index));

@@ -1,6 +1,6 @@
 namespace Orleans.Replication.Raft.Tests.Cluster;
 
-/// <summary>The first leader of a group writes its settings in the background. A test must not race with that.</summary>
+/// <summary>The first leader of a group writes its settings and its version in the background. A test must not race with that.</summary>
 internal static class FoundedCluster
 {
     /// <summary>Waits until every running member has the group's settings, and has applied its whole log.</summary>
@@ -13,6 +13,7 @@ internal static class FoundedCluster
 
     private static bool IsFounded(GroupReplica replica) =>
         replica.State.Get([.. StateKeys.Table(SettingsTable.TableName), .. SettingsTable.RecordKey]) is not null
+        && (replica.Upgrading.IsCompleted || replica.Versions.Obstacles.Count > 0)
         && replica.Proposer.Waiting.Commands == 0
         && replica.Engine.AppliedIndex == replica.Engine.LastIndex;
 }

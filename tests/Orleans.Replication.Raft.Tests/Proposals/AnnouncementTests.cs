@@ -22,7 +22,9 @@ public sealed class AnnouncementTests : IAsyncDisposable
 
     public AnnouncementTests()
     {
-        _queue = new ProposalQueue(Options, (IConsensusEngine)(object)_engine, () => new CommandEvaluator(Options, new SettingsTable(), _state.State), _time.GetUtcNow, _common, _time, NullLogger.Instance);
+        _queue = new ProposalQueue(
+            Options, (IConsensusEngine)(object)_engine, () => new CommandEvaluator(Options, new SettingsTable(), new(Options), _state.State),
+            _time.GetUtcNow, _common, _time, NullLogger.Instance);
         _queue.Start();
     }
 

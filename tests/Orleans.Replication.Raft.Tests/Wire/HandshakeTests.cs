@@ -74,6 +74,8 @@ public sealed class HandshakeTests
     [InlineData("incarnation", "'member-2' has incarnation 'other' of group 'default'")]
     [InlineData("epoch", "the group folder of 'member-2' is an older copy")]
     [InlineData("purpose", "this version does not support this kind of channel")]
+    [InlineData("older", "'member-2' speaks cluster versions up to 2, but the cluster has risen to version")]
+    [InlineData("newer", "the receiving member speaks cluster versions up to")]
     [InlineData("missing", "the channel is closed")]
     public async Task An_invalid_channel_is_refused_and_the_other_channels_of_its_connection_continue(string wrong, string reason)
     {
@@ -84,6 +86,8 @@ public sealed class HandshakeTests
         request.Open.Group = wrong == "group" ? "other" : "default";
         request.Open.Epochs = wrong == "epoch" ? new() { Sender = new() { Number = 99 } } : null;
         request.Open.Purpose = wrong == "purpose" ? (Purpose)99 : Purpose.Election;
+        request.Open.Speaks = wrong == "older" ? 0u : ClusterVersions.Newest;
+        request.Open.ClusterVersion = wrong == "newer" ? ClusterVersions.Newest + 1u : 0;
         request.Open = wrong == "missing" ? null : request.Open;
 
         await using var connection = await DialAsync(cluster, "member-2", "raft");
@@ -196,6 +200,7 @@ public sealed class HandshakeTests
     private static async Task<TestCluster> StartWithoutMember2Async()
     {
         var cluster = await TestCluster.StartAsync(3);
+        await Versions.ClusterVersionTests.WaitForVersionAsync(cluster, ClusterVersions.Newest);
         await cluster.Members[1].StopAsync();
         return cluster;
     }
@@ -205,13 +210,13 @@ public sealed class HandshakeTests
     {
         Id = 7,
         Channel = (ulong)long.MaxValue + channel,
-        Open = opens ? new() { Group = "default", Purpose = Purpose.Group, Incarnation = Incarnation.Unknown } : null,
+        Open = opens ? new() { Group = "default", Purpose = Purpose.Group, Incarnation = Incarnation.Unknown, Speaks = ClusterVersions.Newest } : null,
         Group = new() { Status = new() },
     };
 
     private static ChannelRequest Heartbeat(uint channel, string incarnation) => new(Status(channel))
     {
-        Open = new() { Group = "default", Purpose = Purpose.Election, Incarnation = incarnation },
+        Open = new() { Group = "default", Purpose = Purpose.Election, Incarnation = incarnation, Speaks = ClusterVersions.Newest },
         Raft = new() { Append = new() { Term = 1000 } },
     };
 

@@ -1,0 +1,185 @@
+using System.Threading.Channels;
+using Microsoft.Extensions.Logging;
+
+namespace Orleans.Replication.Raft;
+
+/// <summary>
+/// Raises the cluster version of a group (SAFETY 15). While the version is behind this software, each member regularly
+/// asks the others which versions they speak. When all speak the newest one, the leader raises the version: at once in
+/// a new group, and otherwise after <see cref="RaftOptions.UpgradeHoldTime"/>. After the rise, each member marks its
+/// folder, so that older software refuses it.
+/// </summary>
+/// <param name="isNew">True if this member founds the group now, so that there is no release to go back to.</param>
+/// <param name="markFolder">Writes a version to the folders of this member.</param>
+internal sealed partial class VersionKeeper(
+    RaftGroupOptions options, VersionTable table, IConsensusEngine engine, GroupPeers peers, Proposer proposer,
+    Func<bool> isNew, Action<int> markFolder, ILogger logger, TimeProvider time)
+{
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
+    private readonly Channel<bool> _news = Channel.CreateBounded<bool>(
+        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
+
+    private readonly UpgradeHold _hold = new(time);
+    private volatile IReadOnlyList<VersionReport> _reports = [];
+    private bool _hasSeenOlder;
+    private bool _hasLoggedHold;
+
+    public VersionTable Table => table;
+
+    /// <inheritdoc cref="UpgradeHold.Held"/>
+    public TimeSpan? Held => _hold.Held;
+
+    /// <summary>The processes that kept the version from rising when they were last asked.</summary>
+    public IReadOnlyList<VersionReport> Obstacles => IsBehind ? FindObstacles(_reports) : [];
+
+    private bool IsBehind => table.Current < options.NewestVersion;
+
+    private bool Leads => !engine.Leadership.IsCancellationRequested;
+
+    /// <summary>Runs until the version is the newest one and the folder is marked, or until the token is cancelled.</summary>
+    public async Task RunAsync(CancellationToken cancellationToken)
+    {
+        table.Changed += Wake;
+        engine.LeadershipChanged += Wake;
+        try
+        {
+            for (var isDue = false; !await TryStepAsync(isDue, cancellationToken).ConfigureAwait(false);)
+                isDue = await WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            table.Changed -= Wake;
+            engine.LeadershipChanged -= Wake;
+        }
+    }
+
+    /// <inheritdoc cref="RaftGroup.RaiseClusterVersionAsync(CancellationToken)"/>
+    /// <param name="membersOnly">True ignores <see cref="RaftGroupOptions.OtherProcesses"/>.</param>
+    public async Task<int> RaiseAsync(bool membersOnly, CancellationToken cancellationToken)
+    {
+        if (options.FollowedVersion is { } followed)
+            return await ProposeAsync(followed(), cancellationToken).ConfigureAwait(false);
+        if (IsBehind && FindObstacles(await AskAllAsync(membersOnly, cancellationToken).ConfigureAwait(false)) is [_, ..] obstacles)
+        {
+            var reasons = obstacles.Select(process =>
+                process.Speaks is { } speaks ? $"{process.Name} speaks versions up to {speaks}" : $"{process.Name} does not answer");
+            throw new GroupUnavailableException(
+                $"The cluster version stays {table.Current}: {string.Join("; ", reasons)}. "
+                + "Nothing was changed. Update, start or remove each of them, then retry.");
+        }
+
+        return await ProposeAsync(options.NewestVersion, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <returns>True if there is nothing more to do.</returns>
+    private async Task<bool> TryStepAsync(bool isDue, CancellationToken cancellationToken)
+    {
+        try
+        {
+            if (IsBehind && engine.IsAdmitted && (isDue || Leads))
+                await RaiseIfReadyAsync(cancellationToken).ConfigureAwait(false);
+            var version = table.Current;
+            if (version > ClusterVersions.Unstated)
+            {
+                // The timers of all groups share a thread, which must not wait for the disk.
+                await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+                markFolder(version);
+            }
+
+            return version == options.NewestVersion;
+        }
+        catch (Exception e) when (!cancellationToken.IsCancellationRequested)
+        {
+            LogRetry(e, options.Name);
+            return false;
+        }
+    }
+
+    private async Task RaiseIfReadyAsync(CancellationToken cancellationToken)
+    {
+        if (options.FollowedVersion is { } followed)
+        {
+            if (Leads)
+                await ProposeAsync(followed(), cancellationToken).ConfigureAwait(false);
+            return;
+        }
+
+        var mayRiseAtOnce = !_hasSeenOlder && isNew();
+        var reports = _reports = await AskAllAsync(membersOnly: mayRiseAtOnce, cancellationToken).ConfigureAwait(false);
+        _hasSeenOlder |= reports.Any(report => report.Speaks < options.NewestVersion);
+        _hold.Observe(reports, options.NewestVersion);
+        if (FindObstacles(reports).Count > 0 || !Leads)
+            return;
+        if (mayRiseAtOnce || (options.UpgradeHoldTime != Timeout.InfiniteTimeSpan && Held >= options.UpgradeHoldTime))
+        {
+            await ProposeAsync(options.NewestVersion, cancellationToken).ConfigureAwait(false);
+        }
+        else if (!_hasLoggedHold)
+        {
+            _hasLoggedHold = true;
+            LogHolding(options.Name, options.NewestVersion, table.Current, options.UpgradeHoldTime);
+        }
+    }
+
+    private async Task<int> ProposeAsync(int version, CancellationToken cancellationToken)
+    {
+        if (version <= table.Current)
+            return table.Current;
+        var result = await proposer.ProposeAsync(VersionTable.Raise(version), cancellationToken).ConfigureAwait(false);
+        if (result.Status != CommandStatus.Ok)
+            throw new GroupUnavailableException($"The leader does not speak cluster version {version}. Nothing was changed.");
+        LogRisen(options.FollowedVersion is null ? LogLevel.Information : LogLevel.Debug, options.Name, version);
+        return table.Current;
+    }
+
+    /// <summary>Asks all other members, learners included.</summary>
+    private async Task<IReadOnlyList<VersionReport>> AskAllAsync(bool membersOnly, CancellationToken cancellationToken)
+    {
+        var members = await Task.WhenAll(peers.Channels.Select(peer => AskAsync(peer.Value, cancellationToken))).ConfigureAwait(false);
+        return [.. members, .. membersOnly ? [] : options.OtherProcesses?.Invoke() ?? []];
+    }
+
+    private async Task<VersionReport> AskAsync(GroupChannel peer, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var request = new GroupRequest { Status = new Status() };
+            var status = await peer.CallAsync(request, options.ProposalTimeout, cancellationToken).ConfigureAwait(false);
+            if (status.Answer == Answer.Ok)
+                return new(peer.PeerId, ClusterVersions.Of(status.Speaks), TimeSpan.FromTicks(status.HeldTicks));
+        }
+        catch (PeerUnavailableException)
+        {
+            // The member may return with any release.
+        }
+
+        return new(peer.PeerId, null);
+    }
+
+    private List<VersionReport> FindObstacles(IEnumerable<VersionReport> reports) =>
+        [.. reports.Where(report => report.Speaks is null || report.Speaks < options.NewestVersion)];
+
+    /// <returns>True after the interval; false after an event.</returns>
+    private async Task<bool> WaitAsync(CancellationToken cancellationToken)
+    {
+        using var interval = new CancellationTokenSource(Interval, time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(interval.Token, cancellationToken);
+        await ((Task)_news.Reader.ReadAsync(either.Token).AsTask()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        cancellationToken.ThrowIfCancellationRequested();
+        return interval.IsCancellationRequested;
+    }
+
+    private void Wake() => _news.Writer.TryWrite(true);
+
+    [LoggerMessage(Level = LogLevel.Information, Message =
+        "All members of group '{Group}' speak cluster version {Newest}. The version stays {Current}, and going back works, "
+        + "until UpgradeHoldTime ({HoldTime}) has passed, or until 'orleans-replication raise-version'.")]
+    private partial void LogHolding(string group, int newest, int current, TimeSpan holdTime);
+
+    [LoggerMessage(Message = "Group '{Group}' has cluster version {Version} now. Releases that do not speak it are refused.")]
+    private partial void LogRisen(LogLevel level, string group, int version);
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "The cluster version of group '{Group}' could not be checked or stored. Trying again.")]
+    private partial void LogRetry(Exception exception, string group);
+}
