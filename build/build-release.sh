@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds an earlier commit once, outside this checkout, and prints the folder of the build.
 #   build/build-release.sh COMMIT
-# FOLDER/source has the sources, with the projects of src/ and samples/KeyValue built in Release.
+# FOLDER/source has the sources, with the projects of src/ and the silos of the drills built in Release.
 # FOLDER/feed has the packages. Their version is 0.0.0-rCOMMIT, so NuGet's cache never mixes them up with others.
 # The exit code is 3 if this clone does not have the commit.
 set -euo pipefail
@@ -26,7 +26,7 @@ if [ ! -e "$folder/built" ]; then
   (
     cd "$folder/source"
     dotnet new sln --name Release --format slnx > /dev/null
-    dotnet sln Release.slnx add src/*/*.csproj samples/KeyValue/*.csproj > /dev/null
+    dotnet sln Release.slnx add src/*/*.csproj samples/KeyValue/*.csproj tests/*.Nemesis.Silo/*.csproj > /dev/null
     dotnet build Release.slnx "${options[@]}"
     dotnet pack Release.slnx "${options[@]}" --no-restore --output "$folder/feed" -p:WarnOnPackingNonPackableProject=false
   ) >&2

@@ -45,12 +45,11 @@ trap 'rm -rf "$logs"' EXIT
 run() {
   local project="$1" name status=0
   name="$(basename "$project" .csproj)"
-  # What needs a second build is the business of build/mixed.sh, and no skipped test here.
-  local left_out=("Needs=an earlier build")
-  [ "$drills" = yes ] || left_out+=("Takes=long")
+  local left_out="Takes=long"
+  [ "$drills" = no ] || left_out="Takes=nothing"
   # Most tests wait most of the time, for elections and time limits. So more of them run at a time than there are cores.
   # A run in which no test ends for ten minutes is stopped, and names the tests that did not end.
-  dotnet test --project "$project" --configuration "$configuration" --no-build --no-ansi --no-progress --filter-not-trait "${left_out[@]}" --max-threads 2.0x \
+  dotnet test --project "$project" --configuration "$configuration" --no-build --no-ansi --no-progress --filter-not-trait "$left_out" --max-threads 2.0x \
     --hangdump --hangdump-type None --hangdump-timeout 10m --results-directory "$logs/$name.results" > "$logs/$name" 2>&1 || status=$?
   echo "$status" > "$logs/$name.status"
   printf '\n== %s\n%s\n' "$name" "$(cat "$logs/$name")"

@@ -20,6 +20,8 @@ jobs:
       CI: true
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # The tests build the releases from their commits.
       - uses: actions/setup-dotnet@v4
         with:
           global-json-file: global.json

@@ -21,11 +21,21 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
     /// <summary>The limit for each wait. It is long enough for a slow machine.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromMinutes(5);
 
+    /// <summary>The silo of this build.</summary>
+    public static readonly string CurrentBuild = Path.Combine(AppContext.BaseDirectory, "Orleans.Replication.Nemesis.Silo.dll");
+
     private const string Set = "orders";
     private const string Token = "what the operators of this test share";
 
     /// <summary>The time without a change after which the moves have ended. The silos look for the next move every second.</summary>
     private static readonly TimeSpan Quiet = TimeSpan.FromSeconds(5);
+
+    private static readonly string[] LongTimeouts =
+    [
+        "--Orleans:Replication:MinElectionTimeout", "00:00:03",
+        "--Orleans:Replication:MaxElectionTimeout", "00:00:07",
+        "--Orleans:Replication:AppendTimeout", "00:00:05",
+    ];
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("orleans-replication-shards-");
     private readonly List<KeyValueSilo> _all = [];
@@ -36,6 +46,12 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
 
     /// <summary>The time after which the replicas of a silo that is down are replaced.</summary>
     public TimeSpan GracePeriod { get; init; } = TimeSpan.FromSeconds(15);
+
+    /// <summary>The program that new silos run.</summary>
+    public string Program { get; init; } = CurrentBuild;
+
+    /// <summary>True keeps the default election timeouts. That is enough for three silos.</summary>
+    public bool HasDefaultTimeouts { get; init; }
 
     /// <summary>Set at the end of a successful drill. Otherwise, the data and the logs are kept.</summary>
     public bool IsDone { get; set; }
@@ -100,7 +116,14 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
 
     /// <summary>Runs a command of the operators' tool against a running silo.</summary>
     public async Task<ToolRun> AskAsync(KeyValueSilo silo, string[] command, CancellationToken cancellationToken) =>
-        await ToolRun.StartAsync(Token, [.. command, "--at", $"{silo.Address}/p2p/{await Keygen.RunAsync(this[silo.Name], cancellationToken)}"], network?.Name(_all.IndexOf(silo)));
+        await AskAsync(silo, command, tool: null, cancellationToken);
+
+    /// <summary>Runs a command of another build of the tool.</summary>
+    public async Task<ToolRun> AskAsync(KeyValueSilo silo, string[] command, string? tool, CancellationToken cancellationToken)
+    {
+        var address = $"{silo.Address}/p2p/{await Keygen.RunAsync(this[silo.Name], cancellationToken)}";
+        return await ToolRun.StartAsync(Token, [.. command, "--at", address], network?.Name(_all.IndexOf(silo)), tool);
+    }
 
     /// <summary>Asks all silos for their status. Null for a silo that does not answer.</summary>
     public Task<SiloStatus?[]> LookAsync(CancellationToken cancellationToken) => Task.WhenAll(Silos.Select(silo => silo.Client.GetStatusAsync(cancellationToken)));
@@ -201,9 +224,7 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
                 "--Orleans:Replication:Discovery", _names,
                 "--Orleans:Replication:ClusterSecret", "what the silos of this test share",
                 "--Orleans:Replication:AdminToken", Token,
-                "--Orleans:Replication:MinElectionTimeout", "00:00:03",
-                "--Orleans:Replication:MaxElectionTimeout", "00:00:07",
-                "--Orleans:Replication:AppendTimeout", "00:00:05",
+                .. HasDefaultTimeouts ? [] : LongTimeouts,
                 "--Orleans:Replication:DeadVoterGracePeriod", $"{GracePeriod}",
                 $"--Orleans:Replication:Shards:{Set}:Count", $"{count}",
                 $"--Orleans:Replication:Shards:{Set}:Replicas", $"{Replicas}",
@@ -213,7 +234,7 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
             host: network is null ? null : new NetworkHost(network.Name(index), address))
         {
             Address = listen,
-            Program = Path.Combine(AppContext.BaseDirectory, "Orleans.Replication.Nemesis.Silo.dll"),
+            Program = Program,
         };
     }
 }

@@ -21,10 +21,10 @@ internal sealed record ToolRun(int ExitCode, string Output, string Errors)
 
     public static Task<ToolRun> StartAsync(params string[] arguments) => StartAsync(null, arguments);
 
-    public static async Task<ToolRun> StartAsync(string? token, string[] arguments, string? networkNamespace = null)
+    public static async Task<ToolRun> StartAsync(string? token, string[] arguments, string? networkNamespace = null, string? program = null)
     {
         var cancellationToken = TestContext.Current.CancellationToken;
-        string[] command = [.. networkNamespace is null ? (string[])[] : ["ip", "netns", "exec", networkNamespace], "dotnet", Program, .. arguments];
+        string[] command = [.. networkNamespace is null ? (string[])[] : ["ip", "netns", "exec", networkNamespace], "dotnet", program ?? Program, .. arguments];
         var start = new ProcessStartInfo(command[0], command[1..])
         {
             RedirectStandardOutput = true,

@@ -5,10 +5,7 @@ using Orleans.Replication.Nemesis.Workloads;
 
 namespace Orleans.Replication.Nemesis.Versions;
 
-/// <summary>
-/// An earlier build of this software as a peer of this one (SAFETY 3: two versions of the software at once). A test run has no second build: <c>build/mixed.sh</c> makes one, says where
-/// it is, and runs this.
-/// </summary>
+/// <summary>Silos of the last release and of this build lead, follow and repair each other (SAFETY 15).</summary>
 public sealed class EarlierVersionTests : IAsyncDisposable
 {
     private readonly ITestOutputHelper _output;
@@ -29,13 +26,12 @@ public sealed class EarlierVersionTests : IAsyncDisposable
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
-    [Fact(Explicit = true)]
-    [Trait("Needs", "an earlier build")]
+    [Fact]
     public async Task Silos_of_an_earlier_build_can_be_upgraded_one_after_the_other()
     {
-        Assert.True(File.Exists(NemesisSettings.EarlierBuild), $"There is no earlier build at '{NemesisSettings.EarlierBuild}': run build/mixed.sh.");
+        var earlier = await EarlierBuild.GetAsync(Cancelled);
         _pauses.Begin("all earlier");
-        _cluster = await KeyValueCluster.StartAsync(program: NemesisSettings.EarlierBuild, cancellationToken: Cancelled);
+        _cluster = await KeyValueCluster.StartAsync(program: earlier.KeyValue, cancellationToken: Cancelled);
         var (last, first, second) = (Cluster.Silos[0], Cluster.Silos[1], Cluster.Silos[2]);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
         var load = Task.WhenAll(

@@ -1,0 +1,39 @@
+using System.Diagnostics;
+
+namespace Orleans.Replication.Nemesis.Versions;
+
+/// <summary>The real build of the last release, or of <see cref="NemesisSettings.EarlierCommit"/>.</summary>
+internal sealed class EarlierBuild(string folder)
+{
+    private const int NoSuchCommit = 3;
+
+    private static readonly string Root = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "..", "..", "..", "..", ".."));
+
+    public string KeyValue => Output("samples/KeyValue", "KeyValue.dll");
+
+    public string Silo => Output("tests/Orleans.Replication.Nemesis.Silo", "Orleans.Replication.Nemesis.Silo.dll");
+
+    public string Tool => Output("src/Orleans.Replication.Cli", "orleans-replication.dll");
+
+    /// <summary>Builds the commit, unless that was done before. Skips the test if this clone lacks the commit.</summary>
+    public static async Task<EarlierBuild> GetAsync(CancellationToken cancellationToken)
+    {
+        var commit = NemesisSettings.EarlierCommit ?? File.ReadLines(Path.Combine(Root, "build", "releases.txt")).Last().Split(' ')[0];
+        using var script = Process.Start(new ProcessStartInfo("bash", [Path.Combine(Root, "build", "build-release.sh"), commit])
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+
+            // A build server would keep the output open after the script has ended.
+            Environment = { ["MSBUILDDISABLENODEREUSE"] = "1", ["UseSharedCompilation"] = "false" },
+        })!;
+        var errors = script.StandardError.ReadToEndAsync(cancellationToken);
+        var folder = await script.StandardOutput.ReadToEndAsync(cancellationToken);
+        await script.WaitForExitAsync(cancellationToken);
+        Assert.SkipWhen(script.ExitCode == NoSuchCommit, await errors);
+        Assert.True(script.ExitCode == 0, $"{commit} could not be built: {await errors}");
+        return new(folder.Trim());
+    }
+
+    private string Output(string project, string file) => Path.Combine(folder, "source", project, "bin", "Release", "net10.0", file);
+}

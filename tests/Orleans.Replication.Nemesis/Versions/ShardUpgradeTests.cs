@@ -1,0 +1,131 @@
+using System.Text.Json;
+using Orleans.Replication.Nemesis.Processes;
+using Orleans.Replication.Nemesis.Shards;
+using Orleans.Replication.Nemesis.Workloads;
+
+namespace Orleans.Replication.Nemesis.Versions;
+
+/// <summary>A cluster of the last release, with shards and under load, is upgraded one silo at a time (SAFETY 15).</summary>
+public sealed class ShardUpgradeTests(ITestOutputHelper output)
+{
+    private const int Shards = 8;
+
+    private readonly PauseWatch _pauses = new();
+
+    private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
+
+    [Fact]
+    public async Task Silos_can_go_back_until_the_version_rises_and_no_write_is_lost()
+    {
+        var earlier = await EarlierBuild.GetAsync(Cancelled);
+        await using var cluster = new ShardedSilos(Shards)
+        {
+            Program = earlier.Silo,
+            HasDefaultTimeouts = true,
+            GracePeriod = TimeSpan.FromMinutes(10),
+        };
+        await cluster.AddAsync(3, Cancelled);
+        await cluster.WaitUntilSettledAsync(Cancelled);
+        _pauses.Begin("all earlier");
+        var writes = new UniqueWrites("upgrade", _pauses);
+        var counters = Enumerable.Range(0, Shards).Select(i => new Increments($"counter-{i}", _pauses, TimeSpan.FromMilliseconds(50))).ToArray();
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
+        var load = Task.WhenAll(counters
+            .Select((counter, i) => counter.RunAsync(cluster.Silos, clients: 1, stop.Token, first: i))
+            .Append(writes.RunAsync(cluster.Silos, writers: 2, stop.Token)));
+        var silos = cluster.Silos.ToArray();
+
+        await ReplaceAsync("upgrade", silos[..2], ShardedSilos.CurrentBuild);
+        var refused = await cluster.AskAsync(silos[0], ["raise-version"], Cancelled);
+        Assert.Contains("speaks versions up to", refused.Errors, StringComparison.Ordinal);
+        await ReplaceAsync("upgrade", silos[2..], ShardedSilos.CurrentBuild);
+        var held = await ReadVersionAsync(cluster, silos[0]);
+        Assert.True(held.Current < held.Speaks, "The version has risen by itself.");
+        (await cluster.AskAsync(silos[0], ["backup", cluster["held.backup"]], earlier.Tool, Cancelled)).Done();
+
+        await ReplaceAsync("going back", silos, earlier.Silo);
+        await ReplaceAsync("second upgrade", silos, ShardedSilos.CurrentBuild);
+        _pauses.Begin("rise");
+        await Eventually.HoldsAsync(
+            async token => (await cluster.AskAsync(silos[1], ["raise-version"], token)).ExitCode == 0, "the version to rise", Cancelled);
+        Assert.Equal((held.Speaks, held.Speaks), await ReadVersionAsync(cluster, silos[2]));
+        await writes.WaitForAsync(writes.AcknowledgedCount + 100, Cancelled);
+        await stop.CancelAsync();
+        await load;
+
+        await AssertEarlierIsRefusedAsync(cluster, silos[2], earlier);
+        var lost = await writes.FindLostAsync(cluster.Silos, Cancelled);
+        await ReportAsync(writes.AcknowledgedCount + counters.Sum(counter => counter.AcknowledgedCount), lost.Count);
+        Assert.True(lost.Count == 0, $"{lost.Count} acknowledged writes are lost, among them: {string.Join(", ", lost.Take(10))}");
+        foreach (var counter in counters)
+            await counter.AssertAppliedExactlyOnceAsync(cluster.Silos, Cancelled);
+        cluster.IsDone = true;
+
+        async Task ReplaceAsync(string phase, KeyValueSilo[] some, string program)
+        {
+            _pauses.Begin(phase);
+            foreach (var silo in some)
+            {
+                await silo.StopAsync(Cancelled);
+                silo.Program = program;
+                await cluster.HealAsync(Cancelled);
+                await writes.WaitForAsync(writes.AcknowledgedCount + 100, Cancelled);
+            }
+        }
+    }
+
+    /// <summary>After the rise, the earlier release gets a reason: as a tool, on its former folder, and on an empty one.</summary>
+    private static async Task AssertEarlierIsRefusedAsync(ShardedSilos cluster, KeyValueSilo silo, EarlierBuild earlier)
+    {
+        const string Reason = "the cluster has risen to version";
+        var backup = await cluster.AskAsync(silo, ["backup", cluster["risen.backup"]], earlier.Tool, Cancelled);
+        Assert.Contains(Reason, backup.Errors, StringComparison.Ordinal);
+
+        var (data, log) = (cluster[silo.Name], cluster[$"{silo.Name}.log"]);
+        await Eventually.HoldsAsync(() => File.Exists(Path.Combine(data, "format")), "the folder to have a version", Cancelled);
+        await silo.StopAsync(Cancelled);
+        silo.Program = earlier.Silo;
+        await silo.StartAsync();
+        await Eventually.HoldsAsync(() => !silo.IsRunning && Logged("start a newer release"), "the earlier release to refuse the folder", Cancelled);
+
+        Directory.Move(data, data + "-kept");
+        Directory.CreateDirectory(data);
+        File.Copy(Path.Combine(data + "-kept", "identity.key"), Path.Combine(data, "identity.key"));
+        await silo.StartAsync();
+        await Eventually.HoldsAsync(() => Logged(Reason, after: "start a newer release"), "the earlier release to log the refusal", Cancelled);
+        silo.Kill();
+        await Eventually.HoldsAsync(() => !silo.IsRunning, $"{silo} to end", Cancelled);
+
+        Directory.Delete(data, recursive: true);
+        Directory.Move(data + "-kept", data);
+        silo.Program = ShardedSilos.CurrentBuild;
+        await cluster.HealAsync(Cancelled);
+
+        bool Logged(string text, string after = "")
+        {
+            using var reader = new StreamReader(new FileStream(log, FileMode.Open, FileAccess.Read, FileShare.ReadWrite));
+            var all = reader.ReadToEnd();
+            return all.IndexOf(text, Math.Max(0, all.IndexOf(after, StringComparison.Ordinal)), StringComparison.Ordinal) >= 0;
+        }
+    }
+
+    private static async Task<(int Current, int Speaks)> ReadVersionAsync(ShardedSilos cluster, KeyValueSilo silo)
+    {
+        var version = (await cluster.AskAsync(silo, ["status", "--json"], Cancelled)).Done().Json.GetProperty("clusterVersion");
+        return (version.GetProperty("current").GetInt32(), version.GetProperty("speaks").GetInt32());
+    }
+
+    private async Task ReportAsync(long acknowledged, int lost)
+    {
+        var json = JsonSerializer.Serialize(new
+        {
+            drill = "shard upgrade",
+            acknowledged,
+            lost,
+            longestPauseMs = _pauses.Pauses.ToDictionary(phase => phase.Phase, phase => Math.Round(phase.Pause.TotalMilliseconds)),
+            longestPauseOfOneClientMs = Math.Round(_pauses.LongestOfOneClient.TotalMilliseconds),
+        });
+        output.WriteLine(json);
+        await Console.Out.WriteLineAsync(json);
+    }
+}
