@@ -56,13 +56,13 @@ internal sealed class BackupCommand : RemoteCommand
             await using (file.ConfigureAwait(false))
             {
                 await client.AskAsync(request, group, file, cancellationToken).ConfigureAwait(false);
-                file.Flush(flushToDisk: true);
+                DiskFlush.File(file);
             }
 
             verified = await RaftBackup.VerifyAsync(unfinished, Path.GetDirectoryName(path), cancellationToken).ConfigureAwait(false);
             if (!verified.IsWhole)
                 throw new AdminException(ExitCodes.Damaged, $"The received backup is damaged, and was deleted: {string.Join(' ', verified.Problems)}");
-            File.Move(unfinished, path, overwrite: false);
+            DurableFile.Publish(unfinished, path);
         }
         finally
         {

@@ -97,7 +97,7 @@ internal static class IdentityFile
             CreateDirectory(directory, OwnerOnly | UnixFileMode.UserExecute);
             Write(temporary);
             Publish(temporary, full);
-            FileSystemCalls.FlushDirectory(directory);
+            DiskFlush.Folder(directory);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
@@ -123,7 +123,7 @@ internal static class IdentityFile
             Directory.CreateDirectory(directory);
         else
             Directory.CreateDirectory(directory, mode);
-        FileSystemCalls.FlushDirectory(parent);
+        DiskFlush.Folder(parent);
     }
 
     /// <summary>Links the finished key to its final name. When another process was first, its key is kept.</summary>
@@ -152,9 +152,21 @@ internal static class IdentityFile
         var bytes = identity.ToProtobuf();
         try
         {
-            using var file = new FileStream(path, options);
-            file.Write(bytes);
-            file.Flush(flushToDisk: true);
+            var file = new FileStream(path, options);
+            try
+            {
+                using (file)
+                {
+                    file.Write(bytes);
+                    DiskFlush.File(file);
+                }
+            }
+            catch (IOException)
+            {
+                // The key may not be on disk. It must not be used, now or after a restart.
+                File.Delete(path);
+                throw;
+            }
         }
         finally
         {
@@ -180,7 +192,6 @@ public sealed class IdentityFileException : Libp2pException
 /// <summary>System calls for durable files that .NET does not offer.</summary>
 internal static partial class FileSystemCalls
 {
-    private const int ReadOnly = 0;
     private const int AlreadyExists = 17; // EEXIST, the same value on Linux and macOS.
 
     /// <summary>
@@ -199,36 +210,6 @@ internal static partial class FileSystemCalls
         return Marshal.GetLastPInvokeError() == AlreadyExists ? false : null;
     }
 
-    /// <summary>Syncs the entries of a directory to disk. Otherwise a new file may be lost after a power failure.</summary>
-    /// <exception cref="IOException">The directory could not be opened or synced.</exception>
-    internal static void FlushDirectory(string directory)
-    {
-        if (OperatingSystem.IsWindows())
-            return; // Windows cannot flush directories; NTFS journals its metadata.
-
-        var descriptor = Open(directory, ReadOnly);
-        if (descriptor < 0)
-            throw new IOException($"Cannot open the directory '{directory}' to sync it: error {Marshal.GetLastPInvokeError()}.");
-        try
-        {
-            if (Fsync(descriptor) != 0)
-                throw new IOException($"Cannot sync the directory '{directory}': error {Marshal.GetLastPInvokeError()}.");
-        }
-        finally
-        {
-            _ = Close(descriptor);
-        }
-    }
-
     [LibraryImport("libc", EntryPoint = "link", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Link(string existing, string name);
-
-    [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
-    private static partial int Open(string path, int flags);
-
-    [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
-    private static partial int Fsync(int descriptor);
-
-    [LibraryImport("libc", EntryPoint = "close", SetLastError = true)]
-    private static partial int Close(int descriptor);
 }

@@ -40,11 +40,10 @@ internal static class BackupFile
             await using (file.ConfigureAwait(false))
             {
                 info = await write(file).ConfigureAwait(false);
-                file.Flush(flushToDisk: true);
+                DiskFlush.File(file);
             }
 
-            File.Move(unfinished, path, overwrite: false);
-            DurableFile.SyncFolder(Path.GetDirectoryName(Path.GetFullPath(path))!);
+            DurableFile.Publish(unfinished, path);
             return info;
         }
         catch

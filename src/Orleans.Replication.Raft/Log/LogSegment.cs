@@ -1,7 +1,6 @@
 using System.Buffers.Binary;
 using System.Globalization;
 using System.IO.Hashing;
-using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 
 namespace Orleans.Replication.Raft;
@@ -208,19 +207,8 @@ internal sealed class LogDisk(string folder) : ILogDisk
 
         public void Write(ReadOnlySpan<byte> source, long offset) => RandomAccess.Write(_file, source, offset);
 
-        /// <summary>On Linux, uses fdatasync, which does not flush the file's timestamps. Flushing them would need a second write, to the journal of the file system.</summary>
-        public void Flush()
-        {
-            if (!OperatingSystem.IsLinux())
-                RandomAccess.FlushToDisk(_file);
-            else if (FDataSync(_file) != 0)
-                throw new IOException($"fdatasync of '{path}' failed: {Marshal.GetLastPInvokeErrorMessage()}.");
-        }
+        public void Flush() => DiskFlush.Content(_file, path);
 
         public void Dispose() => _file.Dispose();
-
-        [DllImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
-        [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
-        private static extern int FDataSync(SafeFileHandle file);
     }
 }

@@ -148,7 +148,18 @@ internal sealed class ArrivingSnapshot : IDisposable
             return $"after this part, the checksum of '{announced.Name}' is wrong, so the whole file must be sent again";
         }
 
-        _file?.Flush(flushToDisk: true);
+        try
+        {
+            DiskFlush.File(_file!);
+        }
+        catch (IOException)
+        {
+            // A second flush would prove nothing (SAFETY 9). The whole file must be sent again.
+            CloseFile();
+            File.Delete(PathOf(announced));
+            throw;
+        }
+
         CloseFile();
         _complete[announced.Name] = new SnapshotPart(announced.Name, announced.Length, checksum);
         FindMissing();
@@ -176,7 +187,7 @@ internal sealed class ArrivingSnapshot : IDisposable
             if (file.Length > 0)
                 return;
             using (var empty = new FileStream(PathOf(file), FileMode.Create, FileAccess.Write, FileShare.None))
-                empty.Flush(flushToDisk: true);
+                DiskFlush.File(empty);
             _complete[file.Name] = new SnapshotPart(file.Name, 0, new XxHash3().GetCurrentHashAsUInt64());
         }
     }

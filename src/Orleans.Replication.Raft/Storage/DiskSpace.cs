@@ -247,7 +247,7 @@ internal static class DiskProbe
             using (var file = new FileStream(path, FileMode.Create, FileAccess.Write, FileShare.None, bufferSize: 0, FileOptions.DeleteOnClose))
             {
                 file.Write(new byte[bytes]);
-                file.Flush(flushToDisk: true);
+                DiskFlush.File(file);
             }
 
             return null;

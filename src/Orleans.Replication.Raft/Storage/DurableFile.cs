@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
-using Microsoft.Win32.SafeHandles;
 
 namespace Orleans.Replication.Raft;
 
@@ -17,7 +16,7 @@ internal static class DurableFile
         using (var file = PrivateFile.Create(temporary))
         {
             file.Write(content);
-            file.Flush(flushToDisk: true);
+            DiskFlush.File(file);
         }
 
         File.Move(temporary, path, overwrite: true);
@@ -62,41 +61,32 @@ internal static class DurableFile
     public static void SyncFile(string path)
     {
         using var file = new FileStream(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
-        file.Flush(flushToDisk: true);
+        DiskFlush.File(file);
     }
 
     /// <summary>Flushes the names in a folder. Does nothing on Windows, which has no such function and does not need it.</summary>
-    public static void SyncFolder(string path)
-    {
-        if (OperatingSystem.IsWindows())
-            return;
-        using var folder = OpenFolder(path);
-        if (FSync(folder) != 0)
-            throw new IOException($"fsync of folder '{path}' failed: error {Marshal.GetLastPInvokeError()}.");
-    }
+    public static void SyncFolder(string path) => DiskFlush.Folder(path);
 
-    private static SafeFileHandle OpenFolder(string path)
+    /// <summary>Gives a flushed file a name that does not exist yet. If the name cannot be flushed, deletes the file.</summary>
+    public static void Publish(string source, string target)
     {
-        const int ReadOnly = 0;
-        var handle = Open(path, ReadOnly);
-        return handle >= 0
-            ? new SafeFileHandle(handle, ownsHandle: true)
-            : throw new IOException($"Folder '{path}' cannot be opened: error {Marshal.GetLastPInvokeError()}.");
+        File.Move(source, target, overwrite: false);
+        try
+        {
+            SyncFolder(Path.GetDirectoryName(Path.GetFullPath(target))!);
+        }
+        catch (IOException)
+        {
+            File.Delete(target);
+            throw;
+        }
     }
 
     private static bool TryLink(string source, string target) => !OperatingSystem.IsWindows() && Link(source, target) == 0;
 
-    [DllImport("libc", EntryPoint = "open", SetLastError = true, CharSet = CharSet.Ansi, BestFitMapping = false, ThrowOnUnmappableChar = true)]
-    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
-    private static extern int Open(string path, int flags);
-
     [DllImport("libc", EntryPoint = "link", SetLastError = true, CharSet = CharSet.Ansi, BestFitMapping = false, ThrowOnUnmappableChar = true)]
     [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
     private static extern int Link(string source, string target);
-
-    [DllImport("libc", EntryPoint = "fsync", SetLastError = true)]
-    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
-    private static extern int FSync(SafeFileHandle handle);
 }
 
 /// <summary>
