@@ -6,7 +6,7 @@ var root = new RootCommand(
     Manages the replication groups of Orleans.Replication.
 
     Commands for a running silo, over the network (--at): status, members, shards, settings, raise-version, transfer, snapshot, backup.
-    Commands for local files, while the silo is stopped: keygen, verify, restore, migrate, log dump, recover.
+    Commands for local files, while the silo is stopped: keygen, verify, restore, migrate, log dump, recover, quarantine undo.
 
     Exit codes: 0 done; 1 not done, see the message; 2 wrong arguments; 3 damage found; 4 the silo cannot be reached or is not ready: retry.
     """)
@@ -25,6 +25,7 @@ var root = new RootCommand(
     new MigrateCommand(),
     new LogCommand(),
     new RecoverCommand(),
+    new QuarantineCommand(),
 };
 var arguments = root.Parse(args);
 var code = await arguments.InvokeAsync();

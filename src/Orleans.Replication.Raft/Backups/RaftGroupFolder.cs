@@ -80,11 +80,11 @@ public sealed record RaftRecovery(string Member, string Incarnation, IReadOnlyLi
 /// <summary>The folder of a group on a stopped member. It stays locked until this object is disposed.</summary>
 internal sealed class HeldFolder : IDisposable
 {
-    private readonly FileStream _lock;
+    private readonly FileStream? _lock;
     private readonly string _dataDirectory;
     private LogRecovery? _log;
 
-    private HeldFolder(string dataDirectory, string path, string group, FileStream @lock)
+    private HeldFolder(string dataDirectory, string path, string group, FileStream? @lock)
     {
         _dataDirectory = dataDirectory;
         Path = path;
@@ -123,6 +123,9 @@ internal sealed class HeldFolder : IDisposable
         return new HeldFolder(dataDirectory, path, group, GroupFolder.TakeLock(path));
     }
 
+    /// <summary>Returns the group's files in a quarantine folder. The lock of this folder covers them.</summary>
+    public HeldFolder Inside(string quarantine) => new(_dataDirectory, quarantine, Group, @lock: null);
+
     /// <summary>Returns the group's log records after the newest snapshot. Valid until this object is disposed.</summary>
     /// <exception cref="RaftStorageException">The log has an unknown format version.</exception>
     public GroupRecords ReadLog(MembersFile members)
@@ -136,7 +139,7 @@ internal sealed class HeldFolder : IDisposable
     public void Dispose()
     {
         _log?.Close();
-        _lock.Dispose();
+        _lock?.Dispose();
     }
 }
 

@@ -147,7 +147,7 @@ internal interface ILogFile : IDisposable
 /// <summary>The log's folder. It contains one file for each segment, named by the segment's number.</summary>
 internal sealed class LogDisk(string folder) : ILogDisk
 {
-    public IReadOnlyList<long> List() => !Directory.Exists(folder) ? [] :
+    public IReadOnlyList<long> List() => !StoredPath.Exists(folder) ? [] :
     [
         .. Directory.EnumerateFiles(folder)
             .Select(path => long.TryParse(Path.GetFileName(path), NumberStyles.None, CultureInfo.InvariantCulture, out var number) ? number : -1)

@@ -32,7 +32,7 @@ internal sealed record SnapshotManifest(
     public static SnapshotManifest? Read(string folder, string group)
     {
         var path = Path.Combine(folder, FileName);
-        if (!File.Exists(path))
+        if (!StoredPath.Exists(path))
             return null;
         SnapshotManifest? manifest;
         try
@@ -64,7 +64,7 @@ internal sealed record SnapshotManifest(
         foreach (var part in Files)
         {
             var file = new FileInfo(Path.Combine(folder, part.Name));
-            if (!SnapshotPart.IsName(part.Name) || !file.Exists || file.Length != part.Length)
+            if (!SnapshotPart.IsName(part.Name) || !StoredPath.Exists(file.FullName) || file.Length != part.Length)
                 throw RaftStorageException.Damage($"'{file.FullName}' is damaged: it has {(file.Exists ? file.Length : 0)} bytes instead of {part.Length}.");
         }
     }

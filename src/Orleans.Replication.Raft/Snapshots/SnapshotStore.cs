@@ -339,7 +339,7 @@ internal sealed class CheckpointSnapshot(string folder, long index, long term, I
     public void Verify(SnapshotPart part)
     {
         var file = new FileInfo(Path.Combine(folder, part.Name));
-        if (file.Exists && file.Length == part.Length && SnapshotChecksums.OfFile(file.FullName) == part.Checksum)
+        if (StoredPath.Exists(file.FullName) && file.Length == part.Length && SnapshotChecksums.OfFile(file.FullName) == part.Checksum)
             return;
         IsDamaged = true;
         throw RaftStorageException.Damage($"The snapshot in '{folder}' is damaged: the checksum of '{part.Name}' is wrong.");

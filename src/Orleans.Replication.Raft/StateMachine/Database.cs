@@ -23,8 +23,6 @@ internal sealed class Database
 
     private static readonly TimeSpan CompactionCheckInterval = TimeSpan.FromMilliseconds(20);
 
-    private static readonly string[] DiskRefusals = ["No space left", "Disk quota", "Input/output error", "Read-only file system", "Too many open files", "Permission denied", "While lock file"];
-
     private static readonly BlockBasedTableOptions Blocks = new BlockBasedTableOptions().SetBlockCache(Cache.CreateLru(BlockCacheBytes));
 
     /// <summary>Flushes the database with the largest buffer. By default, RocksDB flushes the one that writes. Then idle databases would keep the memory, and the others would write many small files.</summary>
@@ -33,10 +31,11 @@ internal sealed class Database
     private static readonly WriteOptions Unlogged = new WriteOptions().DisableWal(1);
 
     private readonly RocksDb _rocks;
+    private readonly string _folder;
     private readonly Action<Exception>? _failed;
     private int _users = 1;
 
-    private Database(RocksDb rocks, Action<Exception>? failed) => (_rocks, _failed) = (rocks, failed);
+    private Database(RocksDb rocks, string folder, Action<Exception>? failed) => (_rocks, _folder, _failed) = (rocks, folder, failed);
 
     /// <exception cref="RaftStorageException">RocksDB cannot open the folder.</exception>
     /// <param name="folder">The path of the database.</param>
@@ -62,7 +61,7 @@ internal sealed class Database
         // Do not allocate space in advance. RocksDB releases such space when it closes on a full disk. The disk would then seem to have free space, and be full again after the database is opened.
         Native.Instance.rocksdb_options_set_allow_fallocate(options.Handle, 0);
         Native.Instance.rocksdb_options_set_write_buffer_manager(options.Handle, WriteBuffers);
-        return Guard(folder, () => new Database(RocksDb.Open(options, folder), failed));
+        return Guard(folder, () => new Database(RocksDb.Open(options, folder), folder, failed));
     }
 
     /// <summary>Reads the applied position from a checkpoint, without changing the checkpoint.</summary>
@@ -232,7 +231,7 @@ internal sealed class Database
     /// <summary>True if a merge has failed, usually because of a full disk. RocksDB then stops merging until the database is opened again.</summary>
     public bool HasStoppedMerging => ReadNumber("rocksdb.background-errors") > 0;
 
-    /// <summary>Creates a copy in a new folder: flushes the database, then links its files. Other threads may write in the meantime.</summary>
+    /// <summary>Creates a copy in a new folder: flushes the database, then links or copies its files. Other threads may write in the meantime.</summary>
     /// <exception cref="IOException">The disk cannot be written. The state itself did not change.</exception>
     public void Checkpoint(string folder)
     {
@@ -244,7 +243,26 @@ internal sealed class Database
         catch (RocksDbException e)
         {
             var error = Failed("The state cannot be copied", e);
-            throw error is IOException ? error : Report(error);
+            if (error is not IOException || !DatabaseErrors.IsLinkFailure(e.Message))
+                throw error is IOException ? error : Report(error);
+
+            // RocksDB has flushed the database before it tried the first link.
+            CopyFlushed(folder);
+        }
+    }
+
+    /// <summary>Copies the flushed data to a new folder, without hard links. Other threads may write in the meantime.</summary>
+    /// <exception cref="IOException">The disk cannot be written. The state itself did not change.</exception>
+    public void CopyFlushed(string folder)
+    {
+        try
+        {
+            DatabaseCopy.Create(_rocks, _folder, folder);
+        }
+        catch (RocksDbException e)
+        {
+            // A fault in the copy does not prove a fault in the state.
+            throw new IOException($"The state cannot be copied: {e.Message}", e);
         }
     }
 
@@ -301,7 +319,7 @@ internal sealed class Database
             return;
         var message = System.Runtime.InteropServices.Marshal.PtrToStringUTF8(error);
         Native.Instance.rocksdb_free(error);
-        throw Report(RaftStorageException.Damage($"The state on disk cannot be read: {message}"));
+        throw Report(DatabaseErrors.Of("The state on disk cannot be read", message!, _folder));
     }
 
     private Exception Report(Exception exception)
@@ -310,11 +328,7 @@ internal sealed class Database
         return exception;
     }
 
-    /// <summary>Distinguishes a disk that refuses an operation from damaged data.</summary>
-    private static Exception Failed(string what, RocksDbException e) =>
-        !e.Message.StartsWith("Corruption", StringComparison.Ordinal) && DiskRefusals.Any(refusal => e.Message.Contains(refusal, StringComparison.OrdinalIgnoreCase))
-            ? new IOException($"{what}: {e.Message}", e)
-            : RaftStorageException.Damage($"{what}: {e.Message}", e);
+    private Exception Failed(string what, RocksDbException e) => DatabaseErrors.Of(what, e.Message, _folder, e);
 
     private static T Guard<T>(string folder, Func<T> open)
     {
@@ -325,7 +339,7 @@ internal sealed class Database
         }
         catch (RocksDbException e)
         {
-            throw Failed($"The state in '{folder}' cannot be opened", e);
+            throw DatabaseErrors.Of($"The state in '{folder}' cannot be opened", e.Message, folder, e);
         }
     }
 }

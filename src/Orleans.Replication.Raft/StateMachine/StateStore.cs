@@ -68,11 +68,11 @@ internal sealed class StateStore : IDisposable
         Directory.CreateDirectory(folder);
         var pointer = Path.Combine(folder, PointerName);
         var generation = 1L;
-        if (File.Exists(pointer))
+        if (StoredPath.Exists(pointer))
         {
             if (!long.TryParse(File.ReadAllText(pointer), NumberStyles.None, CultureInfo.InvariantCulture, out generation))
                 throw RaftStorageException.Damage($"'{pointer}' is damaged: it does not contain a number.");
-            if (!Directory.Exists(GenerationFolder(folder, generation)) && Directory.EnumerateDirectories(folder).Any())
+            if (!StoredPath.Exists(GenerationFolder(folder, generation)) && Directory.EnumerateDirectories(folder).Any())
                 throw RaftStorageException.Damage($"'{pointer}' refers to generation {generation}, which is missing. '{folder}' contains another generation.");
         }
         else if (Directory.EnumerateDirectories(folder).Any())

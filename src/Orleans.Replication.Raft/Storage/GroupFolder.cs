@@ -66,6 +66,7 @@ internal sealed class GroupFolder : IDisposable
         var @lock = TakeLock(path);
         try
         {
+            QuarantineUndo.RequireNotInterrupted(path);
             var named = group.Voters.OrderBy(voter => voter.Id, StringComparer.Ordinal).ToList();
             var voters = named.Select(voter => voter.Id).ToList();
             var addresses = named.Select(voter => node.FormatEndPoint(voter.EndPoint)).ToList();
@@ -142,6 +143,7 @@ internal sealed class GroupFolder : IDisposable
             return new FounderReport(node.Local.Id, FounderState.Ready);
         PrivateFile.CreateFolder(path);
         using var @lock = TakeLock(path);
+        QuarantineUndo.RequireNotInterrupted(path);
         MembersFile? members = null;
         try
         {
@@ -246,14 +248,15 @@ internal sealed class GroupFolder : IDisposable
     {
         try
         {
-            var files = Directory.EnumerateFiles(
-                GroupsIn(dataDirectory), "members", new EnumerationOptions { RecurseSubdirectories = true, MaxRecursionDepth = 2 });
+            // The log of a group must stay if its folder cannot be read at the moment.
+            var search = new EnumerationOptions { RecurseSubdirectories = true, MaxRecursionDepth = 2, IgnoreInaccessible = false };
+            var files = Directory.EnumerateFiles(GroupsIn(dataDirectory), "members", search);
 
             // A restore may have moved a folder of format 1 aside. It has no part in this log.
             return files.Where(path => !Format1Folder.IsFormat1(System.IO.Path.GetDirectoryName(path)!))
                 .Select(path => MembersFile.Read(path)!.LogId).ToHashSet();
         }
-        catch (RaftStorageException)
+        catch (Exception e) when (e is RaftStorageException or UnauthorizedAccessException)
         {
             return null;
         }
@@ -395,8 +398,8 @@ internal sealed class GroupFolder : IDisposable
 /// </summary>
 internal static class Quarantine
 {
+    public const string ReasonName = "reason.txt";
     private const string Prefix = "quarantine-";
-    private const string ReasonName = "reason.txt";
     private const string LockName = "lock";
 
     public static bool IsQuarantine(string path) => Path.GetFileName(path).StartsWith(Prefix, StringComparison.Ordinal);

@@ -72,7 +72,7 @@ internal sealed partial record MembersFile(
     /// <exception cref="RaftStorageException">The file is damaged, or has another format version.</exception>
     public static MembersFile? Read(string path)
     {
-        if (!File.Exists(path))
+        if (!StoredPath.Exists(path))
             return null;
         try
         {
