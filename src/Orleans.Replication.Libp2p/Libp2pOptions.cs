@@ -43,7 +43,10 @@ public sealed class Libp2pOptions
     /// <summary>Decides which peers may connect and be dialled, for example a <see cref="PeerAllowList"/>. Default: null; all peers.</summary>
     public IConnectionGater? Gater { get; set; }
 
-    /// <summary>Maximum time to connect to one TCP address, and maximum time to resolve the names in a peer's addresses. Default: 5 s.</summary>
+    /// <summary>
+    /// Maximum time to connect to one TCP address, and maximum time for which a slow name holds up the other addresses of a peer. If
+    /// those fail, the dial waits for the name, for at most two minutes. Default: 5 s.
+    /// </summary>
     public TimeSpan DialTimeout { get; set; } = TimeSpan.FromSeconds(5);
 
     /// <summary>

@@ -91,37 +91,55 @@ internal sealed class AddressResolver(NameService names)
 /// Queries DNS. Address records come from the system's resolver, which also knows the hosts file and local names, or from the configured DNS servers.
 /// TXT records always come from DNS servers. Results are not cached, because the host dials again when an address may have changed.
 /// </summary>
-/// <param name="servers">The DNS servers; empty for those of the system.</param>
-internal sealed class NameService(IReadOnlyList<IPEndPoint> servers)
+internal sealed class NameService
 {
-    private readonly Lazy<LookupClient> _client = new(() => NewClient(servers));
+    private readonly Lazy<LookupClient> _client;
+    private readonly SharedLookups<(string Name, AddressFamily Family), IPAddress[]> _addresses;
+    private readonly SharedLookups<string, IReadOnlyList<string>> _texts;
+
+    /// <param name="servers">The DNS servers; empty for those of the system.</param>
+    internal NameService(IReadOnlyList<IPEndPoint> servers)
+    {
+        _client = new(() => NewClient(servers));
+        _addresses = new(key => servers.Count == 0 ? Dns.GetHostAddressesAsync(key.Name, key.Family) : QueryAddressesAsync(key.Name, key.Family));
+        _texts = new(QueryTextsAsync);
+    }
 
     /// <exception cref="Exception">The name cannot be resolved. Any type of exception is possible.</exception>
-    internal async Task<IPAddress[]> GetAddressesAsync(string name, AddressFamily family, CancellationToken cancellationToken)
+    internal Task<IPAddress[]> GetAddressesAsync(string name, AddressFamily family, CancellationToken cancellationToken)
     {
-        if (servers.Count == 0)
-            return await Dns.GetHostAddressesAsync(name, family, cancellationToken).ConfigureAwait(false);
+        cancellationToken.ThrowIfCancellationRequested();
+        return _addresses.JoinAsync((name, family)).WaitAsync(cancellationToken);
+    }
 
+    /// <exception cref="Exception">The name cannot be resolved. Any type of exception is possible.</exception>
+    internal Task<IReadOnlyList<string>> GetTextsAsync(string name, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        return _texts.JoinAsync(name).WaitAsync(cancellationToken);
+    }
+
+    private async Task<IPAddress[]> QueryAddressesAsync(string name, AddressFamily family)
+    {
         List<IPAddress> addresses = [];
         if (family != AddressFamily.InterNetworkV6)
         {
-            var answer = await _client.Value.QueryAsync(name, QueryType.A, cancellationToken: cancellationToken).ConfigureAwait(false);
+            var answer = await _client.Value.QueryAsync(name, QueryType.A).ConfigureAwait(false);
             addresses.AddRange(answer.Answers.ARecords().Select(record => record.Address));
         }
 
         if (family != AddressFamily.InterNetwork)
         {
-            var answer = await _client.Value.QueryAsync(name, QueryType.AAAA, cancellationToken: cancellationToken).ConfigureAwait(false);
+            var answer = await _client.Value.QueryAsync(name, QueryType.AAAA).ConfigureAwait(false);
             addresses.AddRange(answer.Answers.AaaaRecords().Select(record => record.Address));
         }
 
         return [.. addresses];
     }
 
-    /// <exception cref="Exception">The name cannot be resolved. Any type of exception is possible.</exception>
-    internal async Task<IReadOnlyList<string>> GetTextsAsync(string name, CancellationToken cancellationToken)
+    private async Task<IReadOnlyList<string>> QueryTextsAsync(string name)
     {
-        var answer = await _client.Value.QueryAsync(name, QueryType.TXT, cancellationToken: cancellationToken).ConfigureAwait(false);
+        var answer = await _client.Value.QueryAsync(name, QueryType.TXT).ConfigureAwait(false);
         return [.. answer.Answers.TxtRecords().Select(record => string.Concat(record.Text))];
     }
 

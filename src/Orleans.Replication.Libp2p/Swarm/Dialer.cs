@@ -25,6 +25,9 @@ internal sealed class Dialer(
     Action<Libp2pConnection> register,
     CancellationToken stopping)
 {
+    /// <summary>Ends a long chain of <c>/dnsaddr</c> names. A single look-up ends earlier, at the time limit of the resolver.</summary>
+    private static readonly TimeSpan MaxResolveTime = TimeSpan.FromMinutes(2);
+
     private readonly Lock _lock = new();
     private readonly Dictionary<PeerId, Task<Libp2pConnection>> _underWay = [];
 
@@ -75,7 +78,9 @@ internal sealed class Dialer(
     /// <summary>Dials the direct addresses of a peer that is connected through a relay. Returns false when none of them leads to the peer.</summary>
     internal async Task<bool> TryDialDirectlyAsync(PeerId peer, IReadOnlyList<Multiaddr> further, CancellationToken cancellationToken)
     {
-        var (resolved, _) = await ResolveAsync(peer, further).ConfigureAwait(false);
+        using var resolving = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, stopping);
+        var (resolved, _, _) = await WaitAsync(Resolve(peer, further, resolving.Token), MaxResolveTime).ConfigureAwait(false);
+        await resolving.CancelAsync().ConfigureAwait(false);
         var direct = resolved.Where(address => address.Relay is null).ToArray();
         var race = new DialRace(swarm, direct, direct.Length, (address, token) => DialAsync(peer, address, token), register);
         await race.RunAsync(cancellationToken).ConfigureAwait(false);
@@ -109,7 +114,35 @@ internal sealed class Dialer(
         if (swarm.Options.Gater?.AllowPeerDial(peer) == false)
             throw new PeerNotAllowedException(peer);
 
-        var (resolved, unresolved) = await ResolveAsync(peer, further).ConfigureAwait(false);
+        using var resolving = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+        try
+        {
+            // A slow name does not hold up the other addresses for longer than DialTimeout. If they fail, the dial waits for it.
+            List<Exception> failures = [];
+            var pending = Resolve(peer, further, resolving.Token);
+            foreach (var limit in new[] { swarm.Options.DialTimeout, MaxResolveTime })
+            {
+                (var resolved, var unresolved, pending) = await WaitAsync(pending, limit).ConfigureAwait(false);
+                failures.AddRange(unresolved);
+                var race = StartRace(peer, resolved, tracker);
+                if (await race.Result.ConfigureAwait(false) is { } connection)
+                    return connection;
+                stopping.ThrowIfCancellationRequested();
+                failures.AddRange(race.Failures);
+                if (pending.Length == 0)
+                    break;
+            }
+
+            throw Failure(peer, [.. failures, .. pending.Select(_ => new Libp2pException("A name was not resolved in time."))]);
+        }
+        finally
+        {
+            await resolving.CancelAsync().ConfigureAwait(false);
+        }
+    }
+
+    private DialRace StartRace(PeerId peer, IReadOnlyList<Multiaddr> resolved, TaskTracker tracker)
+    {
         var direct = resolved.Where(address => address.Relay is null).ToArray();
         var relays = resolved.Select(address => address.Relay).OfType<Multiaddr>().ToLookup(relay => relay.PeerId!.Value);
         var race = new DialRace(
@@ -121,24 +154,24 @@ internal sealed class Dialer(
                 : DialAsync(peer, address, token),
             register);
         _ = tracker.Run(() => race.RunAsync(stopping)); // The race continues after the first connection, to end the other attempts.
-        if (await race.Result.ConfigureAwait(false) is { } connection)
-            return connection;
-
-        stopping.ThrowIfCancellationRequested();
-        throw Failure(peer, [.. unresolved, .. race.Failures]);
+        return race;
     }
 
-    /// <summary>Resolves the names in all addresses in parallel. A name that cannot be resolved counts as a failed address.</summary>
-    private async Task<(IReadOnlyList<Multiaddr> Resolved, IReadOnlyList<Exception> Failures)> ResolveAsync(PeerId peer, IReadOnlyList<Multiaddr> further)
+    /// <summary>Starts to resolve the names in all addresses in parallel.</summary>
+    private Task<IReadOnlyList<Multiaddr>>[] Resolve(PeerId peer, IReadOnlyList<Multiaddr> further, CancellationToken cancellationToken) =>
+        [.. addresses.Get(peer).Concat(further).Select(address => resolver.ResolveAsync(peer, address, cancellationToken).AsTask())];
+
+    /// <summary>Waits for resolutions, at most for a limit. A name that cannot be resolved counts as a failed address.</summary>
+    private async Task<(Multiaddr[] Resolved, Exception[] Failures, Task<IReadOnlyList<Multiaddr>>[] Pending)> WaitAsync(
+        Task<IReadOnlyList<Multiaddr>>[] resolutions, TimeSpan limit)
     {
-        using var timeout = new CancellationTokenSource(swarm.Options.DialTimeout, swarm.Time);
-        using var linked = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, stopping);
-        var resolutions = addresses.Get(peer).Concat(further).Select(address => resolver.ResolveAsync(peer, address, linked.Token).AsTask()).ToArray();
-        await ((Task)Task.WhenAll(resolutions)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await ((Task)Task.WhenAll(resolutions)).WaitAsync(limit, swarm.Time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         stopping.ThrowIfCancellationRequested();
+        var ended = resolutions.ToLookup(resolution => resolution.IsCompleted);
         return (
-            [.. resolutions.Where(resolution => resolution.IsCompletedSuccessfully).SelectMany(resolution => resolution.Result).Distinct()],
-            [.. resolutions.Where(resolution => !resolution.IsCompletedSuccessfully).Select(FailureOf)]);
+            [.. ended[true].Where(resolution => resolution.IsCompletedSuccessfully).SelectMany(resolution => resolution.Result).Distinct()],
+            [.. ended[true].Where(resolution => !resolution.IsCompletedSuccessfully).Select(FailureOf)],
+            [.. ended[false]]);
 
         static Exception FailureOf(Task<IReadOnlyList<Multiaddr>> resolution) =>
             resolution.Exception?.InnerException ?? new Libp2pException("A name was not resolved in time.");

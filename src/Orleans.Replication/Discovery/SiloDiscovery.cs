@@ -33,6 +33,7 @@ internal sealed partial class SiloDiscovery(ISiloTransport transport, IOptions<R
 
     private readonly ConcurrentDictionary<string, (Offer Offer, long ReceivedAt)> _offers = new();
     private readonly ConcurrentDictionary<IPEndPoint, string> _peers = new();
+    private readonly SiloLookups _lookups = new(Dns.GetHostAddressesAsync, time);
     private readonly CancellationTokenSource _stopping = new();
     private Task _following = Task.CompletedTask;
     private volatile bool _isReady;
@@ -59,6 +60,8 @@ internal sealed partial class SiloDiscovery(ISiloTransport transport, IOptions<R
         transport.PeerDisconnected += Forget;
         if (!hasFile && _own is { IsSettled: true })
         {
+            // This check runs only once, so it waits until the resolver answers or gives up.
+            await Task.WhenAll(options.Value.Discovery.Select(name => ResolveAsync(name, Timeout.InfiniteTimeSpan, cancellationToken))).ConfigureAwait(false);
             await LookAroundAsync(cancellationToken).ConfigureAwait(false);
             RequireOneCluster(transport.PeerId, ListOf(_own)!);
             Save(file, _own);
@@ -135,19 +138,18 @@ internal sealed partial class SiloDiscovery(ISiloTransport transport, IOptions<R
     /// <returns>The silos that did not answer, each with the reason.</returns>
     private async Task<IReadOnlyList<string>> LookAroundAsync(CancellationToken cancellationToken)
     {
-        var found = await Task.WhenAll(options.Value.Discovery.Select(name => ResolveAsync(name, cancellationToken))).ConfigureAwait(false);
+        var found = await Task.WhenAll(options.Value.Discovery.Select(name => ResolveAsync(name, RequestTimeout, cancellationToken))).ConfigureAwait(false);
         var asked = await Task.WhenAll(found.SelectMany(one => one.EndPoints).Distinct().Select(endPoint => AskAsync(endPoint, cancellationToken))).ConfigureAwait(false);
         return [.. found.Select(one => one.Error).Concat(asked).OfType<string>()];
     }
 
-    private async Task<(IReadOnlyList<IPEndPoint> EndPoints, string? Error)> ResolveAsync(string name, CancellationToken cancellationToken)
+    private async Task<(IReadOnlyList<IPEndPoint> EndPoints, string? Error)> ResolveAsync(string name, TimeSpan timeout, CancellationToken cancellationToken)
     {
         var (host, port) = SiloName.Parse(name);
         try
         {
             // A silo may have an IPv4 and an IPv6 address, but listen on only one of them. Every address in this list must answer.
-            // A cancelled lookup continues in the background until the name servers answer or time out.
-            var all = await Dns.GetHostAddressesAsync(host, cancellationToken).WaitAsync(RequestTimeout, time, cancellationToken).ConfigureAwait(false);
+            var all = await _lookups.GetAsync(host, timeout, cancellationToken).ConfigureAwait(false);
             var addresses = all.Any(address => address.AddressFamily == AddressFamily.InterNetwork) ? [.. all.Where(address => address.AddressFamily == AddressFamily.InterNetwork)] : all;
             return addresses.Length > 0 ? ([.. addresses.Select(address => new IPEndPoint(address, port))], null) : ([], $"{name} (the name has no address)");
         }

@@ -48,6 +48,23 @@ public sealed class NamingTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_dial_waits_for_a_name_that_takes_longer_than_the_dial_timeout()
+    {
+        var time = new Microsoft.Extensions.Time.Testing.FakeTimeProvider();
+        var answering = new TaskCompletionSource();
+        _names.SetAddresses("peer.test", IPAddress.Loopback);
+        _names.Delay = answering.Task;
+        await using var client = await TestHost.StartAsync(options => options.NameServers.Add(_names.EndPoint), time: time);
+
+        var dial = client.ConnectAsync(Multiaddr.Parse($"/dns4/peer.test/tcp/{Port(_server)}/p2p/{_server.PeerId}"));
+        await _names.FirstQuery.InTimeAsync("the query arrives");
+        time.Advance(TimeSpan.FromSeconds(30));
+        answering.SetResult();
+
+        Assert.Equal(_server.PeerId, (await dial.InTimeAsync("the dial ends")).RemotePeer);
+    }
+
+    [Fact]
     public async Task A_name_is_resolved_again_for_every_dial()
     {
         _names.SetTexts("_dnsaddr.cluster.test", "dnsaddr=/ip4/127.0.0.1/tcp/1");

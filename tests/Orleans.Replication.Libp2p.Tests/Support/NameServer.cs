@@ -15,6 +15,7 @@ internal sealed class NameServer : IAsyncDisposable
     private readonly UdpClient _socket = new(new IPEndPoint(IPAddress.Loopback, 0));
     private readonly ConcurrentDictionary<(string Name, ushort Type), byte[][]> _records = new();
     private readonly Task _serving;
+    private readonly TaskCompletionSource _firstQuery = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _queries;
 
     internal NameServer() => _serving = ServeAsync();
@@ -22,6 +23,11 @@ internal sealed class NameServer : IAsyncDisposable
     internal IPEndPoint EndPoint => (IPEndPoint)_socket.Client.LocalEndPoint!;
 
     internal int Queries => Volatile.Read(ref _queries);
+
+    internal Task FirstQuery => _firstQuery.Task;
+
+    /// <summary>No answer is sent before this task ends.</summary>
+    internal Task Delay { get; set; } = Task.CompletedTask;
 
     internal void SetAddresses(string name, params IPAddress[] addresses) =>
         _records[(name, TypeA)] = [.. addresses.Select(address => address.GetAddressBytes())];
@@ -43,6 +49,8 @@ internal sealed class NameServer : IAsyncDisposable
             {
                 var query = await _socket.ReceiveAsync();
                 Interlocked.Increment(ref _queries);
+                _firstQuery.TrySetResult();
+                await Delay;
                 await _socket.SendAsync(Answer(query.Buffer), query.RemoteEndPoint);
             }
         }
