@@ -20,7 +20,8 @@ internal sealed class SharedLookups<TName, TResult>(Func<TName, Task<TResult>> l
             _running.Add(name, running = Task.Run(() => RunAsync(name)));
 
             // Observe a failure, because there may be no caller left.
-            _ = running.ContinueWith(static ended => ended.Exception, CancellationToken.None, TaskContinuationOptions.OnlyOnFaulted, TaskScheduler.Default);
+            _ = running.ContinueWith(
+                static ended => ended.Exception, CancellationToken.None, TaskContinuationOptions.OnlyOnFaulted, TaskScheduler.Default);
             return running;
         }
     }

@@ -231,7 +231,9 @@ internal sealed class Database
     /// <summary>True if a merge has failed, usually because of a full disk. RocksDB then stops merging until the database is opened again.</summary>
     public bool HasStoppedMerging => ReadNumber("rocksdb.background-errors") > 0;
 
-    /// <summary>Creates a copy in a new folder: flushes the database, then links or copies its files. Other threads may write in the meantime.</summary>
+    /// <summary>
+    /// Creates a copy in a new folder: flushes the database, then links or copies its files. Other threads may write in the meantime.
+    /// </summary>
     /// <exception cref="IOException">The disk cannot be written. The state itself did not change.</exception>
     public void Checkpoint(string folder)
     {

@@ -61,7 +61,8 @@ internal sealed partial class SiloDiscovery(ISiloTransport transport, IOptions<R
         if (!hasFile && _own is { IsSettled: true })
         {
             // This check runs only once, so it waits until the resolver answers or gives up.
-            await Task.WhenAll(options.Value.Discovery.Select(name => ResolveAsync(name, Timeout.InfiniteTimeSpan, cancellationToken))).ConfigureAwait(false);
+            await Task.WhenAll(options.Value.Discovery.Select(name => ResolveAsync(name, Timeout.InfiniteTimeSpan, cancellationToken)))
+                .ConfigureAwait(false);
             await LookAroundAsync(cancellationToken).ConfigureAwait(false);
             RequireOneCluster(transport.PeerId, ListOf(_own)!);
             Save(file, _own);
@@ -138,12 +139,14 @@ internal sealed partial class SiloDiscovery(ISiloTransport transport, IOptions<R
     /// <returns>The silos that did not answer, each with the reason.</returns>
     private async Task<IReadOnlyList<string>> LookAroundAsync(CancellationToken cancellationToken)
     {
-        var found = await Task.WhenAll(options.Value.Discovery.Select(name => ResolveAsync(name, RequestTimeout, cancellationToken))).ConfigureAwait(false);
+        var found = await Task.WhenAll(options.Value.Discovery.Select(name => ResolveAsync(name, RequestTimeout, cancellationToken)))
+            .ConfigureAwait(false);
         var asked = await Task.WhenAll(found.SelectMany(one => one.EndPoints).Distinct().Select(endPoint => AskAsync(endPoint, cancellationToken))).ConfigureAwait(false);
         return [.. found.Select(one => one.Error).Concat(asked).OfType<string>()];
     }
 
-    private async Task<(IReadOnlyList<IPEndPoint> EndPoints, string? Error)> ResolveAsync(string name, TimeSpan timeout, CancellationToken cancellationToken)
+    private async Task<(IReadOnlyList<IPEndPoint> EndPoints, string? Error)> ResolveAsync(
+        string name, TimeSpan timeout, CancellationToken cancellationToken)
     {
         var (host, port) = SiloName.Parse(name);
         try

@@ -95,7 +95,8 @@ public sealed class QuarantineUndoTests
         await File.WriteAllTextAsync(Path.Combine(FolderOf(member), QuarantineUndo.MarkName), Path.GetFileName(quarantine));
         Directory.Move(Path.Combine(quarantine, "state"), Path.Combine(FolderOf(member), "state"));
 
-        Assert.Contains("Run it again", (await Assert.ThrowsAsync<RaftStorageException>(() => member.StartAsync())).Message, StringComparison.Ordinal);
+        var refusal = await Assert.ThrowsAsync<RaftStorageException>(() => member.StartAsync());
+        Assert.Contains("Run it again", refusal.Message, StringComparison.Ordinal);
         await member.StopAsync();
         Undo(member);
         await member.StartAsync();
