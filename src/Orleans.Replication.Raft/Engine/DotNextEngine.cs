@@ -244,7 +244,11 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
             if (Leader?.Peer.Id != _localId)
                 return _clockOffset is { } told ? new TimeSpan(told.Ticks) : null;
             var own = _time.GetUtcNow();
-            return own - GroupTime.Agree(own, ReadClocks());
+            var offset = own - GroupTime.Agree(own, ReadClocks());
+
+            // After stepping down, this is the newest result until the next leader sends its time.
+            _clockOffset = new Offset(offset.Ticks);
+            return offset;
         }
     }
 

@@ -67,6 +67,21 @@ public sealed class WrongClockTests
     }
 
     [Fact]
+    public async Task A_former_leader_knows_its_clock_is_wrong_before_it_hears_from_the_next_leader()
+    {
+        await using var cluster = new TestCluster(3, options => options with { LeaderPriorityCheckInterval = TimeSpan.Zero });
+        var clocks = await StartAsync(cluster);
+        var leader = await cluster.WaitForLeaderAsync();
+        clocks[leader].Shift(TenYears);
+        await Eventually.TrueAsync("an alarm", () => leader.Group.GetStatus().Clock is not null);
+
+        cluster.Network.Isolate(leader.Id, cluster.Ids);
+        await Eventually.TrueAsync("it to step down", () => leader.Group.GetStatus().Leader != leader.Id);
+
+        Assert.True(leader.Group.Replica!.Engine.ClockOffset > TenYears - Minute);
+    }
+
+    [Fact]
     public async Task An_operator_can_set_a_wrong_time_back_and_sessions_still_expire()
     {
         await using var cluster = await TestCluster.StartAsync(3);
