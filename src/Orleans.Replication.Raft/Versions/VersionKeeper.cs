@@ -77,7 +77,7 @@ internal sealed partial class VersionKeeper(
     {
         try
         {
-            if (IsBehind && engine.IsAdmitted && (isDue || Leads))
+            if (IsBehind && engine.IsAdmitted && engine.Role != RaftRole.Removed && (isDue || Leads))
                 await RaiseIfReadyAsync(cancellationToken).ConfigureAwait(false);
             var version = table.Current;
             if (version > ClusterVersions.Unstated)

@@ -16,7 +16,14 @@ public sealed class JoinServiceTests : IAsyncLifetime
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
-    private Hello Hello => new() { Version = Hello.CurrentVersion, Token = RpcToken.Prove(Token, _stranger.PeerId.ToString(), _silo.Replication.PeerId), Cluster = "test", Group = ReplicationGroups.Default };
+    private Hello Hello => new()
+    {
+        Version = Hello.CurrentVersion,
+        Token = RpcToken.Prove(Token, _stranger.PeerId.ToString(), _silo.Replication.PeerId),
+        Cluster = "test",
+        Group = ReplicationGroups.Default,
+        Speaks = Raft.ClusterVersions.Newest,
+    };
 
     private JoinRequest Good => new() { Addresses = { $"/ip4/127.0.0.1/tcp/4001/p2p/{_stranger.PeerId}" } };
 
@@ -48,11 +55,13 @@ public sealed class JoinServiceTests : IAsyncLifetime
     public async Task Every_other_request_is_refused_and_no_silo_is_listed_as_waiting()
     {
         using var other = PeerIdentity.Generate();
+        await _silo.Group.Replica!.Upgrading.WaitAsync(TimeSpan.FromMinutes(1), TestContext.Current.CancellationToken);
         foreach (var (kind, change) in new (FailureKind, Action<Hello, JoinRequest>)[]
         {
             (FailureKind.NotAllowed, (hello, _) => hello.Token = Token),
             (FailureKind.NotAllowed, (hello, _) => (hello.Token, hello.Cluster) = (string.Empty, "other")),
             (FailureKind.WrongVersion, (hello, _) => hello.Version = 2),
+            (FailureKind.WrongVersion, (hello, _) => hello.Speaks = 0),
             (FailureKind.OtherCluster, (hello, _) => hello.Cluster = "other"),
             (FailureKind.NoGroup, (hello, _) => hello.Group = "other"),
             (FailureKind.NoGroup, (hello, _) => hello.Group = string.Empty),
