@@ -18,12 +18,14 @@ public abstract class ReplicationException : OrleansException
 /// </summary>
 [GenerateSerializer]
 [Alias("Orleans.Replication.ReplicationUnavailableException")]
-public partial class ReplicationUnavailableException(string message, Exception? innerException = null) : ReplicationException(message, innerException);
+public partial class ReplicationUnavailableException(string message, Exception? innerException = null)
+    : ReplicationException(message, innerException);
 
 /// <summary>The silo's queue of writes is full. Nothing was written. Retry with increasing delays, or write less.</summary>
 [GenerateSerializer]
 [Alias("Orleans.Replication.ReplicationBusyException")]
-public sealed partial class ReplicationBusyException(string message, Exception? innerException = null) : ReplicationUnavailableException(message, innerException);
+public sealed partial class ReplicationBusyException(string message, Exception? innerException = null)
+    : ReplicationUnavailableException(message, innerException);
 
 /// <summary>
 /// The disks of the silos are nearly full, and the write needs space. Nothing was written. Delete data or add disk space, then retry. Reads and deletions still work.
@@ -38,14 +40,16 @@ public sealed class ReplicationDiskFullException(string message, Exception? inne
 /// </summary>
 [GenerateSerializer]
 [Alias("Orleans.Replication.ReplicationOutcomeUnknownException")]
-public sealed partial class ReplicationOutcomeUnknownException(string message, Exception? innerException = null) : ReplicationException(message, innerException);
+public sealed partial class ReplicationOutcomeUnknownException(string message, Exception? innerException = null)
+    : ReplicationException(message, innerException);
 
 /// <summary>
 /// The configuration of the silo is invalid: an option, a data folder, a listen address or a name. The message contains the invalid value and how to correct it.
 /// </summary>
 [GenerateSerializer]
 [Alias("Orleans.Replication.ReplicationConfigurationException")]
-public sealed partial class ReplicationConfigurationException(string message, Exception? innerException = null) : ReplicationException(message, innerException)
+public sealed partial class ReplicationConfigurationException(string message, Exception? innerException = null)
+    : ReplicationException(message, innerException)
 {
     /// <summary>The type and the message, without the stack trace. The cause is a setting, and a stack trace would hide the message in the log.</summary>
     public override string ToString() => $"{GetType()}: {Message}";

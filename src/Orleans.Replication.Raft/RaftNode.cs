@@ -3,8 +3,8 @@ using System.Globalization;
 using System.Net;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging;
-using AsyncReaderWriterLock = DotNext.Threading.AsyncReaderWriterLock;
 using Orleans.Replication.Raft.Migration;
+using AsyncReaderWriterLock = DotNext.Threading.AsyncReaderWriterLock;
 
 namespace Orleans.Replication.Raft;
 

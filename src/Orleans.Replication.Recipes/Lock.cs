@@ -60,7 +60,8 @@ public interface ILockGrain : IGrainWithStringKey
 /// <param name="Lease">The duration of the lease; zero if it is unknown, as in data of format 1. Then only the end counts.</param>
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.LockGrant")]
 [method: System.Text.Json.Serialization.JsonConstructor, Newtonsoft.Json.JsonConstructor]
-public sealed partial record LockGrant([property: Id(0)] string Owner, [property: Id(1)] long Token, [property: Id(2)] DateTimeOffset ExpiresAt, [property: Id(3)] TimeSpan Lease)
+public sealed partial record LockGrant([property: Id(0)] string Owner, [property: Id(1)] long Token,
+    [property: Id(2)] DateTimeOffset ExpiresAt, [property: Id(3)] TimeSpan Lease)
 {
     /// <summary>
     /// Returns the grant at a time. When the group's time was set back since the lease started, the lease restarts. Otherwise the lock would be held until the old time

@@ -43,7 +43,8 @@ public sealed partial class GrainExampleTests
     public async Task The_grain_of_the_README_reserves_only_what_is_in_stock()
     {
         // The silo of the README itself needs three machines.
-        using var silo = new ExampleProcess(new("src/Orleans.Replication/README.md", "UseOrleans") { Types = ["README.md"], Checks = "ReadmeChecks" });
+        using var silo = new ExampleProcess(
+            new("src/Orleans.Replication/README.md", "UseOrleans") { Types = ["README.md"], Checks = "ReadmeChecks" });
 
         await silo.RunChecksAsync();
     }

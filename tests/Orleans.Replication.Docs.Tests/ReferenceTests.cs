@@ -16,7 +16,8 @@ public sealed partial class ReferenceTests
         var reference = string.Join('\n', Page.Read("docs/options.md").Lines);
 
         var missing = PublicTypes.Where(type => type.Name.EndsWith("Options", StringComparison.Ordinal))
-            .SelectMany(type => type.GetProperties().Where(property => property.CanWrite && !IsHidden(property)).Select(property => (Type: type.Name, property.Name)))
+            .SelectMany(type => type.GetProperties().Where(property => property.CanWrite && !IsHidden(property))
+            .Select(property => (Type: type.Name, property.Name)))
             .Where(option => !reference.Contains($"`{option.Name}`", StringComparison.Ordinal));
 
         Assert.True(!missing.Any(), $"docs/options.md does not describe {string.Join(", ", missing)}.");

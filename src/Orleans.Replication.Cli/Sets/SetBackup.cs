@@ -55,7 +55,11 @@ internal sealed record SetBackup(int Version, string Set, int Count, int Replica
     public static async Task<List<(string What, RaftVerification Result)>> VerifyAsync(string folder, string? scratch, CancellationToken cancellationToken)
     {
         if (Read(folder) is not { } backup)
-            return [(FileName, new() { Problems = ["The file is missing or damaged. Without it, the folder is not a complete backup of a shard set."] })];
+        {
+            const string Problem = "The file is missing or damaged. Without it, the folder is not a complete backup of a shard set.";
+            return [(FileName, new() { Problems = [Problem] })];
+        }
+
         var found = new List<(string, RaftVerification)>();
         for (var i = 0; i < backup.Count; i++)
         {

@@ -34,7 +34,8 @@ internal static class EngineFields
             (follower, "suppressionEvent", typeof(AsyncManualResetEvent)),
         ];
         var missing = used
-            .Where(field => !field.Type.IsAssignableFrom(field.Owner?.GetField(field.Name, BindingFlags.Instance | BindingFlags.NonPublic)?.FieldType))
+            .Where(field => !field.Type.IsAssignableFrom(
+                field.Owner?.GetField(field.Name, BindingFlags.Instance | BindingFlags.NonPublic)?.FieldType))
             .Select(field => field.Name).ToList();
         if (missing.Count > 0)
         {

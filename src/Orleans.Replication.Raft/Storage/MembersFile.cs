@@ -19,7 +19,8 @@ namespace Orleans.Replication.Raft;
 /// <param name="Addresses">The addresses of the voters, in the same order. Null after a restore or a recovery; then the addresses come from the settings.</param>
 internal sealed partial record MembersFile(
     [property: JsonConverter(typeof(FolderVersionJson))] int Version,
-    string Cluster, string Group, string Member, IReadOnlyList<string> Voters, bool Admitted, bool LogBegun = false, IReadOnlyList<string>? Addresses = null)
+    string Cluster, string Group, string Member, IReadOnlyList<string> Voters,
+    bool Admitted, bool LogBegun = false, IReadOnlyList<string>? Addresses = null)
 {
     /// <summary>The version of a new folder, which the oldest supported release can still open.</summary>
     public const int FormatVersion = ClusterVersions.Unstated;

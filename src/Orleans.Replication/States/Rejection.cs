@@ -72,5 +72,6 @@ internal static class Rejection
     private static byte[] Encode(byte kind, string errorType, string message) => Begin(kind, errorType, message).ToArray();
 
     private static FieldWriter Begin(byte kind, string errorType, string message) =>
-        FieldWriter.Record().Byte(kind).Text(errorType[..Math.Min(errorType.Length, MaxTypeChars)]).Text(message[..Math.Min(message.Length, MaxMessageChars)]);
+        FieldWriter.Record().Byte(kind).Text(errorType[..Math.Min(errorType.Length, MaxTypeChars)])
+            .Text(message[..Math.Min(message.Length, MaxMessageChars)]);
 }

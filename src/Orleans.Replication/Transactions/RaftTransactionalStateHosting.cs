@@ -69,7 +69,8 @@ public static class RaftTransactionalStateServiceCollectionExtensions
     {
         ArgumentNullException.ThrowIfNull(services);
         services.AddSerializingProviderOptions("Transactional state storage", name, configureOptions, options => options.Group);
-        services.AddKeyedSingleton<ITransactionalStateStorageFactory>(name, (provider, key) => RaftTransactionalStateStorageFactory.Create(provider, (string)key!));
+        services.AddKeyedSingleton<ITransactionalStateStorageFactory>(name,
+            (provider, key) => RaftTransactionalStateStorageFactory.Create(provider, (string)key!));
         if (name == ProviderConstants.DEFAULT_STORAGE_PROVIDER_NAME)
             services.TryAddSingleton(provider => provider.GetRequiredKeyedService<ITransactionalStateStorageFactory>(name));
         return services;

@@ -24,7 +24,8 @@ internal sealed record ToolRun(int ExitCode, string Output, string Errors)
     public static async Task<ToolRun> StartAsync(string? token, string[] arguments, string? networkNamespace = null, string? program = null)
     {
         var cancellationToken = TestContext.Current.CancellationToken;
-        string[] command = [.. networkNamespace is null ? (string[])[] : ["ip", "netns", "exec", networkNamespace], "dotnet", program ?? Program, .. arguments];
+        string[] command = [.. networkNamespace is null ? (string[])[] : ["ip", "netns", "exec", networkNamespace],
+            "dotnet", program ?? Program, .. arguments];
         var start = new ProcessStartInfo(command[0], command[1..])
         {
             RedirectStandardOutput = true,

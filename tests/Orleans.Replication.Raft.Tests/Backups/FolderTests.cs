@@ -79,7 +79,8 @@ public sealed class FolderTests
 
         // On a busy machine, a command may be repeated. Then only the first one changes something.
         var effective = commands.Where(command => command.Changes.Count > 0).ToList();
-        Assert.Equal(["settings", "versions"], effective[..2].Select(command => Encoding.UTF8.GetString(Assert.Single(command.Changes).Key.Span)).Order());
+        Assert.Equal(["settings", "versions"],
+            effective[..2].Select(command => Encoding.UTF8.GetString(Assert.Single(command.Changes).Key.Span)).Order());
         var applies = effective[2..];
         Assert.Equal(keys, applies.Select(command => Encoding.UTF8.GetString(Assert.Single(command.Changes).Key.Span)));
         Assert.Equal(Enumerable.Range(3, 150), applies.Select(command => (int)command.Sequence));

@@ -5,7 +5,8 @@ namespace Orleans.Replication.Raft.Tests.Damage;
 
 /// <summary>
 /// Damages every file of a member in every way, in a group of three on real disks (SAFETY 10, 12). The member must never give a wrong answer. It must be repaired, or refuse to
-/// start with a reason. The results are the table in <c>DamageMatrix.md</c>. Set the environment variable <c>REPLICATION_WRITE_DAMAGE_TABLE=1</c> to write this file.
+/// start with a reason. The results are the table in <c>DamageMatrix.md</c>.
+/// Set the environment variable <c>REPLICATION_WRITE_DAMAGE_TABLE=1</c> to write this file.
 /// </summary>
 public sealed class DamageMatrixTests
 {

@@ -55,7 +55,8 @@ public sealed class ClusterVersionTests
         _speaks = New;
         await Task.WhenAll(cluster.Members.Skip(1).Select(member => member.StartAsync()));
         await cluster.WaitForLeaderAsync();
-        await Eventually.TrueAsync("the older one to be seen", () => cluster.Members.Skip(1).All(member => Keeper(member).Obstacles is [{ Speaks: Old }]));
+        await Eventually.TrueAsync("the older one to be seen",
+            () => cluster.Members.Skip(1).All(member => Keeper(member).Obstacles is [{ Speaks: Old }]));
 
         await RestartAsync(cluster, New, cluster.Members[0]);
 
@@ -98,7 +99,8 @@ public sealed class ClusterVersionTests
     [Fact]
     public async Task A_new_table_is_refused_until_the_version_has_risen_and_its_layout_is_stored()
     {
-        await using var cluster = await TestCluster.StartAsync(1, options => Configure(options) with { Tables = [.. options.Tables, new NewTable()] });
+        await using var cluster = await TestCluster.StartAsync(1,
+            options => Configure(options) with { Tables = [.. options.Tables, new NewTable()] });
         await RestartAsync(cluster, New, cluster.Members[0]);
         var (group, command) = (cluster.Members[0].Group, new Command("new", "key"u8.ToArray(), "value"u8.ToArray()));
 

@@ -210,7 +210,9 @@ public sealed class HandshakeTests
     {
         Id = 7,
         Channel = (ulong)long.MaxValue + channel,
-        Open = opens ? new() { Group = "default", Purpose = Purpose.Group, Incarnation = Incarnation.Unknown, Speaks = ClusterVersions.Newest } : null,
+        Open = opens
+            ? new() { Group = "default", Purpose = Purpose.Group, Incarnation = Incarnation.Unknown, Speaks = ClusterVersions.Newest }
+            : null,
         Group = new() { Status = new() },
     };
 

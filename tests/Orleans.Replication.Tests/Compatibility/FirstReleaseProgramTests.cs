@@ -99,7 +99,8 @@ public sealed class FirstReleaseProgramTests(FirstReleaseProgramTests.Fixture fi
         await AskAsync<JoinReply>(Fixture.JoinToken, new JoinRequest());
         var status = await AskAsync<AdminResponse>(Fixture.AdminToken, new AdminRequest { Status = new() });
 
-        string[] counted = ["access.refused reason=WrongToken", "admin.refused", "join.refused reason=WrongToken", "join.refused reason=WrongAddress"];
+        string[] counted = ["access.refused reason=WrongToken", "admin.refused",
+            "join.refused reason=WrongToken", "join.refused reason=WrongAddress"];
         Assert.All(counted, metric => Assert.Equal(1, fixture.Measure(metric)));
         Assert.Equal(0, fixture.Measure("access.guests"));
         Assert.Equal(2, Assert.Single(status.Status.Groups).OperationsVersion);
@@ -108,7 +109,8 @@ public sealed class FirstReleaseProgramTests(FirstReleaseProgramTests.Fixture fi
             where TResponse : class, IRpcResponse<TResponse>, new()
         {
             await using var exchange = await caller.OpenAsync<TResponse>(peer, Cancelled);
-            return await exchange.AskAsync(token, new Hello { Version = Hello.CurrentVersion, Cluster = "test", Group = "default" }, request, Cancelled);
+            return await exchange.AskAsync(token,
+                new Hello { Version = Hello.CurrentVersion, Cluster = "test", Group = "default" }, request, Cancelled);
         }
     }
 
@@ -141,7 +143,8 @@ public sealed class FirstReleaseProgramTests(FirstReleaseProgramTests.Fixture fi
             };
             _listener.SetMeasurementEventCallback<int>((instrument, value, _, _) => _values[instrument.Name] = value);
             _listener.SetMeasurementEventCallback<long>((instrument, value, tags, _) =>
-                _values.AddOrUpdate(tags is [var tag] ? $"{instrument.Name} {tag.Key}={tag.Value}" : instrument.Name, value, (_, sum) => sum + value));
+                _values.AddOrUpdate(tags is [var tag] ? $"{instrument.Name} {tag.Key}={tag.Value}" : instrument.Name,
+                    value, (_, sum) => sum + value));
             _listener.Start();
             isOurs.Value = true;
             Silo = await TestSilo.StartOneAsync(_folder.Sub("silo"), options =>

@@ -101,7 +101,8 @@ public sealed class OverloadTests
         var configured = false;
         using var host = Build(silo =>
         {
-            RaftClusteringSiloBuilderExtensions.UseRaftClustering(RaftReplicationSiloBuilderExtensions.AddRaftReplication(silo), o => o.Bind(Section));
+            RaftClusteringSiloBuilderExtensions.UseRaftClustering(RaftReplicationSiloBuilderExtensions.AddRaftReplication(silo),
+                o => o.Bind(Section));
             RaftStreamsSiloBuilderExtensions.AddRaftStreams(silo, "a", o => o.Bind(Section), _ => configured = true);
             silo.AddRaftStreams("b", o => o.Configure(options => options.Queues = 7)).AddRaftStreams("c", o => o.Queues = 8);
             RaftReplicationHealthChecksBuilderExtensions.AddRaftReplicationHealthChecks(silo.Services.AddHealthChecks(), HealthStatus.Degraded);
@@ -156,7 +157,8 @@ public sealed class OverloadTests
             await storage.ReadStateAsync("state", grain, read);
 
             Assert.Equal(5, read.State!.Total);
-            Assert.Contains(host.Services.GetRequiredService<IReplicationHost>().GetGroup("default").Tables, table => table.Name == "table of default");
+            Assert.Contains(host.Services.GetRequiredService<IReplicationHost>().GetGroup("default").Tables,
+                table => table.Name == "table of default");
             Assert.Single(host.Services.GetKeyedServices<ILogViewAdaptorFactory>("named"));
         }
         finally

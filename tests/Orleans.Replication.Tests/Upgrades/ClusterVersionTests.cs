@@ -78,7 +78,8 @@ public sealed class ClusterVersionTests
         await client.StartInTimeAsync();
         try
         {
-            var state = client.Services.GetRequiredService<IReplicationGroup>().GetState(new StateReference<Basket>(GrainId.Create("a", "b"), "basket"));
+            var state = client.Services.GetRequiredService<IReplicationGroup>()
+                .GetState(new StateReference<Basket>(GrainId.Create("a", "b"), "basket"));
 
             await state.WriteAsync(new Basket { Total = 5 }, null, Cancelled);
 
@@ -108,7 +109,8 @@ public sealed class ClusterVersionTests
     });
 
     private static TestSilo CreateWithoutReplica(SiloCluster cluster, int speaks) => TestSilo.Create(silo => silo
-        .Configure<ClusterOptions>(options => (options.ClusterId, options.ServiceId) = (ClusterOptions.DefaultClusterId, ClusterOptions.DefaultServiceId))
+        .Configure<ClusterOptions>(options => (options.ClusterId, options.ServiceId) =
+            (ClusterOptions.DefaultClusterId, ClusterOptions.DefaultServiceId))
         .Configure<RaftReplicationOptions>(options => options.NewestVersion = speaks)
         .UseRemoteRaftReplication(options => (options.Seeds, options.AccessToken) = ([cluster.Peer(0)], AccessCluster.Token))
         .UseRaftClustering());
