@@ -21,6 +21,9 @@ internal sealed class RaiseVersionCommand : RemoteCommand
     {
         if (client.Group != "default")
             throw new ArgumentException("All groups follow the cluster version of the group 'default'. Leave out --group.");
+        var status = await client.AskAsync(new AdminRequest { Status = new StatusRequest() }, cancellationToken).ConfigureAwait(false);
+        if (status.Status.Version is null)
+            throw new AdminException(ExitCodes.Unavailable, $"{VersionText.Describe(null)} Nothing was changed. Update all silos first.");
         var request = new AdminRequest { RaiseVersion = new RaiseVersionRequest { MembersOnly = arguments.GetValue(_membersOnly) } };
         var version = (await client.AskAsync(request, cancellationToken).ConfigureAwait(false)).Status.Version;
         report.Write(new { ClusterVersion = VersionText.ToJson(version) }, people => people.Line(VersionText.Describe(version)));
@@ -53,6 +56,7 @@ internal static class VersionText
                 $"The version rises in {TimeSpan.FromSeconds(version.RisesInTicks / TimeSpan.TicksPerSecond)}, or with 'raise-version'.",
             _ => "'raise-version' raises it.",
         };
-        return $"Cluster version {version.Cluster}; this silo speaks {version.Speaks}. Going back to the earlier release works. {next}";
+        return $"Cluster version {version.Cluster}; this silo speaks {version.Speaks}. "
+            + $"Releases that speak version {version.Cluster} can still return. {next}";
     }
 }

@@ -125,7 +125,12 @@ internal sealed partial class Format1Folder : IDisposable
     {
         var version = ReadVersion(path) ?? throw RaftStorageException.Damage($"'{path}' is missing or damaged.");
         if (version != 1)
-            throw new RaftStorageException($"'{path}' has format version {version}. Only folders of format version 1 need a migration.");
+        {
+            throw new RaftStorageException(
+                $"'{path}' has format version {version}. Only folders of format version 1 need a migration. "
+                + "If other groups have version 1, move this one out of 'groups', or choose them with --group.");
+        }
+
         try
         {
             var text = File.ReadAllText(path);

@@ -138,9 +138,11 @@ internal sealed class GroupMigration
         var missing = voters.Except(_folders.Where(folder => folder.Members.Admitted).Select(folder => folder.Members.Member)).ToList();
         if (2 * missing.Count >= voters.Count)
         {
+            var others = _folders.Where(folder => !voters.Contains(folder.Members.Member))
+                .Select(folder => $" '{folder.Path}' does not count: it belongs to a learner, or to another cluster.");
             throw new RaftStorageException(
                 $"The folders of {voters.Count - missing.Count} of the {voters.Count} voters of group '{Group}' are not a majority, so they may "
-                + $"lack acknowledged writes. Add the data folders of these voters: {string.Join(", ", missing)}.");
+                + $"lack acknowledged writes. Add the data folders of these voters: {string.Join(", ", missing)}.{string.Concat(others)}");
         }
     }
 
