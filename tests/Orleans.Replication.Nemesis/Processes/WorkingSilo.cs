@@ -1,3 +1,5 @@
+using System.Text.Json;
+
 namespace Orleans.Replication.Nemesis.Processes;
 
 /// <summary>One silo of Orleans.Replication.Nemesis.Silo, which has one job: a process with a folder and ports that survive it.</summary>
@@ -19,8 +21,8 @@ internal sealed class WorkingSilo(string name, string[] arguments, string logFil
 
         // The program "ip" becomes the silo and keeps its process id, so signals reach the silo.
         _process = networkNamespace is null
-            ? ChildProcess.Start("dotnet", arguments, logFile, onOutput: onOutput)
-            : ChildProcess.Start("ip", ["netns", "exec", networkNamespace, "dotnet", .. arguments], logFile, onOutput: onOutput);
+            ? ChildProcess.Start("dotnet", arguments, logFile, onOutput: Report)
+            : ChildProcess.Start("ip", ["netns", "exec", networkNamespace, "dotnet", .. arguments], logFile, onOutput: Report);
     }
 
     public void Kill() => Running.Kill();
@@ -41,4 +43,19 @@ internal sealed class WorkingSilo(string name, string[] arguments, string logFil
     }
 
     public override string ToString() => name;
+
+    /// <summary>Passes on a line of JSON. A process that is killed while it writes a line leaves only its start.</summary>
+    private void Report(string line)
+    {
+        try
+        {
+            JsonDocument.Parse(line).Dispose();
+        }
+        catch (JsonException)
+        {
+            return;
+        }
+
+        onOutput(line);
+    }
 }
