@@ -137,6 +137,9 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     /// <summary>What this member waits for before it takes part in the group. Null if it takes part already.</summary>
     public string? WaitsFor => _folder.IsAdmitted ? null : _admission.WaitsFor;
 
+    /// <inheritdoc cref="Roster.IsRemovalConfirmed"/>
+    public bool IsRemovalConfirmed => _roster.IsRemovalConfirmed;
+
     public ReplicaHealth Health { get; }
 
     /// <summary>Detects a group folder that was replaced by an older copy, on this member or on a peer.</summary>

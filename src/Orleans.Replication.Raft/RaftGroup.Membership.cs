@@ -148,7 +148,7 @@ public sealed partial class RaftGroup
     {
         get
         {
-            if (Started?.Engine is not { } engine)
+            if (Started is not { Engine: var engine } replica)
                 return false;
             if (!engine.IsAdmitted)
                 return true;
@@ -156,7 +156,8 @@ public sealed partial class RaftGroup
             // The log may contain a removal that is not committed. If the log still has this member, other members have reported the committed removal.
             var committed = engine.CommittedConfiguration;
             return engine.Role == RaftRole.Removed
-                && (engine.Configuration.Configuration.Find(LocalId) is not null || (committed.Index > 0 && committed.Configuration.Find(LocalId) is null));
+                && (engine.Configuration.Configuration.Find(LocalId) is not null || replica.IsRemovalConfirmed
+                    || (committed.Index > 0 && committed.Configuration.Find(LocalId) is null));
         }
     }
 

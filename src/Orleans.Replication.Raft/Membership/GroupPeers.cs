@@ -121,24 +121,37 @@ internal sealed class Roster(RaftGroupOptions options, string localId, IConsensu
 {
     private readonly Channel<bool> _news = Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
+    /// <summary>The newest committed configuration without this member that a peer has reported.</summary>
+    private long _absentAt;
+
+    /// <summary>True if the log has the removal of this member, and a peer has reported that it is committed.</summary>
+    public bool IsRemovalConfirmed => Interlocked.Read(ref _absentAt) is > 0 and var index && index >= engine.Configuration.Index;
+
+    /// <summary>The leader may have stepped down after it sent the removal. The next leader sends nothing to this member.</summary>
+    private bool AwaitsCommitOfRemoval => engine is { Role: RaftRole.Removed, Configuration: var logged }
+        && logged.Index > engine.CommitIndex && logged.Configuration.Find(localId) is null && !IsRemovalConfirmed;
+
     /// <summary>Runs until the token is cancelled.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
     {
         engine.LeadershipChanged += Wake;
+        engine.ConfigurationChanged += Wake;
         try
         {
             while (true)
             {
                 await Task.Delay(options.MaxElectionTimeout, time, cancellationToken).ConfigureAwait(false);
-                if (engine.Leader is not null)
+                var awaitsCommit = AwaitsCommitOfRemoval;
+                if (engine.Leader is not null && !awaitsCommit)
                     await _news.Reader.ReadAsync(cancellationToken).ConfigureAwait(false);
-                else if (engine.IsAdmitted && engine.Role is not (RaftRole.Stopped or RaftRole.Removed))
+                else if (awaitsCommit || (engine.IsAdmitted && engine.Role is not (RaftRole.Stopped or RaftRole.Removed)))
                     await Task.WhenAll(peers.Channels.Select(peer => AskAsync(peer.Value, cancellationToken))).ConfigureAwait(false);
             }
         }
         finally
         {
             engine.LeadershipChanged -= Wake;
+            engine.ConfigurationChanged -= Wake;
         }
     }
 
@@ -175,6 +188,10 @@ internal sealed class Roster(RaftGroupOptions options, string localId, IConsensu
         if (response.Answer == Answer.NotMember && isMember)
         {
             await engine.LearnRemovalAsync(response.ConfigurationIndex, cancellationToken).ConfigureAwait(false);
+        }
+        else if (response.Answer == Answer.NotMember && response.ConfigurationIndex >= engine.Configuration.Index)
+        {
+            Interlocked.Exchange(ref _absentAt, response.ConfigurationIndex);
         }
         else if (response.Answer == Answer.Ok && Of(response) is { } told)
         {

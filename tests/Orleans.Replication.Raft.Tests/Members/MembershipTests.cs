@@ -293,6 +293,28 @@ public sealed class MembershipTests
         Assert.True(learner.Group.IsMember(learner.Id));
     }
 
+    [Fact]
+    public async Task A_member_that_missed_the_commit_of_its_removal_learns_it_from_another_member()
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        var (leader, removed, other) = (cluster.Leader, cluster.Followers.First(), cluster.Followers.Last());
+        var before = leader.Group.Replica!.Engine.Configuration;
+
+        // The removal reaches only the removed member, as if the leader had stepped down right after sending it.
+        cluster.Network.Cut(leader.Id, removed.Id);
+        var engine = removed.Group.Replica!.Engine;
+        var append = new Append { Term = engine.Term, PreviousIndex = engine.LastIndex, PreviousTerm = engine.Term };
+        var removal = removed.Group.Replica.ConfigurationFormat.Encode(before.Configuration.Without(removed.Id));
+        append.Entries.Add(new Entry { Term = engine.Term, Payload = Google.Protobuf.ByteString.CopyFrom(removal) });
+        await engine.HandleAsync(leader.Id, new RaftRequest { Append = append }, null!, CancellationToken.None);
+        await removed.WaitForRoleAsync(RaftRole.Removed);
+        Assert.False(removed.Group.HasLeft);
+
+        await removed.RemoveByAsync(other).WaitAsync(Limit);
+
+        await Eventually.TrueAsync("the member to know that it can be deleted", () => removed.Group.HasLeft);
+    }
+
     /// <summary>This is a well-known bug of many Raft libraries: answers from the first membership are counted in the second one.</summary>
     [Fact]
     public async Task Late_answers_from_before_a_removal_do_not_count_after_it()
