@@ -73,6 +73,10 @@ internal sealed class ShardSilos(int count, int replicas, int maxSilos) : IAsync
         }
         while (result.Status == CommandStatus.VersionMismatch);
         Assert.Equal(CommandStatus.Ok, result.Status);
+
+        // A silo that has not followed the new map yet still has its old priority, and gets its leadership back.
+        await WaitUntilAsync("all silos have their new priorities", () => Map.Shards.Index().All(shard => _silos.All(silo =>
+            silo.Replication.GetGroup($"{Set}.{shard.Index}").LeaderPriority > 0 == (silo.Replication.PeerId == shard.Item.Leader))));
         await WaitUntilEvenAsync();
     }
 

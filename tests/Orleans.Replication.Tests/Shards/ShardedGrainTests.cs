@@ -267,8 +267,10 @@ public sealed class ShardedGrainTests
     /// <summary>The silo that leads the shard of a grain.</summary>
     private static SiloAddress LeaderOf(ShardSilos cluster, IAddressable grain)
     {
-        var name = $"{ShardSilos.Set}.{ShardKey.GetShard(grain.GetGrainId(), cluster.Map.Shards.Length)}";
-        return cluster.Silos.Single(silo => silo.Replication.GetGroup(name).GetStatus().Role == RaftRole.Leader).Address;
+        // The tests wait until the map's leaders lead. The roles themselves have a gap during each transfer.
+        var shards = cluster.Map.Shards;
+        var leader = shards[ShardKey.GetShard(grain.GetGrainId(), shards.Length)].Leader;
+        return cluster.Silos.Single(silo => silo.Replication.PeerId == leader).Address;
     }
 
     private static TestSilo HolderOf(ShardSilos cluster, IShardedBasketGrain grain) =>
