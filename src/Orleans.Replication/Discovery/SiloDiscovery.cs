@@ -5,6 +5,7 @@ using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Rpc;
 using Orleans.Replication.Transport;
@@ -16,7 +17,13 @@ namespace Orleans.Replication.Discovery;
 /// Finds the other silos by <see cref="RaftReplicationOptions.Discovery"/>, and agrees with them on the founders of the cluster (<see cref="FoundersRules"/>). The agreement is stored in the file
 /// <c>founders</c> of the data folder. Later, while a member is not connected, this class resolves the names again, because a silo may restart with another address.
 /// </summary>
-internal sealed partial class SiloDiscovery(ISiloTransport transport, IOptions<RaftReplicationOptions> options, IOptions<ClusterOptions> cluster, TimeProvider time, ILogger<SiloDiscovery> logger) : IAsyncDisposable
+internal sealed partial class SiloDiscovery(
+    ISiloTransport transport,
+    ISiloEnvironment environment,
+    IOptions<RaftReplicationOptions> options,
+    IOptions<ClusterOptions> cluster,
+    TimeProvider time,
+    ILogger<SiloDiscovery> logger) : IAsyncDisposable
 {
     private const string FileName = "founders";
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
@@ -33,7 +40,7 @@ internal sealed partial class SiloDiscovery(ISiloTransport transport, IOptions<R
 
     private readonly ConcurrentDictionary<string, (Offer Offer, long ReceivedAt)> _offers = new();
     private readonly ConcurrentDictionary<IPEndPoint, string> _peers = new();
-    private readonly SiloLookups _lookups = new(Dns.GetHostAddressesAsync, time);
+    private readonly SiloLookups _lookups = new(environment.LookUpAsync, time);
     private readonly CancellationTokenSource _stopping = new();
     private Task _following = Task.CompletedTask;
     private volatile bool _isReady;

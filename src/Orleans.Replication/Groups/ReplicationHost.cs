@@ -21,6 +21,7 @@ internal sealed partial class ReplicationHost(
     IOptions<ClusterOptions> cluster,
     GroupTables tables,
     KnownSilos silos,
+    ISiloEnvironment environment,
     IServiceProvider services,
     ILoggerFactory loggers) : IReplicationHost, ILifecycleParticipant<ISiloLifecycle>, IAsyncDisposable
 {
@@ -203,11 +204,11 @@ internal sealed partial class ReplicationHost(
                 Tables = tables.Create(name),
                 StateMachineVersion = options.Value.OperationsVersion,
                 FollowedVersion = name == ReplicationGroups.Default ? null : ReadClusterVersion,
-                OtherProcesses = () => SiloVersions.Read(services),
+                OtherProcesses = environment.ReadSiloVersions,
             });
         try
         {
-            return new RaftNode(node, groups, loggers);
+            return environment.CreateNode(node, groups);
         }
         catch (ArgumentException error)
         {

@@ -146,6 +146,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<ReplicationHost>());
         ShutdownLimit.AddTo(services);
         services.TryAddSingleton<ISiloTransport, Libp2pTransport>();
+        services.TryAddSingleton<ISiloEnvironment, SiloEnvironment>();
         services.AddSingleton<KnownSilos>();
         services.AddSingleton<ReplicationManager>();
         services.AddSingleton<IReplicationManager>(provider => provider.GetRequiredService<ReplicationManager>());

@@ -9,6 +9,7 @@ using Microsoft.Extensions.Time.Testing;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Discovery;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Health;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
@@ -173,7 +174,7 @@ public sealed class DiscoveryTests : IDisposable
         using var loggers = LoggerFactory.Create(logging => logging.AddProvider(TestLog.Instance));
         var options = Options.Create(new RaftReplicationOptions { ClusterSecret = Secret, DataDirectory = _folder.Sub("silo0") });
         await using var transport = new Libp2pTransport(options, loggers);
-        await using var discovery = new SiloDiscovery(transport, options, Options.Create(new ClusterOptions { ClusterId = "test" }), time, loggers.CreateLogger<SiloDiscovery>());
+        await using var discovery = CreateDiscovery(transport, options, time, loggers);
         using var patience = new CancellationTokenSource();
         var search = discovery.FindFoundersAsync(patience.Token);
 
@@ -203,7 +204,7 @@ public sealed class DiscoveryTests : IDisposable
         var options = Options.Create(new RaftReplicationOptions { ClusterSecret = Secret, DataDirectory = _folder.Sub("silo0") });
         var cluster = Options.Create(new ClusterOptions { ClusterId = "test" });
         await using var transport = new Libp2pTransport(options, NullLoggerFactory.Instance);
-        await using var discovery = new SiloDiscovery(transport, options, cluster, TimeProvider.System, NullLogger<SiloDiscovery>.Instance);
+        await using var discovery = CreateDiscovery(transport, options, TimeProvider.System, NullLoggerFactory.Instance);
         using var peer = PeerIdentity.Generate();
 
         var error = await Assert.ThrowsAsync<RpcException>(async () => await new DiscoveryService(options, cluster, discovery).AnswerAsync(
@@ -298,6 +299,14 @@ public sealed class DiscoveryTests : IDisposable
     {
         var check = ActivatorUtilities.CreateInstance<ReplicasReadyCheck>(silo.Services);
         return await check.CheckHealthAsync(new HealthCheckContext { Registration = new("ready", check, HealthStatus.Unhealthy, null) }, Cancelled);
+    }
+
+    private static SiloDiscovery CreateDiscovery(
+        ISiloTransport transport, IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers)
+    {
+        var environment = new SiloEnvironment(new ServiceCollection().BuildServiceProvider(), loggers);
+        var cluster = Options.Create(new ClusterOptions { ClusterId = "test" });
+        return new(transport, environment, options, cluster, time, loggers.CreateLogger<SiloDiscovery>());
     }
 
     private static Task<bool> HasLoggedAsync(string pattern) => Task.FromResult(Regex.IsMatch(TestContext.Current.TestOutputHelper!.Output, pattern));

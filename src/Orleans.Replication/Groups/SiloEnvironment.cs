@@ -1,0 +1,33 @@
+using System.Net;
+using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft;
+
+namespace Orleans.Replication.Groups;
+
+/// <summary>
+/// What a silo's replication needs from its machine and from Orleans, beside the <see cref="ISiloTransport"/> and the
+/// <see cref="TimeProvider"/>. The simulator replaces these three, and runs the rest as it is.
+/// </summary>
+internal interface ISiloEnvironment
+{
+    /// <summary>Asks the name server for the addresses of a host. The look-up has a time limit of its own.</summary>
+    /// <exception cref="System.Net.Sockets.SocketException">The look-up has failed.</exception>
+    Task<IPAddress[]> LookUpAsync(string host);
+
+    /// <summary>Creates the node that runs the groups of this silo.</summary>
+    /// <exception cref="ArgumentException">An option is invalid.</exception>
+    RaftNode CreateNode(RaftNodeOptions options, IEnumerable<RaftGroupOptions> groups);
+
+    /// <inheritdoc cref="SiloVersions.Read"/>
+    IEnumerable<VersionReport> ReadSiloVersions();
+}
+
+/// <summary>The real machine and the running Orleans silo.</summary>
+internal sealed class SiloEnvironment(IServiceProvider services, ILoggerFactory loggers) : ISiloEnvironment
+{
+    public Task<IPAddress[]> LookUpAsync(string host) => Dns.GetHostAddressesAsync(host);
+
+    public RaftNode CreateNode(RaftNodeOptions options, IEnumerable<RaftGroupOptions> groups) => new(options, groups, loggers);
+
+    public IEnumerable<VersionReport> ReadSiloVersions() => SiloVersions.Read(services);
+}
