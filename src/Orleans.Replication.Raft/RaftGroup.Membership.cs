@@ -1,3 +1,6 @@
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+
 namespace Orleans.Replication.Raft;
 
 /// <content>
@@ -10,7 +13,7 @@ public sealed partial class RaftGroup
     /// The maximum number of voters in a group: 7. Use an odd number: an even number of voters does not survive more failures than the odd number below it. Even numbers are for
     /// the time of a change.
     /// </summary>
-    public const int MaxVoters = 7;
+    public const int MaxVoters = GroupConfiguration.MaxVoters;
 
     private static readonly TimeSpan PromotionRetryDelay = TimeSpan.FromMilliseconds(100);
 
@@ -175,46 +178,4 @@ public sealed partial class RaftGroup
             throw new ArgumentException($"'{id}' is not a valid member id. Use 1 to 256 characters.", nameof(id));
         return Serving.Membership.ChangeAsync(new ChangeMember { Change = change, Id = id, Address = address }, cancellationToken);
     }
-}
-
-/// <summary>A change of a group's members was refused. Nothing was changed.</summary>
-public sealed class MembershipChangeException : RaftException
-{
-    /// <summary>Creates the exception.</summary>
-    public MembershipChangeException(MembershipChangeRefusal reason, string message, long lag = 0) : base(message)
-    {
-        Reason = reason;
-        Lag = lag;
-    }
-
-    /// <summary>Why the change was refused.</summary>
-    public MembershipChangeRefusal Reason { get; }
-
-    /// <summary>For <see cref="MembershipChangeRefusal.Lagging"/>: the number of log entries that the learner is missing. 0 if it has all entries, but is not ready for another reason.</summary>
-    public long Lag { get; }
-}
-
-/// <summary>Why a change of a group's members was refused. The values are part of the wire format.</summary>
-public enum MembershipChangeRefusal
-{
-    /// <summary>An earlier change is not committed yet. Only one member can be changed at a time. Retry later.</summary>
-    ChangePending = 1,
-
-    /// <summary>The member to promote, demote or move is not a member of the group.</summary>
-    NoMember = 2,
-
-    /// <summary>The peer to add is already a voter, or a learner with another address.</summary>
-    MemberAlready = 3,
-
-    /// <summary>The learner has not caught up, or is not ready to vote. <see cref="MembershipChangeException.Lag"/> is the number of missing log entries. Retry later.</summary>
-    Lagging = 4,
-
-    /// <summary>The group already has the maximum number of voters (<see cref="RaftGroup.MaxVoters"/>).</summary>
-    TooManyVoters = 5,
-
-    /// <summary>The last voter cannot be removed or demoted.</summary>
-    LastVoter = 6,
-
-    /// <summary>Too few of the remaining voters can be reached for a majority. After the change, the group could not write until some of them are back.</summary>
-    NoMajority = 7,
 }

@@ -1,4 +1,7 @@
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Replica;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Raft;
 

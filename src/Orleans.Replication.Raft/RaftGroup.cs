@@ -1,5 +1,14 @@
 using System.ComponentModel;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Adapter;
+using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Membership;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Replica;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Wire;
 
 namespace Orleans.Replication.Raft;
 
@@ -387,7 +396,7 @@ public sealed partial class RaftGroup
     public Task<int> RaiseClusterVersionAsync(CancellationToken cancellationToken = default) =>
         RaiseClusterVersionAsync(membersOnly: false, cancellationToken);
 
-    /// <inheritdoc cref="VersionKeeper.RaiseAsync"/>
+    /// <inheritdoc cref="Versions.VersionKeeper.RaiseAsync"/>
     internal Task<int> RaiseClusterVersionAsync(bool membersOnly, CancellationToken cancellationToken) =>
         Serving.Versions.RaiseAsync(membersOnly, cancellationToken);
 

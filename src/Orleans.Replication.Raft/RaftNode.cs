@@ -1,9 +1,13 @@
 using System.Collections.Frozen;
-using System.Globalization;
-using System.Net;
-using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging;
-using Orleans.Replication.Raft.Migration;
+using Orleans.Replication.Raft.Adapter;
+using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Replica;
+using Orleans.Replication.Raft.Rules;
+using Orleans.Replication.Raft.Serving;
+using Orleans.Replication.Raft.Storage;
+using Orleans.Replication.Raft.Wire;
 using AsyncReaderWriterLock = DotNext.Threading.AsyncReaderWriterLock;
 
 namespace Orleans.Replication.Raft;
@@ -78,7 +82,7 @@ public sealed class RaftNode : IAsyncDisposable
             ObjectDisposedException.ThrowIf(_stopped, this);
             if (_started)
                 return;
-            Format1Folder.RefuseAny(_options.DataDirectory);
+            Format1Guard.RefuseAny(_options.DataDirectory);
             EngineFields.Require();
             _logs.FolderVersion.Open(_groups.Values.Select(group => group.NewestVersion).DefaultIfEmpty(ClusterVersions.Newest).Max());
             PrivateFile.ProtectDataFolder(_options.DataDirectory, GroupFolder.GroupsIn(_options.DataDirectory), _logger);
@@ -228,87 +232,4 @@ public sealed class RaftNode : IAsyncDisposable
     private GroupReplica? FindReplica(string group) => _groups.GetValueOrDefault(group)?.Started;
 
     private bool IsMember(string peer) => _groups.Values.Any(group => group.Started?.Peers.Contains(peer) == true);
-}
-
-/// <summary>The settings of a <see cref="RaftNode"/> and its transport.</summary>
-public sealed class RaftNodeOptions
-{
-    /// <summary>The cluster's name: 1 to 128 characters. Messages of other clusters are refused (SAFETY 13).</summary>
-    public required string ClusterId { get; init; }
-
-    /// <summary>This member. The transport must authenticate it to other members with the same id.</summary>
-    public required RaftPeer Local { get; init; }
-
-    /// <summary>The folder that contains the folders of all groups. Created if it does not exist.</summary>
-    public required string DataDirectory { get; init; }
-
-    /// <summary>Opens connections for Raft messages. It should fail at once for a peer that is known to be unreachable.</summary>
-    public required IConnectionFactory RaftConnections { get; init; }
-
-    /// <summary>Accepts connections for Raft messages. The node disposes it.</summary>
-    public required IConnectionListener RaftListener { get; init; }
-
-    /// <summary>Opens connections for proposals, read indexes and status requests.</summary>
-    public required IConnectionFactory GroupConnections { get; init; }
-
-    /// <summary>Accepts connections for proposals, read indexes and status requests. The node disposes it.</summary>
-    public required IConnectionListener GroupListener { get; init; }
-
-    /// <summary>Returns the id of the peer at the other end of an accepted connection, as authenticated by the transport. If it returns null, the connection is refused.</summary>
-    public required Func<ConnectionContext, string?> IdentifyPeer { get; init; }
-
-    /// <summary>
-    /// Converts a member's address to the text that the group's log stores. The default supports <see cref="IPEndPoint"/> and <see cref="DnsEndPoint"/>. Must be the same on all
-    /// members.
-    /// </summary>
-    public Func<EndPoint, string> FormatEndPoint { get; init; } = EndPointText.Format;
-
-    /// <summary>Parses the text that <see cref="FormatEndPoint"/> returns. Throws <see cref="FormatException"/> for any other text.</summary>
-    public Func<string, EndPoint> ParseEndPoint { get; init; } = EndPointText.Parse;
-
-    /// <exception cref="ArgumentException">An option is invalid. The message contains the valid values.</exception>
-    internal void Validate()
-    {
-        RaftOptions.Require(ClusterId, ClusterId.Length is >= 1 and <= 128, "1 to 128 characters");
-        RaftOptions.Require(Local.Id, Local.Id.Length is >= 1 and <= 256, "an id of 1 to 256 characters", nameof(Local));
-        RaftOptions.Require(DataDirectory, DataDirectory.Length > 0, "a folder");
-    }
-}
-
-/// <summary>A member of a Raft group: its id and its address.</summary>
-/// <param name="Id">
-/// The member's id, for example a libp2p peer id. It does not change when the address changes. The transport must authenticate the other end of a connection with this id. Ids are
-/// compared ordinally.
-/// </param>
-/// <param name="EndPoint">The member's address, in a form that the connection factory accepts. The group does not interpret it.</param>
-public sealed record RaftPeer(string Id, EndPoint EndPoint)
-{
-    /// <inheritdoc/>
-    public override string ToString() => Id;
-}
-
-/// <summary>Converts the two address types of .NET to and from the text that the group's log stores.</summary>
-internal static class EndPointText
-{
-    /// <summary>Converts an address to text: <c>ip 10.0.0.2:4001</c> or <c>dns host:4001</c>.</summary>
-    /// <exception cref="NotSupportedException">The address has another type.</exception>
-    public static string Format(EndPoint endPoint) => endPoint switch
-    {
-        IPEndPoint ip => $"ip {ip}",
-        DnsEndPoint dns => string.Create(CultureInfo.InvariantCulture, $"dns {dns.Host}:{dns.Port}"),
-        _ => throw new NotSupportedException(
-            $"An end point of type {endPoint.GetType()} cannot be written to the log. Set {nameof(RaftNodeOptions)}.{nameof(RaftNodeOptions.FormatEndPoint)} "
-            + $"and {nameof(RaftNodeOptions.ParseEndPoint)}."),
-    };
-
-    /// <exception cref="FormatException">The text was not written by <see cref="Format"/>.</exception>
-    public static EndPoint Parse(string text)
-    {
-        if (text.StartsWith("ip ", StringComparison.Ordinal))
-            return IPEndPoint.Parse(text[3..]);
-        var colon = text.LastIndexOf(':');
-        return text.StartsWith("dns ", StringComparison.Ordinal) && colon > 4 && ushort.TryParse(text[(colon + 1)..], NumberStyles.None, CultureInfo.InvariantCulture, out var port)
-            ? new DnsEndPoint(text[4..colon], port)
-            : throw new FormatException($"'{text}' is not a valid member address.");
-    }
 }

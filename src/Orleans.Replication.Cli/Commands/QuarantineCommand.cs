@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Backups;
 
 namespace Orleans.Replication.Cli;
 

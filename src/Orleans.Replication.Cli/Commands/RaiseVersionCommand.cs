@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Orleans.Replication.Administration.Wire;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Cli;
 

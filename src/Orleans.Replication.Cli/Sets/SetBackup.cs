@@ -2,6 +2,8 @@ using System.Globalization;
 using System.Security.Cryptography;
 using System.Text.Json;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Cli;
 

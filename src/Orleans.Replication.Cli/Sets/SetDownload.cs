@@ -1,6 +1,7 @@
 using Orleans.Replication.Administration.Wire;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Cli;
 

@@ -1,6 +1,9 @@
 using System.Globalization;
 using System.Text;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Cli;
 

@@ -1,7 +1,9 @@
 using System.Text.Json.Serialization;
-using Orleans.Replication.Raft.Migration;
+using Orleans.Replication.Raft.Format1;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Storage;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Backups;
 
 /// <summary>Reads and writes backups as files.</summary>
 internal static class BackupFile

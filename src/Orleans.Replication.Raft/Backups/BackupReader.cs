@@ -3,8 +3,11 @@ using System.IO.Hashing;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Snapshots;
+using Orleans.Replication.Raft.Storage;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Backups;
 
 /// <summary>
 /// Reads a <see cref="BackupFormat">backup</see> from start to end, and verifies all checksums. If the content of a file is damaged, the reader reports it and continues with the

@@ -3,8 +3,12 @@ using System.IO.Hashing;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Snapshots;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Storage;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Backups;
 
 /// <summary>
 /// Writes a backup of a running replica to a stream. The backup is a checkpoint of the state. The checkpoint is consistent, because the changes of each log entry are written in

@@ -1,8 +1,10 @@
 using System.Globalization;
-using System.Security.Cryptography;
-using System.Text;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Snapshots;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Storage;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Backups;
 
 /// <summary>
 /// Creates the folder of a group from a backup. The folder contains the state, a snapshot with the same content, and an empty log. It is created next to the group's folder, and
@@ -166,36 +168,4 @@ internal sealed record RestoredSet(int Count, bool IsComplete, IReadOnlyList<str
 
     /// <summary>Returns the path of the file. The name of a group cannot contain '+'.</summary>
     public static string PathOf(string dataDirectory, string set) => GroupFolder.PathOf(dataDirectory, set) + "+restored";
-}
-
-/// <summary>
-/// Identifies the history of a group. A group gets its first incarnation when it is founded (<see cref="Genesis"/>). It gets a new one when it is restored from a backup, or
-/// recovered from one survivor, because later votes and acknowledged writes are then lost. Members report their incarnation whenever they open a channel. Members with another incarnation are
-/// refused before any other message is read (SAFETY 13). Otherwise, they could win an election with their longer logs, and bring back lost data or mix the two histories.
-/// </summary>
-internal static class Incarnation
-{
-    /// <summary>The value that a member without history sends. The member gets the group's incarnation when it is admitted.</summary>
-    public const string Unknown = "?";
-
-    private const int MaxChars = 64;
-
-    /// <summary>Creates a new random incarnation.</summary>
-    public static string New() => Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
-
-    /// <summary>Calculates an incarnation from a backup and the voters. So all members that restore the same backup for the same voters get the same incarnation.</summary>
-    public static string Of(byte[] backupDigest, IEnumerable<string> voters)
-    {
-        var text = $"{Convert.ToHexString(backupDigest)}\n{string.Join('\n', voters.Order(StringComparer.Ordinal))}";
-        return Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)).AsSpan(0, 8));
-    }
-
-    /// <summary>True if an incarnation can have this name.</summary>
-    public static bool IsName(string name) => name.Length is > 0 and <= MaxChars && name.All(c => char.IsAsciiLetterOrDigit(c) || c == '-');
-
-    /// <summary>Checks the incarnation of a peer's channel.</summary>
-    /// <param name="own">This member's incarnation; null if it has no history.</param>
-    /// <param name="said">The incarnation that the peer has sent.</param>
-    /// <param name="asksOnly">True for a channel on which a peer only sends requests and proposals, and no log entries or votes.</param>
-    public static bool IsSame(string? own, string said, bool asksOnly) => own is null || own == said || (asksOnly && said == Unknown);
 }

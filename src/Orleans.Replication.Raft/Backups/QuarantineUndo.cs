@@ -1,4 +1,7 @@
-namespace Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Storage;
+
+namespace Orleans.Replication.Raft.Backups;
 
 /// <summary>
 /// Moves the files of a group back from quarantine, on a stopped member. For its peers, the member must then look as if it had
@@ -7,9 +10,6 @@ namespace Orleans.Replication.Raft;
 /// </summary>
 internal static class QuarantineUndo
 {
-    /// <summary>While files are moved back, this file in the group's folder contains the name of their quarantine folder.</summary>
-    public const string MarkName = "undo";
-
     private const string MembersName = "members";
 
     /// <summary>
@@ -29,7 +29,7 @@ internal static class QuarantineUndo
         // A running silo releases the group's lock between its attempts to open the group, but not the lock of the log.
         var log = LogHolder.PathOf(dataDirectory);
         using var logLock = Directory.Exists(log) ? GroupFolder.TakeLock(log) : null;
-        var mark = Path.Combine(folder.Path, MarkName);
+        var mark = Path.Combine(folder.Path, Quarantine.UndoMarkName);
         if (!StoredPath.Exists(mark))
         {
             RequireUnused(folder);
@@ -47,14 +47,6 @@ internal static class QuarantineUndo
         File.Delete(mark);
         DurableFile.SyncFolder(folder.Path);
         return quarantine;
-    }
-
-    /// <summary>Refuses to open a folder that has only a part of its files.</summary>
-    /// <exception cref="RaftStorageException">An undo was interrupted.</exception>
-    public static void RequireNotInterrupted(string folder)
-    {
-        if (File.Exists(Path.Combine(folder, MarkName)))
-            throw new RaftStorageException($"'orleans-replication quarantine undo' was interrupted in '{folder}'. Run it again.");
     }
 
     /// <summary>A member saves these marks before its first vote or acknowledgement with a folder.</summary>

@@ -1,3 +1,6 @@
+using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Raft.Storage;
+
 namespace Orleans.Replication.Raft;
 
 /// <summary>Reads, verifies and restores backups. To create one, use <see cref="RaftGroup.BackupAsync(Stream, CancellationToken)"/>.</summary>

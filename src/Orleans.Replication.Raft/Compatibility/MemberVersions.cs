@@ -1,4 +1,8 @@
 using System.ComponentModel;
+using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Wire;
 
 namespace Orleans.Replication.Raft;
 

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Consensus;
 
 /// <summary>Proposes, reads and watches the encoded states of a consensus in its group.</summary>
 internal sealed class ConsensusLog(RaftGroup group, ConsensusTable table)
@@ -135,27 +135,4 @@ internal sealed class PendingResults
     /// <summary>Removes a caller.</summary>
     /// <returns>The revision that the caller's change created. Null if this member received it in a snapshot.</returns>
     public RevisionRecord? Remove(Guid ticket) => _waiting.TryRemove(ticket, out var revision) ? revision : null;
-}
-
-/// <summary>There is no state to read, because no change was committed yet.</summary>
-public sealed class NoStateException(string message, Exception? innerException = null) : RaftException(message, innerException);
-
-/// <summary>An operation threw an exception, and there was no rollback since then. The state cannot be read or changed until a rollback.</summary>
-public sealed class InconsistentConsensusException(string message, Exception? innerException = null) : RaftException(message, innerException)
-{
-    /// <summary>The newest revision, which can be used for a rollback; 0 if there is none.</summary>
-    public required long Revision { get; init; }
-
-    /// <summary>The type and the message of the exception.</summary>
-    public required string Failure { get; init; }
-}
-
-/// <summary>The requested revision does not exist, or is not kept any more.</summary>
-public sealed class RevisionNotKeptException(string message, Exception? innerException = null) : RaftException(message, innerException)
-{
-    /// <summary>The requested revision.</summary>
-    public required long Revision { get; init; }
-
-    /// <summary>The oldest revision that is kept; 0 if there is none.</summary>
-    public required long OldestRevision { get; init; }
 }

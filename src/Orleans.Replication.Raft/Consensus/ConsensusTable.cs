@@ -1,8 +1,9 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Text;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Consensus;
 
 /// <summary>The replicated table of a consensus. It stores the head and the last revisions.</summary>
 internal sealed class ConsensusTable(string name, RunConsensusOperation run) : IReplicatedTable

@@ -1,3 +1,5 @@
+using Orleans.Replication.Raft.Consensus;
+
 namespace Orleans.Replication.Raft;
 
 /// <summary>

@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Orleans.Replication.Raft.Consensus;
 
 namespace Orleans.Replication.Raft;
 

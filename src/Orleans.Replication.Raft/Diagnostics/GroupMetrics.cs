@@ -1,25 +1,12 @@
 using System.Diagnostics.Metrics;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Diagnostics;
 
 /// <summary>Records the measurements of one replica, with its tags. Almost free while nobody collects them.</summary>
-internal sealed class GroupMetrics(RaftGroupOptions options, string member, string folder)
+internal sealed class GroupMetrics(RaftGroupOptions options, string member)
 {
     private readonly KeyValuePair<string, object?> _group = options.Set is { } set ? new("set", set) : new("group", options.Name);
     private readonly KeyValuePair<string, object?> _member = new("member", member);
-    private GroupReplica? _replica;
-
-    public GroupReplica Replica => _replica ?? throw new InvalidOperationException("The replica is not open.");
-
-    /// <summary>Starts to report the replica's measurements.</summary>
-    public void Begin(GroupReplica replica)
-    {
-        _replica = replica;
-        Instruments.Add(this);
-    }
-
-    /// <summary>Stops reporting, before the replica closes.</summary>
-    public void End() => Instruments.Remove(this);
 
     public void LeaderChanged() => Instruments.LeaderChanges.Add(1, _group, _member);
 
@@ -63,42 +50,6 @@ internal sealed class GroupMetrics(RaftGroupOptions options, string member, stri
 
     public Measurement<long> With(long value, string tag, string what) => new(value, _group, _member, new(tag, what));
 
-    /// <summary>On the leader: how many log entries each peer is behind. Empty on other members.</summary>
-    public IEnumerable<Measurement<long>> PeerLags()
-    {
-        var last = Replica.Engine.LastIndex;
-        foreach (var peer in Replica.PeerIds)
-        {
-            if (Replica.Engine.MatchIndexOf(peer) is { } match)
-                yield return With(Math.Max(0, last - match), "peer", peer);
-        }
-    }
-
-    /// <summary>Reads the sizes of all files in the folder. Called only when metrics are collected.</summary>
-    public IEnumerable<Measurement<long>> DiskUse()
-    {
-        yield return With(Replica.LogBytes, "part", "log");
-        foreach (var part in (string[])["state", "snapshots"])
-        {
-            var files = new DirectoryInfo(Path.Combine(folder, part));
-            if (files.Exists)
-                yield return With(files.EnumerateFiles("*", SearchOption.AllDirectories).Sum(SizeOf), "part", part);
-        }
-    }
-
-    /// <summary>Reads measurements. Returns none if the replica is being closed.</summary>
-    public IEnumerable<Measurement<long>> Read(Func<GroupMetrics, IEnumerable<Measurement<long>>> read)
-    {
-        try
-        {
-            return [.. read(this)];
-        }
-        catch (Exception e) when (e is ObjectDisposedException or InvalidOperationException or IOException or UnauthorizedAccessException)
-        {
-            return [];
-        }
-    }
-
     private void SnapshotMoved(string direction, string peer, int bytes)
     {
         if (Instruments.SnapshotTransferSize.Enabled)
@@ -109,19 +60,6 @@ internal sealed class GroupMetrics(RaftGroupOptions options, string member, stri
     {
         if (histogram.Enabled)
             histogram.Record(Instruments.Since(began), _group, _member);
-    }
-
-    private static long SizeOf(FileInfo file)
-    {
-        try
-        {
-            return file.Length;
-        }
-        catch (FileNotFoundException)
-        {
-            // The file was deleted after it was listed.
-            return 0;
-        }
     }
 }
 

@@ -1,7 +1,7 @@
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Engine;
 
 /// <summary>
-/// A list of <see cref="SharedHeartbeats"/> and its repetitions. All groups in the list refer to the same series, so a repetition updates one time, and touches no group. The leader's series has the
+/// A list of <see cref="Adapter.SharedHeartbeats"/> and its repetitions. All groups in the list refer to the same series, so a repetition updates one time, and touches no group. The leader's series has the
 /// time of sending, and extends leases. The follower's series has the time of arrival, and extends promises.
 /// </summary>
 /// <remarks>
@@ -39,34 +39,5 @@ internal sealed class HeartbeatSeries(TimeProvider clock)
     {
         lock (_gate)
             _hasEnded = true;
-    }
-}
-
-/// <summary>Passes the shared heartbeats of one channel to their groups, one message at a time. Never waits for a disk.</summary>
-internal sealed class HeartbeatReceiver(string peer, Func<string, GroupReplica?> findGroup, TimeProvider time)
-{
-    private readonly TimeProvider _leaseClock = LeaseClock.Of(time);
-    private HeartbeatSeries? _series;
-
-    public RaftResponse Answer(Heartbeats heartbeats)
-    {
-        if (heartbeats.Repeat)
-            return new() { Result = _series?.TryExtend(_series.Now) == true ? 1u : 0 };
-        _series = new HeartbeatSeries(_leaseClock);
-        var response = new RaftResponse { PromiseTicks = long.MaxValue };
-        foreach (var heartbeat in heartbeats.Groups)
-        {
-            if (findGroup(heartbeat.Group)?.Engine.HandleSharedHeartbeat(peer, heartbeat, _series) is { } promise)
-            {
-                response.PromiseTicks = Math.Min(response.PromiseTicks, promise.Ticks);
-                continue;
-            }
-
-            response.RefusedGroups.Add(heartbeat.Group);
-            _series.End();
-        }
-
-        response.ClockTicks = time.GetUtcNow().UtcTicks;
-        return response;
     }
 }

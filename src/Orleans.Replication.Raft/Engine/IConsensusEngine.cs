@@ -1,9 +1,12 @@
 using System.Diagnostics.CodeAnalysis;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Snapshots;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Engine;
 
 /// <summary>
-/// The consensus algorithm, as the group uses it. It decides on the order of log entries, and passes committed entries to the <see cref="EntryApplier"/> in this order. Another
+/// The consensus algorithm, as the group uses it. It decides on the order of log entries, and passes committed entries to the <see cref="StateMachine.EntryApplier"/> in this order. Another
 /// engine can be used by implementing this interface.
 /// </summary>
 internal interface IConsensusEngine : IAsyncDisposable
@@ -172,10 +175,6 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>Called when a peer reports a committed configuration without this member. This member then stops taking part, until its log contains a later configuration.</summary>
     Task LearnRemovalAsync(long configurationIndex, CancellationToken cancellationToken);
 }
-
-/// <summary>The request needs the leader, and this member is not the leader, or not any more. Nothing was changed.</summary>
-internal sealed class NotLeaderException(Exception? innerException = null)
-    : Exception("This member is not the leader of the group.", innerException);
 
 /// <summary>
 /// Cancels requests to a leader as soon as there is another leader, or none. Without this, a leader that hangs would block requests until their time limit, and with them the

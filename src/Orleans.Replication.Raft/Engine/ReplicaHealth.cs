@@ -1,6 +1,8 @@
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Wire;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Engine;
 
 /// <summary>
 /// The health of a replica. The first failure of its log, its state or its applier takes the replica out of service permanently (SAFETY 9, S15). It then acknowledges nothing, does
@@ -57,7 +59,7 @@ internal static class FaultKinds
     {
         null => FaultKind.Failure,
         RaftStorageException { IsDamage: true } or DamagedLogException or DivergedLogException => FaultKind.Damage,
-        PeerUnavailableException or Raft.ProtocolViolationException => FaultKind.Failure,
+        PeerUnavailableException or ProtocolViolationException => FaultKind.Failure,
         IOException or UnauthorizedAccessException => FaultKind.Disk,
         AggregateException { InnerException: { } inner } => Of(inner),
         _ => FaultKind.Failure,

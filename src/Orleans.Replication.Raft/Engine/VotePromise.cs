@@ -1,10 +1,11 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
+using Orleans.Replication.Raft.Storage;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Engine;
 
 /// <summary>
-/// The promise of a voter that makes the leader's lease possible (<see cref="LeaseRule"/>). After each message of a leader, the member does not vote, not even for itself, for
+/// The promise of a voter that makes the leader's lease possible (<see cref="Rules.LeaseRule"/>). After each message of a leader, the member does not vote, not even for itself, for
 /// <see cref="RaftOptions.MinElectionTimeout"/> on its own clock. It reports this time in its answer.
 /// </summary>
 /// <remarks>

@@ -1,8 +1,9 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Text;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Log;
 
 /// <summary>The values that all commands of a log entry share.</summary>
 /// <param name="Time">The group's time when these commands ran.</param>
@@ -64,7 +65,7 @@ internal enum EffectKind : byte
 /// <summary>An effect without its changes. Its fields point into the memory of the log entry.</summary>
 internal readonly record struct Effect(EffectKind Kind, ulong Session, ulong Sequence)
 {
-    /// <summary>The result (<see cref="Raft.StoredResult"/>).</summary>
+    /// <summary>The result (<see cref="StateMachine.StoredResult"/>).</summary>
     public ReadOnlyMemory<byte> StoredResult { get; init; }
 
     public ReadOnlyMemory<byte> Table { get; init; }

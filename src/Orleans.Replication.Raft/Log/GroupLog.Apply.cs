@@ -1,12 +1,4 @@
-using System.Diagnostics;
-using System.Runtime.CompilerServices;
-using DotNext.IO;
-using DotNext.IO.Log;
-using DotNext.Net.Cluster;
-using DotNext.Net.Cluster.Consensus.Raft;
-using DotNext.Net.Cluster.Consensus.Raft.Membership;
-
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Log;
 
 /// <content>Applies committed entries in log order, on a thread of the thread pool. The thread is used only while there are entries to apply.</content>
 internal abstract partial class GroupLog : IThreadPoolWorkItem

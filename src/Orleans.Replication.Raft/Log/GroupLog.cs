@@ -1,12 +1,14 @@
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
-using DotNext.IO;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster;
 using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.Membership;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
+using NotLeaderException = Orleans.Replication.Raft.Model.NotLeaderException;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Log;
 
 /// <summary>
 /// A group's log, as Raft needs it: the commit index, and the entries, term and vote in the node's log (<see cref="NodeLog"/>). The engine calls it through <see
@@ -341,7 +343,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         owner.OnCommitted();
     }
 
-    /// <summary>The engine only gets the term of an entry, but no entries. So it sends heartbeats, and <see cref="LogSender"/> sends the entries.</summary>
+    /// <summary>The engine only gets the term of an entry, but no entries. So it sends heartbeats, and <see cref="Adapter.LogSender"/> sends the entries.</summary>
     ValueTask<TResult> IAuditTrail<IRaftLogEntry>.ReadAsync<TResult>(ILogEntryConsumer<IRaftLogEntry, TResult> reader, long startIndex, long endIndex, CancellationToken token) =>
         reader.ReadAsync<ReceivedEntry, ReceivedEntry[]>(reader.LogEntryMetadataOnly ? [new(GetTerm(startIndex), default)] : [], null, token);
 

@@ -1,17 +1,11 @@
-using System.Diagnostics;
-using System.Runtime.CompilerServices;
-using DotNext.IO;
-using DotNext.IO.Log;
-using DotNext.Net.Cluster;
-using DotNext.Net.Cluster.Consensus.Raft;
-using DotNext.Net.Cluster.Consensus.Raft.Membership;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Log;
 
 /// <summary>The functions that a group's log needs from its engine.</summary>
 internal interface ILogOwner
 {
-    /// <summary>Checks whether this member may start a term as the leader (<see cref="VoteRule.IsElected"/>).</summary>
+    /// <summary>Checks whether this member may start a term as the leader (<see cref="Rules.VoteRule.IsElected"/>).</summary>
     bool IsElected(long term, GroupConfiguration configuration);
 
     /// <summary>On the leader: commits the entries that a majority has on disk.</summary>

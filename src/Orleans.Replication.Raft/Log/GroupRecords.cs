@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Log;
 
 /// <summary>The log records of one group. Guarded by <see cref="NodeLog.Gate"/>.</summary>
 /// <remarks>

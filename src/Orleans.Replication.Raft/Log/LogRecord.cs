@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.IO.Hashing;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Log;
 
 /// <summary>The kind of a log record. The values are part of the format.</summary>
 internal enum LogRecordKind : byte
@@ -50,7 +50,7 @@ internal sealed class LogRecord
 
     public LogRecordKind Kind { get; }
 
-    /// <summary>The group's <see cref="MembersFile.LogId"/>.</summary>
+    /// <summary>The group's <see cref="Storage.MembersFile.LogId"/>.</summary>
     public long Group { get; }
 
     public long Index { get; }

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Log;
 
 /// <summary>
 /// Reads a log from disk without changing it. Distinguishes two problems:
@@ -27,7 +27,7 @@ internal sealed class LogRecovery
     /// <summary>The first damage that was found; null if there is none.</summary>
     public string? Problem { get; private set; }
 
-    /// <summary>The records of each group, by <see cref="MembersFile.LogId"/>.</summary>
+    /// <summary>The records of each group, by <see cref="Storage.MembersFile.LogId"/>.</summary>
     public IReadOnlyDictionary<long, GroupRecords> Groups => _groups;
 
     /// <exception cref="RaftStorageException">The log has an unknown format version.</exception>

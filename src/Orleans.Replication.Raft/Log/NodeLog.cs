@@ -1,8 +1,10 @@
 using System.Buffers.Binary;
 using System.Diagnostics;
 using System.Security.Cryptography;
+using Orleans.Replication.Raft.Storage;
+using Orleans.Replication.Raft.Time;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Log;
 
 /// <summary>
 /// The write-ahead log of a node. All groups of the node share it, so that one write and one flush save the waiting records of all groups. <see cref="GroupLog"/> shows the log of

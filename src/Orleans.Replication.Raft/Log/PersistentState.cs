@@ -4,7 +4,7 @@ using DotNext.IO;
 using DotNext.IO.Log;
 using DotNext.Net.Cluster.Consensus.Raft;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Log;
 
 /// <summary>
 /// Creates implementations of <see cref="IPersistentState"/> at run time. The interface is public, but one of its members has an internal setter, so C# allows no implementation

@@ -1,6 +1,12 @@
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
+using Orleans.Replication.Raft.Storage;
+using Orleans.Replication.Raft.Wire;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Membership;
 
 /// <summary>
 /// Decides when a member may take part, if its folder is empty or was damaged (SAFETY 12). There are two ways:

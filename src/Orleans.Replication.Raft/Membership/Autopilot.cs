@@ -1,6 +1,9 @@
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Membership;
 
 /// <summary>
 /// Checks regularly whether the group's members should change (<see cref="MembershipPolicy"/>), and makes one change at a time. Only the leader promotes and demotes members, after

@@ -1,4 +1,9 @@
-namespace Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Storage;
+using Orleans.Replication.Raft.Wire;
+
+namespace Orleans.Replication.Raft.Membership;
 
 /// <summary>
 /// Exchanges epochs with the peers (<see cref="Epoch"/>): at the start, with each new epoch, and whenever a channel is opened, so before any vote or acknowledgement. If a member learns that its
@@ -105,29 +110,4 @@ internal sealed class EpochExchange(RaftGroupOptions options, GroupFolder folder
         ? $"The group folder of this member was replaced by an older copy, or another process uses the same identity and a copy of the folder: {peer} knows epoch {known.Number} of this member, and the "
             + $"folder is in epoch {own.Number}. Its peers will restore the data. If this happens again, two processes use the same identity key: stop one of them, and give it a data folder and a key of its own."
         : null;
-}
-
-/// <summary>
-/// Detects when a member's folder was replaced by an older copy. A member starts a new epoch at each start, and every minute if its log has grown. It writes the epoch to disk, and then
-/// sends it to its peers, which store the last epoch of every member. If the peers know a later epoch than the folder contains, the folder is an older copy. Then the member has lost its
-/// later votes and acknowledged entries.
-/// </summary>
-/// <param name="Number">The number of the epoch. It increases by one.</param>
-/// <param name="Id">A random id. It distinguishes two epochs with the same number, which can exist after a folder was replaced by a copy.</param>
-internal sealed record Epoch(long Number, string Id)
-{
-    /// <summary>
-    /// The distance between the last known epoch and the first one of a member that was admitted again. It is large, because peers that were down may have seen later epochs of the
-    /// old folder.
-    /// </summary>
-    private const long RoomForUnseen = 1_000_000;
-
-    public Epoch Next() => new(Number + 1, Genesis.NewFolderId());
-
-    /// <summary>Returns the first epoch of a member that was admitted with an empty folder.</summary>
-    /// <param name="known">The last epoch of its old folder that a peer knows; 0 if there is none.</param>
-    public static Epoch After(long known) => new(known == 0 ? 1 : known + RoomForUnseen, Genesis.NewFolderId());
-
-    /// <summary>True if a folder in this epoch is an older copy, because the member was already in the known epoch.</summary>
-    public bool HasLost(Epoch known) => Number < known.Number || (Number == known.Number && Id != known.Id);
 }

@@ -1,8 +1,13 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Threading.Channels;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Wire;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Membership;
 
 /// <summary>
 /// The peers that this member communicates with, each with a channel for requests. These are the members in this member's log. The peers in the options are used only until the

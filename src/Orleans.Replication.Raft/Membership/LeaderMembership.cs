@@ -1,4 +1,10 @@
-namespace Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
+using Orleans.Replication.Raft.Wire;
+
+namespace Orleans.Replication.Raft.Membership;
 
 /// <summary>Changes the group's members on the leader. Only one member can be changed at a time. A change that was made already is not made again, so requests can be repeated.</summary>
 internal sealed class LeaderMembership(RaftGroupOptions options, string localId, IConsensusEngine engine, GroupPeers peers, Func<string, System.Net.EndPoint> parseEndPoint) : IDisposable
@@ -81,7 +87,7 @@ internal sealed class LeaderMembership(RaftGroupOptions options, string localId,
     /// </summary>
     private async ValueTask RequireReadyAsync(RaftMember learner, GroupConfiguration now, CancellationToken cancellationToken)
     {
-        if (now.Voters.Count >= RaftGroup.MaxVoters)
+        if (now.Voters.Count >= GroupConfiguration.MaxVoters)
             throw new MembershipChangeException(MembershipChangeRefusal.TooManyVoters, $"Group '{options.Name}' has {now.Voters.Count} voters, which is the maximum. Demote or remove one first.");
         var lag = engine.LagOf(learner.Id) ?? throw new NotLeaderException();
         if (!engine.IsCaughtUp(learner.Id))

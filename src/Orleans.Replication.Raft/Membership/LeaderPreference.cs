@@ -1,10 +1,13 @@
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Wire;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Membership;
 
 /// <summary>Transfers leadership to a voter with a higher <see cref="RaftOptions.LeaderPriority"/>. Priorities do not influence elections, so they never leave the group without a leader.</summary>
 /// <remarks>
-/// A leader with a wrong clock or a nearly full disk transfers leadership to any voter without such a problem (<see cref="GroupReplica.LeaderPriority"/>).
+/// A leader with a wrong clock or a nearly full disk transfers leadership to any voter without such a problem (<see cref="Replica.GroupReplica.LeaderPriority"/>).
 /// <para>
 /// A voter must have the higher priority in two checks in a row, and must have all committed entries. So leadership does not move to a voter that is unstable or behind.
 /// </para>
@@ -13,7 +16,7 @@ internal sealed partial class LeaderPreference(
     RaftGroupOptions options, string localId, Func<int> priority, IConsensusEngine engine, GroupPeers peers, ILogger logger, TimeProvider time)
 {
     /// <summary>A leader with this priority does not have to ask the voters for theirs.</summary>
-    public const int HighestPriority = 100;
+    public const int HighestPriority = RaftOptions.HighestLeaderPriority;
 
     private const int CannotLead = int.MinValue;
 

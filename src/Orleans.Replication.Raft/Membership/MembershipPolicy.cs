@@ -1,4 +1,7 @@
-namespace Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+
+namespace Orleans.Replication.Raft.Membership;
 
 /// <summary>
 /// Decides about automatic changes of a group's members. The result depends only on the given facts, and is one change or none. Two rules apply to every change:
@@ -44,7 +47,7 @@ internal static class MembershipPolicy
         if (!facts.ReplaceDeadVoters || facts.Voters.All(voter => !voter.IsDead))
             return null;
         var demotion = new MembershipStep(MemberChange.Demote, facts.Voters.First(voter => voter.IsDead).Id);
-        if (facts.Voters.Count % 2 == 0 || facts.Voters.Count >= RaftGroup.MaxVoters)
+        if (facts.Voters.Count % 2 == 0 || facts.Voters.Count >= GroupConfiguration.MaxVoters)
             return demotion;
 
         // Without a replacement, three of five voters survive no failure. Three of three survive one.

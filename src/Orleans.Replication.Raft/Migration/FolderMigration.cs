@@ -1,3 +1,6 @@
+using Orleans.Replication.Raft.Format1;
+using Orleans.Replication.Raft.Storage;
+
 namespace Orleans.Replication.Raft.Migration;
 
 /// <summary>Converts the data folders of a stopped cluster in format 1 into one backup for each group.</summary>
@@ -65,7 +68,7 @@ internal static class FolderMigration
                 throw new ArgumentException($"'{data}' is given twice. Give each member once.");
             if (path.StartsWith(data + Path.DirectorySeparatorChar, StringComparison.Ordinal))
                 throw new ArgumentException($"'{path}' is inside the data folder '{data}', which must stay unchanged. Choose another place.");
-            groups.UnionWith(Format1Folder.GroupsIn(data) is { Count: > 0 } found
+            groups.UnionWith(Format1Guard.GroupsIn(data) is { Count: > 0 } found
                 ? found
                 : throw new ArgumentException($"'{data}' is not a data folder, because it has no groups. Specify the DataDirectory of a silo."));
         }

@@ -1,4 +1,10 @@
 using System.Net;
+using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Raft.Format1;
+using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Raft.Migration;
 

@@ -1,6 +1,8 @@
 using System.Diagnostics;
+using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Proposals;
 
 /// <summary>
 /// A command of this member that has no result yet. Its state is one of these: waiting for a session, queued, sent, parked until the next attempt, or finished. It may be sent

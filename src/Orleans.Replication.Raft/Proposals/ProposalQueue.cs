@@ -1,7 +1,13 @@
 using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Time;
+using Orleans.Replication.Raft.Wire;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Proposals;
 
 /// <summary>
 /// The queue of commands on the leader. Its <see cref="ProposalRounds"/> run the waiting commands, and write their effects into one log entry. The queue also decides when

@@ -1,8 +1,13 @@
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
 using System.Threading.Channels;
+using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Time;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Proposals;
 
 /// <summary>
 /// Processes the leader's queue in a loop. Each round takes the waiting commands, runs them, writes their effects into one log entry, and waits until the entry is applied. There

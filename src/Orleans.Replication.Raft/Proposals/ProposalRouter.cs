@@ -1,8 +1,15 @@
 using System.Threading.Channels;
 using Google.Protobuf;
 using Google.Protobuf.Collections;
+using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Membership;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Time;
+using Orleans.Replication.Raft.Wire;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Proposals;
 
 /// <summary>Sends this member's commands to the leader: to the local queue if this member is the leader, otherwise over the network.</summary>
 internal sealed class ProposalRouter(

@@ -4,8 +4,11 @@ using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 using System.Text;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Time;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Proposals;
 
 /// <summary>
 /// Applies each command of this member exactly once (SAFETY 7). Numbers the commands in a session. The <see cref="ProposalRouter"/> sends them to the leader, and sends them again if an

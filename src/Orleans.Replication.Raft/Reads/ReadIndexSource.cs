@@ -1,4 +1,11 @@
-namespace Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Membership;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Time;
+using Orleans.Replication.Raft.Wire;
+
+namespace Orleans.Replication.Raft.Reads;
 
 /// <summary>
 /// Gets read indexes for this replica (SAFETY 6). A read index is the leader's commit index. A quorum must confirm the leader after the request was sent (SAFETY S4). All waiting
@@ -12,7 +19,7 @@ namespace Orleans.Replication.Raft;
 /// <param name="time">The clock.</param>
 /// <param name="byLease">
 /// If true, a leader that holds a lease may answer without asking the other members. A lease that is held after the request arrived proves as much as a confirmation by a quorum
-/// (<see cref="LeaseRule"/>).
+/// (<see cref="Rules.LeaseRule"/>).
 /// </param>
 internal sealed class ReadIndexSource(
     RaftGroupOptions options, string localId, IConsensusEngine engine, LeaderTenure tenure, GroupPeers peers, TimeProvider time, bool byLease) : IAsyncDisposable

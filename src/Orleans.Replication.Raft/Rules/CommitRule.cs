@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Rules;
 
 /// <summary>Decides which log entries are committed (Raft §5.3 and §5.4.2).</summary>
 internal static class CommitRule

@@ -1,4 +1,6 @@
-namespace Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
+
+namespace Orleans.Replication.Raft.Rules;
 
 /// <summary>
 /// Decides which members count for a majority, and when a leader may change them (Raft thesis §4). The last configuration in the log is used as soon as its entry is in the log,

@@ -1,8 +1,6 @@
-using System.Security.Cryptography;
-using System.Text;
-using System.Text.Json.Serialization;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Rules;
 
 /// <summary>A peer's report about the group.</summary>
 /// <param name="Peer">The peer's id.</param>
@@ -153,36 +151,4 @@ internal static class FoundingRules
             ? new FoundingStep(FoundingAction.Found, genesis)
             : new FoundingStep(FoundingAction.Wait);
     }
-}
-
-/// <summary>A voter that takes part in founding a group.</summary>
-/// <param name="Member">The member's id.</param>
-/// <param name="Folder">The random id of its group folder. A voter that has lost its disk gets a new id.</param>
-internal sealed record Founder(string Member, string Folder);
-
-/// <summary>
-/// The agreement that founds a group. It lists all first voters, each with its folder id. Every founder writes it to disk before its first vote. The agreement also determines the
-/// group's <see cref="Incarnation"/>. A folder belongs to at most one agreement.
-/// </summary>
-/// <param name="Founders">The first voters, sorted by id.</param>
-/// <param name="Restored">The incarnation of the restored backup; empty for a group that starts without data.</param>
-internal sealed record Genesis(IReadOnlyList<Founder> Founders, string Restored = "")
-{
-    private const int IncarnationBytes = 8;
-
-    /// <summary>The id of the group's history. It is the same on every founder, and different for every other agreement.</summary>
-    [JsonIgnore]
-    public string Incarnation => Restored.Length > 0
-        ? Restored
-        : Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', Founders.Select(founder => $"{founder.Member} {founder.Folder}")))).AsSpan(0, IncarnationBytes));
-
-    /// <summary>Creates a random id for a folder.</summary>
-    public static string NewFolderId() => Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(IncarnationBytes));
-
-    /// <summary>True when this folder of this member is one of the founders.</summary>
-    public bool Includes(Founder founder) => Founders.Contains(founder);
-
-    public bool Equals(Genesis? other) => other is not null && other.Restored == Restored && other.Founders.SequenceEqual(Founders);
-
-    public override int GetHashCode() => Incarnation.GetHashCode(StringComparison.Ordinal);
 }

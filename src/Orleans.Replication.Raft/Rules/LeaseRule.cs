@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Rules;
 
 /// <summary>A voter's last answer to a leader.</summary>
 /// <param name="Age">The time since the leader sent the message, by the leader's clock. The clock was read before sending.</param>
@@ -18,7 +18,7 @@ internal readonly record struct Confirmation(TimeSpan Age, TimeSpan Promise)
 /// <em>before</em> it sent the message, and the voter received the message later. Assume that the two clocks differ by <see cref="RaftOptions.MaxClockDrift"/> at most. Then, while
 /// the leader's clock has advanced by less than <see cref="LengthOf"/>, the voter's clock has advanced by less than the promise. If a majority has promised, every other majority
 /// contains one of these voters. So no other leader can have committed anything. A leader can end the promises early to transfer leadership, but gives up its lease before that (<see
-/// cref="VotePromise.Reserve"/>).
+/// cref="Engine.VotePromise.Reserve"/>).
 /// <para>
 /// The leader uses the promise that each voter has reported, not its own settings. So the lease is correct while some members use old settings and others new ones.
 /// </para>

@@ -2,8 +2,10 @@ using System.IO.Hashing;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Storage;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Snapshots;
 
 /// <summary>The description of a snapshot's files. It is written last: a snapshot folder without a manifest is incomplete.</summary>
 /// <param name="Version">The format version. Version 1 contains no files and no checksum.</param>

@@ -1,6 +1,8 @@
 using System.IO.Hashing;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Wire;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Snapshots;
 
 /// <summary>
 /// Receives a snapshot from a leader over one channel (SAFETY 11). If the channel ends early, the received data stays in the store, and the next channel with a snapshot

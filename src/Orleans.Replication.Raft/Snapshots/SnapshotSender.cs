@@ -1,8 +1,10 @@
 using System.IO.Hashing;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Wire;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Snapshots;
 
 /// <summary>
 /// Sends the files of a snapshot in parts. Each part has a time limit, but the whole snapshot has none (SAFETY S7). After each part, the receiver reports the next position that it

@@ -1,8 +1,13 @@
 using System.Globalization;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Storage;
+using Orleans.Replication.Raft.Wire;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Snapshots;
 
 /// <summary>The snapshots of a group, in the folders <c>snapshots/&lt;log index&gt;/</c>. A folder gets this name only when it is complete and on disk (SAFETY 11).</summary>
 internal sealed partial class SnapshotStore : IAsyncDisposable

@@ -1,8 +1,11 @@
 using System.Diagnostics;
 using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Storage;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Snapshots;
 
 /// <summary>Takes snapshots on its own thread, while entries are applied. Starts after a number of applied entries or bytes, after a time interval, or on request.</summary>
 internal sealed partial class SnapshotTaker(

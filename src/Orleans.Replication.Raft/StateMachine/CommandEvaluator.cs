@@ -1,7 +1,10 @@
 using System.Buffers;
 using System.Text;
+using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Wire;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.StateMachine;
 
 /// <summary>
 /// Runs commands on the leader, before they enter the log, and writes their effects into a log entry. Replicas only store these effects. So the code of tables and users runs on

@@ -4,7 +4,7 @@ using System.Numerics;
 using System.Text;
 using RocksDbSharp;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.StateMachine;
 
 /// <summary>
 /// An open RocksDB database. It closes when its last user has released it, because an installed snapshot can replace the database while others still read from it. RocksDB's own

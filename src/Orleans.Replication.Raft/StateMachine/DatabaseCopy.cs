@@ -1,6 +1,7 @@
+using Orleans.Replication.Raft.Storage;
 using RocksDbSharp;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.StateMachine;
 
 /// <summary>
 /// Makes a checkpoint without hard links. RocksDB copies files itself only after two kinds of errors of <c>link</c>, and many

@@ -1,6 +1,7 @@
 using System.Text.RegularExpressions;
+using Orleans.Replication.Raft.Storage;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.StateMachine;
 
 /// <summary>
 /// Decides what an error of RocksDB means. It is damage only with proof: RocksDB has read wrong bytes, or a file of the

@@ -1,8 +1,9 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.IO.Hashing;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.StateMachine;
 
 /// <summary>
 /// A rolling hash of all changes of the state. It is stored in the same atomic batch as the changes and the position (SAFETY 14). For each log entry, the hashes of its changes are

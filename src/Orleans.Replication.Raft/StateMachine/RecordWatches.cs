@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.StateMachine;
 
 /// <summary>The watches of a replica's records and tables. Any thread can add and remove watches. The thread that applies log entries signals them.</summary>
 internal sealed class RecordWatches

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.StateMachine;
 
 /// <summary>
 /// The sessions of a group, which the leader keeps in memory to run commands. Their records are part of the replicated state. Sessions expire only when a new session is opened:

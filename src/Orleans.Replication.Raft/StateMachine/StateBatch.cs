@@ -1,8 +1,9 @@
 using System.Buffers;
 using System.Collections.Concurrent;
+using Orleans.Replication.Raft.Model;
 using RocksDbSharp;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.StateMachine;
 
 /// <summary>
 /// The changes of one log entry. Later commands in the entry see them. They are written atomically, together with the applied position (SAFETY 5). The changes of a single rejected

@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.Text;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.StateMachine;
 
 /// <summary>
 /// The layout of the state's keys, which are sorted by their bytes. <c>0x00</c>: the applied position. <c>0x00 0x01</c>: the group's members. <c>0x00 0x02</c>: the hash of all

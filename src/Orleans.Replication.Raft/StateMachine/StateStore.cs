@@ -1,8 +1,10 @@
 using System.Buffers.Binary;
 using System.Globalization;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Storage;
 using RocksDbSharp;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.StateMachine;
 
 /// <summary>
 /// The replicated state on disk. <c>state/&lt;generation&gt;/</c> contains a RocksDB database, and <c>state/current</c> contains the number of the current generation. A snapshot
@@ -408,6 +410,3 @@ internal readonly record struct AppliedPosition(long Index, long Term, long Comm
         };
     }
 }
-
-/// <summary>Identifies a log entry. If two logs contain an entry with the same index and term, the logs are equal up to this entry (Raft §5.3, log matching).</summary>
-internal readonly record struct EntryId(long Index, long Term);

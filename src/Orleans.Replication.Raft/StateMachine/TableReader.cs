@@ -1,6 +1,7 @@
+using Orleans.Replication.Raft.Model;
 using RocksDbSharp;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.StateMachine;
 
 /// <summary>Reads the current records of one table.</summary>
 internal sealed class TableReader(StateStore store, byte[] prefix) : IStateReader

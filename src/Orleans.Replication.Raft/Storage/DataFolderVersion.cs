@@ -1,6 +1,7 @@
 using System.Globalization;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Storage;
 
 /// <summary>
 /// The version of all files in a data folder: the highest cluster version of its groups, as a number in the file

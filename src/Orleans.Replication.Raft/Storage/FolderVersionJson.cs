@@ -1,8 +1,9 @@
 using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Storage;
 
 /// <summary>
 /// Converts <see cref="MembersFile.Version"/>. From version 3 on, it is a text that starts with the number. Software of

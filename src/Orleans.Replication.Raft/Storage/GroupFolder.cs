@@ -1,7 +1,8 @@
 using System.Globalization;
-using Orleans.Replication.Raft.Migration;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Storage;
 
 /// <summary>The folder of a group. Only one process can open it at a time, and only for the member, group and cluster that created it. Files are deleted only on request.</summary>
 internal sealed class GroupFolder : IDisposable
@@ -66,7 +67,7 @@ internal sealed class GroupFolder : IDisposable
         var @lock = TakeLock(path);
         try
         {
-            QuarantineUndo.RequireNotInterrupted(path);
+            Quarantine.RequireNoInterruptedUndo(path);
             var named = group.Voters.OrderBy(voter => voter.Id, StringComparer.Ordinal).ToList();
             var voters = named.Select(voter => voter.Id).ToList();
             var addresses = named.Select(voter => node.FormatEndPoint(voter.EndPoint)).ToList();
@@ -143,7 +144,7 @@ internal sealed class GroupFolder : IDisposable
             return new FounderReport(node.Local.Id, FounderState.Ready);
         PrivateFile.CreateFolder(path);
         using var @lock = TakeLock(path);
-        QuarantineUndo.RequireNotInterrupted(path);
+        Quarantine.RequireNoInterruptedUndo(path);
         MembersFile? members = null;
         try
         {
@@ -253,7 +254,7 @@ internal sealed class GroupFolder : IDisposable
             var files = Directory.EnumerateFiles(GroupsIn(dataDirectory), "members", search);
 
             // A restore may have moved a folder of format 1 aside. It has no part in this log.
-            return files.Where(path => !Format1Folder.IsFormat1(System.IO.Path.GetDirectoryName(path)!))
+            return files.Where(path => !Format1Guard.IsFormat1(System.IO.Path.GetDirectoryName(path)!))
                 .Select(path => MembersFile.Read(path)!.LogId).ToHashSet();
         }
         catch (Exception e) when (e is RaftStorageException or UnauthorizedAccessException)
@@ -398,6 +399,9 @@ internal sealed class GroupFolder : IDisposable
 /// </summary>
 internal static class Quarantine
 {
+    /// <summary>While files are moved back, this file in the group's folder contains the name of their quarantine folder.</summary>
+    public const string UndoMarkName = "undo";
+
     public const string ReasonName = "reason.txt";
     private const string Prefix = "quarantine-";
     private const string LockName = "lock";
@@ -437,5 +441,13 @@ internal static class Quarantine
             return null;
         var reason = Path.Combine(last, ReasonName);
         return File.Exists(reason) ? File.ReadAllText(reason) : $"see '{last}'";
+    }
+
+    /// <summary>Refuses to open a folder that has only a part of its files.</summary>
+    /// <exception cref="RaftStorageException">An undo was interrupted.</exception>
+    public static void RequireNoInterruptedUndo(string folder)
+    {
+        if (File.Exists(Path.Combine(folder, UndoMarkName)))
+            throw new RaftStorageException($"'orleans-replication quarantine undo' was interrupted in '{folder}'. Run it again.");
     }
 }

@@ -4,9 +4,9 @@ using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.RegularExpressions;
-using Orleans.Replication.Raft.Migration;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Storage;
 
 /// <summary>The owner and the status of a group's folder, stored in <c>groups/&lt;group&gt;/members</c>.</summary>
 /// <param name="Version">The format version of all files in the folder. It rises with the cluster version of the group.</param>
@@ -35,7 +35,7 @@ internal sealed partial record MembersFile(
     /// <summary>The minimum term of this member. After a restore or a recovery, this is a new term in which the member has not voted.</summary>
     public long FirstTerm { get; init; }
 
-    /// <summary>The random id of this folder. A member that loses its disk gets a new id (<see cref="Raft.Genesis"/>).</summary>
+    /// <summary>The random id of this folder. A member that loses its disk gets a new id (<see cref="Model.Genesis"/>).</summary>
     public required string Folder { get; init; }
 
     /// <summary>
@@ -50,7 +50,7 @@ internal sealed partial record MembersFile(
     /// <summary>The last known epoch of each peer.</summary>
     public IReadOnlyDictionary<string, Epoch> PeerEpochs { get; init; } = new Dictionary<string, Epoch>();
 
-    /// <summary>The incarnation of the group (<see cref="Raft.Incarnation"/>). Null if the member has no history and does not know the group yet.</summary>
+    /// <summary>The incarnation of the group (<see cref="Model.Incarnation"/>). Null if the member has no history and does not know the group yet.</summary>
     public string? Incarnation { get; init; }
 
     /// <summary>True if damaged files of this member were moved to quarantine. This proves that the group has a history, even if the other members report none.</summary>
@@ -95,7 +95,7 @@ internal sealed partial record MembersFile(
     {
         var version = file.ValueKind == JsonValueKind.Object && file.TryGetProperty(nameof(Version), out var number) ? number.ToString() : "unknown";
         if (version == "1")
-            throw Format1Folder.Refusal(Path.GetDirectoryName(path)!);
+            throw Format1Guard.Refusal(Path.GetDirectoryName(path)!);
         if (FolderVersionJson.Parse(version) is > ClusterVersions.Newest and var newer)
             throw RaftStorageException.Newer($"'{path}'", newer, ClusterVersions.Newest);
         if (FolderVersionJson.Parse(version) is not >= FormatVersion)

@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Storage;
 
 /// <summary>
 /// Checks whether a file or folder exists, where its absence would count as damage. <see cref="File.Exists"/> cannot be

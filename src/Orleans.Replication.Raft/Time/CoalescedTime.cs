@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Time;
 
 /// <summary>
 /// The system's time, but with timers that fire together, one after the other on one thread, and up to a tenth of a second late. Groups use it for their regular checks. So a node with many idle groups

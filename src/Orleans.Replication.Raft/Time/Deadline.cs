@@ -1,7 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Time;
 
 /// <summary>Cancels one call: after a time limit, or when one of two tokens is cancelled. Reuses the cancellation source for later calls, to avoid an allocation for each call.</summary>
 [SuppressMessage("Design", "CA1001", Justification = "Dispose keeps the source for another call, or disposes it.")]

@@ -1,10 +1,6 @@
-namespace Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 
-/// <summary>A process of the cluster, and the versions that it speaks.</summary>
-/// <param name="Name">The id of a member, or the name of another process.</param>
-/// <param name="Speaks">The newest version that it speaks; null if it has not answered.</param>
-/// <param name="Held">How long it has known that all processes speak this version.</param>
-internal sealed record VersionReport(string Name, int? Speaks, TimeSpan Held = default);
+namespace Orleans.Replication.Raft.Versions;
 
 /// <summary>
 /// Measures how long all processes of a cluster have spoken a version. Nothing is stored, because older software would

@@ -1,7 +1,13 @@
 using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Membership;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Proposals;
+using Orleans.Replication.Raft.Wire;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Versions;
 
 /// <summary>
 /// Raises the cluster version of a group (SAFETY 15). While the version is behind this software, each member regularly

@@ -3,7 +3,7 @@ using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
 using Google.Protobuf;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Wire;
 
 /// <summary>Reads and writes protobuf messages on a byte stream. Each message starts with its length as a varint. Supports one reader and one writer at a time.</summary>
 internal sealed class MessageStream(IDuplexPipe pipe, int maxMessageBytes)

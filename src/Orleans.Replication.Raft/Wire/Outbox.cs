@@ -1,7 +1,7 @@
 using System.Threading.Channels;
 using Google.Protobuf;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Wire;
 
 /// <summary>
 /// Sends messages on a connection. Messages that wait at the same time are sent together. Small messages overtake large ones, so groups that catch up delay the other groups by only one message. The

@@ -1,6 +1,8 @@
 using System.Runtime.CompilerServices;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Wire;
 
 /// <summary>
 /// Sends one kind of requests of one group to one peer, over a <see cref="SharedConnection"/>. The channel opens with its first request, which needs no additional round trip. It opens again

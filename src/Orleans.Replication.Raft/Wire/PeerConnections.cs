@@ -1,6 +1,7 @@
 using Microsoft.AspNetCore.Connections;
+using Orleans.Replication.Raft.Messages;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Wire;
 
 /// <summary>The connections of this member to its peers. All groups share them: there is one for each address of a peer and each <see cref="Traffic"/>, however many groups there are.</summary>
 internal sealed class PeerConnections(RaftNodeOptions node, TimeProvider time)
@@ -99,11 +100,8 @@ internal sealed class PeerLink(IConnectionFactory connections, RaftPeer peer, He
 /// <param name="connections">The connections of all groups of this member.</param>
 /// <param name="describe">Describes the group for the peer with the given id.</param>
 /// <param name="version">Returns the cluster version of the group.</param>
-/// <param name="heartbeats">The heartbeats of all groups of this member.</param>
-internal sealed class GroupChannels(PeerConnections connections, Func<string, OpenChannel> describe, Func<int> version, SharedHeartbeats heartbeats)
+internal sealed class GroupChannels(PeerConnections connections, Func<string, OpenChannel> describe, Func<int> version)
 {
-    public SharedHeartbeats SharedHeartbeats => heartbeats;
-
     /// <summary>Creates a channel for Raft messages.</summary>
     public RaftChannel ForRaft(RaftPeer peer, Purpose purpose) => new(connections.CreateChannel(peer, purpose, () => describe(peer.Id), version));
 

@@ -1,7 +1,8 @@
 using System.Net;
 using Microsoft.AspNetCore.Connections;
+using Orleans.Replication.Raft.Messages;
 
-namespace Orleans.Replication.Raft;
+namespace Orleans.Replication.Raft.Wire;
 
 /// <summary>
 /// The sending side of one connection to a peer. It carries the channels of many groups. Many requests can wait at the same time, and answers are matched to them by id. So a late answer is

@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Administration.Wire;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Rpc;
 using Orleans.Replication.Shards;
 using Orleans.Replication.Transport;

@@ -7,6 +7,8 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Storage;
 using Orleans.Replication.Rpc;
 using Orleans.Replication.Transport;
 using Hello = Orleans.Replication.Rpc.Hello;

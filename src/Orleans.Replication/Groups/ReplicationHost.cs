@@ -4,7 +4,9 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Raft.Migration;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
+using Orleans.Replication.Raft.Storage;
 using Orleans.Replication.Shards;
 using Orleans.Replication.Tables;
 using Orleans.Replication.Transport;
@@ -147,7 +149,7 @@ internal sealed partial class ReplicationHost(
         try
         {
             // First, because the network writes to the data folder, and may wait for other silos.
-            Format1Folder.RefuseAny(folder);
+            Format1Guard.RefuseAny(folder);
             DataFolderVersion.RequireKnown(folder, options.Value.NewestVersion);
 
             // Created here and not injected, because the services of the network depend on this host.

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using System.Text;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Journals;

@@ -93,7 +93,7 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
             if (service.Callers.Members)
                 host.RequireRight(service.Callers, peer, hello);
             host.Count(TResponse.Service, service.KindOf(request), peer);
-            call = new RpcCall<TResponse>(peer, hello.Group, group, SendPartAsync, stream) { Speaks = Raft.ClusterVersions.Of(hello.Speaks) };
+            call = new RpcCall<TResponse>(peer, hello.Group, group, SendPartAsync, stream) { Speaks = Raft.Model.ClusterVersions.Of(hello.Speaks) };
             return await service.AnswerAsync(call, request, gone).ConfigureAwait(false);
         }
         catch (Exception error) when (error is not OperationCanceledException && (call is not null || error is not IOException))

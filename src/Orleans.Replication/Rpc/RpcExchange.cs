@@ -79,7 +79,7 @@ internal sealed class RpcExchange<TResponse>(string self, string peer, Connectio
     public async ValueTask<TResponse> AskAsync(string? secret, Hello hello, IMessage request, CancellationToken cancellationToken)
     {
         if (hello.Speaks == 0)
-            hello.Speaks = Raft.ClusterVersions.Newest;
+            hello.Speaks = Raft.Model.ClusterVersions.Newest;
         hello.Token = RpcToken.Prove(secret, self, peer);
         MayBeReceived = true;
         using var answered = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);

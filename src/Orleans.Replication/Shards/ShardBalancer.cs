@@ -6,6 +6,8 @@ using Orleans.Configuration;
 using Orleans.Replication.Administration.Wire;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Membership;
+using Orleans.Replication.Raft.Rules;
 using Orleans.Replication.Rpc;
 using Hello = Orleans.Replication.Rpc.Hello;
 

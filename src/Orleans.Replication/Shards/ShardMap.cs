@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Shards;
 

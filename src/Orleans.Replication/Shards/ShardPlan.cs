@@ -2,6 +2,8 @@ using System.Collections.Immutable;
 using System.IO.Hashing;
 using System.Text;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
 
 namespace Orleans.Replication.Shards;
 

@@ -7,6 +7,11 @@ using Orleans.Configuration;
 using Orleans.Replication.Access;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Raft.Membership;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
+using Orleans.Replication.Raft.Storage;
 using Orleans.Replication.Rpc;
 using Orleans.Replication.Transport;
 

@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Backups;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Shards;

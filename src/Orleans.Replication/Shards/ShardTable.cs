@@ -1,4 +1,5 @@
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Shards;

@@ -5,6 +5,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
 using Orleans.Serialization.Buffers;

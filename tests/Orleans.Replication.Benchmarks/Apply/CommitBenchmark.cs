@@ -1,5 +1,7 @@
 using BenchmarkDotNet.Attributes;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.StateMachine;
 using RocksDbSharp;
 
 namespace Orleans.Replication.Benchmarks.Apply;

@@ -1,3 +1,7 @@
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Replica;
+using Orleans.Replication.Raft.StateMachine;
+
 namespace Orleans.Replication.Raft.Tests.Cluster;
 
 /// <summary>The first leader of a group writes its settings and its version in the background. A test must not race with that.</summary>

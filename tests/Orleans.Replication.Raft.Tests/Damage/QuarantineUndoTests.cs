@@ -92,7 +92,7 @@ public sealed class QuarantineUndoTests
         var member = cluster.Followers.First();
         await member.StopAsync();
         var quarantine = Quarantine.MoveAll(FolderOf(member), LinkFailure, DateTimeOffset.UnixEpoch);
-        await File.WriteAllTextAsync(Path.Combine(FolderOf(member), QuarantineUndo.MarkName), Path.GetFileName(quarantine));
+        await File.WriteAllTextAsync(Path.Combine(FolderOf(member), Quarantine.UndoMarkName), Path.GetFileName(quarantine));
         Directory.Move(Path.Combine(quarantine, "state"), Path.Combine(FolderOf(member), "state"));
 
         var refusal = await Assert.ThrowsAsync<RaftStorageException>(() => member.StartAsync());

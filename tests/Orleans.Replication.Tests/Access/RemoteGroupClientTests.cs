@@ -7,6 +7,7 @@ using Orleans.Replication.Access.Wire;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Journals;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Wire;
 using Orleans.Replication.Reminders;
 using Orleans.Replication.Rpc;
 using Orleans.Replication.Storage;

@@ -13,6 +13,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Health;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Rpc;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Replication.Transport;

@@ -22,7 +22,7 @@ public sealed class JoinServiceTests : IAsyncLifetime
         Token = RpcToken.Prove(Token, _stranger.PeerId.ToString(), _silo.Replication.PeerId),
         Cluster = "test",
         Group = ReplicationGroups.Default,
-        Speaks = Raft.ClusterVersions.Newest,
+        Speaks = Raft.Model.ClusterVersions.Newest,
     };
 
     private JoinRequest Good => new() { Addresses = { $"/ip4/127.0.0.1/tcp/4001/p2p/{_stranger.PeerId}" } };

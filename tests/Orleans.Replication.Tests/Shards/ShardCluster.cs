@@ -1,4 +1,5 @@
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Rules;
 using Orleans.Replication.Shards;
 
 namespace Orleans.Replication.Tests.Shards;

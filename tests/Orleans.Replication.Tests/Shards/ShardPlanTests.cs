@@ -1,6 +1,8 @@
 using CsCheck;
 using Orleans.Replication.Administration.Wire;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
 using Orleans.Replication.Shards;
 
 namespace Orleans.Replication.Tests.Shards;

@@ -1,5 +1,6 @@
 using CsCheck;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Shards;
 using Orleans.Replication.Tests.Tables;
 

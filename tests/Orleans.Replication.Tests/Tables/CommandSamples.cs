@@ -4,6 +4,7 @@ using Orleans.Replication.Clustering.Membership;
 using Orleans.Replication.GrainDirectories;
 using Orleans.Replication.Journals;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Reminders;
 using Orleans.Replication.Shards;
 using Orleans.Replication.Storage;

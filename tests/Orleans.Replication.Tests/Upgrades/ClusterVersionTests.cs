@@ -4,6 +4,7 @@ using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tests.Access;
 using Orleans.Replication.Tests.Clustering;
 using Orleans.Replication.Tests.Grains;

@@ -1,5 +1,6 @@
 using System.Buffers;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.States.History;

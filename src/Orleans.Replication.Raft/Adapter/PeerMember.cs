@@ -1,0 +1,385 @@
+using System.Net;
+using System.Runtime.CompilerServices;
+using System.Security.Cryptography;
+using System.Text;
+using DotNext.IO;
+using DotNext.Net.Cluster;
+using DotNext.Net.Cluster.Consensus.Raft;
+using Google.Protobuf;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
+using Orleans.Replication.Raft.Snapshots;
+using Orleans.Replication.Raft.Wire;
+
+namespace Orleans.Replication.Raft.Adapter;
+
+/// <summary>The functions that a <see cref="PeerMember"/> needs from its engine.</summary>
+internal interface IMemberOwner
+{
+    /// <summary>True if this member may be a candidate (<see cref="VoteRule.MayStand"/>).</summary>
+    bool MayStand { get; }
+
+    /// <summary>The time that a majority of the clocks agrees on. The leader sends it with its heartbeats. Null while it is unknown.</summary>
+    DateTimeOffset? MajorityClock { get; }
+
+    /// <inheritdoc cref="IConsensusEngine.IsGroupLow"/>
+    bool IsGroupLow { get; }
+
+    /// <summary>False if the leader's disk does not finish a write. Then the leader sends no heartbeats, so that another member takes over.</summary>
+    bool MayLead { get; }
+
+    /// <summary>Returns the group's part of the next message of <see cref="SharedHeartbeats"/>; null if the group is not quiescent any more.</summary>
+    Heartbeat? NextSharedHeartbeat();
+
+    /// <summary>If the group does not need its own heartbeats, waits until it does. Meanwhile, <see cref="SharedHeartbeats"/> replaces the engine's heartbeats.</summary>
+    ValueTask QuiesceAsync(CancellationToken cancellationToken);
+
+    /// <summary>Ends the quiescence of the group.</summary>
+    void Wake();
+
+    /// <summary>True if this member may vote for a candidate (<see cref="VoteRule.MayVote"/>).</summary>
+    bool MayVoteFor(string candidate);
+
+    /// <summary>Called before this member asks for votes.</summary>
+    void OnElection();
+
+    /// <summary>Called when a voter has voted for this member.</summary>
+    void OnVote(long term, string voter);
+
+    /// <inheritdoc cref="ILogOwner.Commit"/>
+    void Commit();
+
+    /// <summary>Called when a member has reported a higher term than the leader's.</summary>
+    void OnHigherTerm(string member, long term);
+
+    /// <summary>Called when the leader's log cannot be read.</summary>
+    void OnLogFailed(Exception exception);
+}
+
+/// <summary>
+/// Another member, in the form that the engine needs. The engine sends it votes and heartbeats; <see cref="Log"/> sends the entries. Each of the two has its own channel, and
+/// each kind of message its own time limit. If a peer cannot be reached, calls fail at once (SAFETY S7, S8).
+/// </summary>
+internal sealed class PeerMember : IRaftClusterMember, IDisposable
+{
+    private readonly RaftGroupOptions _options;
+    private readonly IMemberOwner _owner;
+    private readonly GroupLog _log;
+    private readonly TimeProvider _leaseClock;
+    private readonly SnapshotTransfers _snapshots;
+    private readonly RaftChannel? _elections;
+    private readonly RaftChannel? _replication;
+    private readonly ClusterMemberId _id;
+    private readonly Lock _gate = new();
+    private IRaftClusterMember.ReplicationState _state;
+    private long _answeredAt = long.MinValue;
+    private bool _isLow;
+    private bool _isFilledByState;
+
+    /// <summary>The last message that this member has accepted: the leader's term, the time of sending, and the member's promise.</summary>
+    private (long Term, long SentAt, TimeSpan Promise)? _confirmed;
+
+    /// <summary>The last shared heartbeat that this member has accepted, with its repetitions.</summary>
+    private (long Term, HeartbeatSeries Series, TimeSpan Promise)? _shared;
+
+    /// <summary>The wall clock time in the member's last answer, and when the answer arrived.</summary>
+    private (DateTimeOffset Time, long At)? _clock;
+
+    /// <param name="elections">The channel for votes and heartbeats; null for this member itself.</param>
+    /// <param name="replication">The channel for the log; null for this member itself.</param>
+    public PeerMember(
+        RaftPeer peer, IMemberOwner owner, RaftGroupOptions options, GroupLog log, SnapshotTransfers snapshots, RaftChannel? elections, RaftChannel? replication, TimeProvider leaseClock)
+    {
+        Log = new LogSender(this, log, snapshots, owner, leaseClock);
+        Peer = peer;
+        EndPoint = new MemberEndPoint(peer.Id);
+        _id = MemberIds.Of(peer.Id);
+        _owner = owner;
+        _options = options;
+        _log = log;
+        _snapshots = snapshots;
+        _elections = elections;
+        _replication = replication;
+        _leaseClock = leaseClock;
+    }
+
+    /// <summary>Sends the log to this member.</summary>
+    public LogSender Log { get; }
+
+    public event Action<ClusterMemberStatusChangedEventArgs>? MemberStatusChanged
+    {
+        add { }
+        remove { }
+    }
+
+    public RaftPeer Peer { get; }
+
+    /// <inheritdoc cref="RaftOptions.MinElectionTimeout"/>
+    public TimeSpan MinElectionTimeout => _options.MinElectionTimeout;
+
+    public EndPoint EndPoint { get; }
+
+    public ClusterMemberId Id => _id;
+
+    public bool IsRemote => _elections is not null;
+
+    public bool IsLeader { get; set; }
+
+    public ClusterMemberStatus Status => ClusterMemberStatus.Unknown;
+
+    /// <summary>The current wall clock time of the member, calculated from its last answer. Null before the first answer.</summary>
+    public DateTimeOffset? Clock
+    {
+        get
+        {
+            lock (_gate)
+                return _clock is { } read ? read.Time + _leaseClock.GetElapsedTime(read.At) : null;
+        }
+    }
+
+    /// <summary>True if the member has reported that its disk is nearly full.</summary>
+    public bool IsLow => Volatile.Read(ref _isLow);
+
+    /// <summary>True if the member has reported that the group's state fills its disk.</summary>
+    public bool IsFilledByState => Volatile.Read(ref _isFilledByState);
+
+    /// <summary>True if the member has answered any request within the given time.</summary>
+    public bool HasAnsweredWithin(TimeSpan time)
+    {
+        if (Environment.TickCount64 - Volatile.Read(ref _answeredAt) is >= 0 and var ago && ago <= time.TotalMilliseconds)
+            return true;
+        lock (_gate)
+            return _shared?.Series.Age <= time;
+    }
+
+    ref IRaftClusterMember.ReplicationState IRaftClusterMember.State => ref _state;
+
+    /// <summary>Returns the last confirmation of this member for a leader of this term.</summary>
+    public Confirmation ConfirmedIn(long term)
+    {
+        lock (_gate)
+        {
+            var newest = _confirmed?.Term == term ? _confirmed : null;
+            if (_shared is { } shared && shared.Term == term && !(newest?.SentAt > shared.Series.Last))
+                newest = (term, shared.Series.Last, shared.Promise);
+            return newest is { } last ? new(_leaseClock.GetElapsedTime(last.SentAt), last.Promise) : Confirmation.None;
+        }
+    }
+
+    /// <summary>True if this member has accepted a message that the leader of this term sent after the given time, by the clock for leases. Shared heartbeats do not count.</summary>
+    public bool HasConfirmedSince(long term, long time)
+    {
+        lock (_gate)
+            return _confirmed is { } last && last.Term == term && last.SentAt >= time;
+    }
+
+    public async Task<Result<bool>> VoteAsync(long term, long lastLogIndex, long lastLogTerm, CancellationToken token)
+    {
+        if (_elections is null)
+        {
+            RequireMayStand();
+            var mayVote = _owner.MayVoteFor(Peer.Id);
+            if (mayVote)
+                _owner.OnVote(term, Peer.Id);
+            return new Result<bool> { Term = term, Value = mayVote };
+        }
+
+        var request = new RaftRequest { Vote = new Vote { Term = term, LastIndex = lastLogIndex, LastTerm = lastLogTerm } };
+        var response = await CallAsync(_elections, request, _options.VoteTimeout, token).ConfigureAwait(false);
+        if (response.Result == 1 && response.Term <= term)
+            _owner.OnVote(term, Peer.Id);
+        return new Result<bool> { Term = response.Term, Value = response.Result == 1 };
+    }
+
+    public async Task<Result<PreVoteResult>> PreVoteAsync(long term, long lastLogIndex, long lastLogTerm, CancellationToken token)
+    {
+        if (_elections is null)
+        {
+            RequireMayStand();
+            _owner.OnElection();
+            return new Result<PreVoteResult> { Term = term, Value = _owner.MayVoteFor(Peer.Id) ? PreVoteResult.Accepted : PreVoteResult.RejectedByFollower };
+        }
+
+        var request = new RaftRequest { PreVote = new Vote { Term = term, LastIndex = lastLogIndex, LastTerm = lastLogTerm } };
+        var response = await CallAsync(_elections, request, _options.VoteTimeout, token).ConfigureAwait(false);
+        return new Result<PreVoteResult> { Term = response.Term, Value = (PreVoteResult)response.Result };
+    }
+
+    /// <summary>Called by the engine in each round. The engine only needs to know who still follows, so this method sends a heartbeat, and no entries.</summary>
+    public async Task<Result<ReplicationStatus>> AppendEntriesAsync<TEntry, TList>(
+        long term, TList entries, long prevLogIndex, long prevLogTerm, long commitIndex, CancellationToken token)
+        where TEntry : IRaftLogEntry
+        where TList : IReadOnlyList<TEntry>
+    {
+        if (!_owner.MayLead)
+            throw new MemberUnavailableException(this, "This leader's disk does not finish a write.", null!);
+        Log.Begin(term);
+        await _owner.QuiesceAsync(token).ConfigureAwait(false);
+        var flushed = Log.FlushedIndexIn(term);
+
+        // If the member has not answered for some time, it may hang. Then the time limit is short, so that it delays no round of a new leader (SAFETY S6, S8).
+        var timeout = HasAnsweredWithin(_options.MinElectionTimeout) ? _options.AppendTimeout : _options.MinElectionTimeout;
+
+        // The engine has read its commit index before the group was quiescent. With an old index, a member that is behind would take its state for fresh.
+        var response = await AppendAsync(_elections!, new Append { Term = term, CommitIndex = _log.LastCommittedEntryIndex, ClockTicks = ClockTicks }, timeout, token).ConfigureAwait(false);
+        if (response.Result != 0)
+            Log.OnHeartbeat(term, flushed, response.LastIndex, response.CommitIndex);
+        return new Result<ReplicationStatus> { Term = response.Term, Value = new() { Result = (HeartbeatResult)response.Result, LastIndex = response.LastIndex } };
+    }
+
+    /// <summary>Sends entries to the member. They must fit into one message.</summary>
+    /// <param name="isHeartbeat">True if the member gets no heartbeats from the engine. Then the message also contains the time of the group.</param>
+    public ValueTask<RaftResponse> AppendAsync(long term, EntryId previous, IReadOnlyList<ReceivedEntry> entries, long commitIndex, bool isHeartbeat)
+    {
+        var append = new Append { Term = term, PreviousIndex = previous.Index, PreviousTerm = previous.Term, CommitIndex = commitIndex };
+        if (isHeartbeat)
+            append.ClockTicks = ClockTicks;
+        foreach (var entry in entries)
+            append.Entries.Add(new Entry { Term = entry.Term, Payload = UnsafeByteOperations.UnsafeWrap(entry.Payload) });
+        return AppendAsync(_replication!, append, _options.AppendTimeout, CancellationToken.None);
+    }
+
+    /// <inheritdoc cref="IMemberOwner.NextSharedHeartbeat"/>
+    public Heartbeat? NextSharedHeartbeat() => _owner.NextSharedHeartbeat();
+
+    /// <inheritdoc cref="IMemberOwner.Wake"/>
+    public void Wake() => _owner.Wake();
+
+    /// <summary>Called when the member has accepted the group's heartbeat in a message of <see cref="SharedHeartbeats"/>.</summary>
+    public void OnSharedHeartbeat(long term, HeartbeatSeries series, RaftResponse response)
+    {
+        OnAnswer(response);
+        lock (_gate)
+            _shared = (term, series, new TimeSpan(response.PromiseTicks));
+    }
+
+    /// <summary>Not used: <see cref="LogSender"/> sends the snapshots.</summary>
+    public Task<Result<HeartbeatResult>> InstallSnapshotAsync(
+        long term, IRaftLogEntry snapshot, long snapshotIndex, IDataTransferObject configuration, long configurationVersion, CancellationToken token) =>
+        throw new NotSupportedException("The engine does not send snapshots.");
+
+    /// <summary>Not used: read indexes have their own message (SAFETY S4).</summary>
+    public Task<long?> SynchronizeAsync(long commitIndex, CancellationToken token) => Task.FromResult<long?>(null);
+
+    /// <summary>Not used: the group protocol transfers leadership.</summary>
+    public Task<bool> ResignAsync(CancellationToken token) => Task.FromResult(false);
+
+    public ValueTask<IReadOnlyDictionary<string, string>> GetMetadataAsync(bool refresh = false, CancellationToken token = default) =>
+        new(System.Collections.Frozen.FrozenDictionary<string, string>.Empty);
+
+    /// <summary>Asks the member to vote only for one candidate in the next election.</summary>
+    /// <param name="term">The leader's term. The leader must have given up its lease in this term.</param>
+    /// <param name="candidate">The leader's successor.</param>
+    /// <param name="hasSteppedDown">True if the leader has stepped down. Then the successor starts its election.</param>
+    /// <param name="token">Stops waiting.</param>
+    /// <returns>False if the member does not follow this leader.</returns>
+    public async Task<bool> HoldElectionAsync(long term, string candidate, bool hasSteppedDown, CancellationToken token)
+    {
+        var request = new RaftRequest { Hold = new Hold { Term = term, Candidate = candidate, SteppedDown = hasSteppedDown } };
+        return (await CallAsync(_elections!, request, _options.VoteTimeout, token).ConfigureAwait(false)).Result == 1;
+    }
+
+    public ValueTask CancelPendingRequestsAsync()
+    {
+        _elections?.Abort();
+        _replication?.Abort();
+        _snapshots.Cancel();
+        return default;
+    }
+
+    public void Dispose()
+    {
+        // The channels are closed asynchronously, by the code that created them.
+        _snapshots.Cancel();
+    }
+
+    /// <summary>Closes the channels. Answers that arrive later are ignored.</summary>
+    public async ValueTask CloseAsync()
+    {
+        await CancelPendingRequestsAsync().ConfigureAwait(false);
+        await _snapshots.DisposeAsync().ConfigureAwait(false);
+        if (_elections is { } elections)
+            await elections.DisposeAsync().ConfigureAwait(false);
+        if (_replication is { } replication && replication != _elections)
+            await replication.DisposeAsync().ConfigureAwait(false);
+    }
+
+    private long ClockTicks => _owner.MajorityClock?.UtcTicks ?? 0;
+
+    private void RequireMayStand()
+    {
+        if (!_owner.MayStand)
+            throw new OperationCanceledException("This member is not allowed to be a candidate.");
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<RaftResponse> AppendAsync(RaftChannel channel, Append append, TimeSpan timeout, CancellationToken token)
+    {
+        append.LowDisk = _owner.IsGroupLow;
+
+        // Read the clock before sending, because the member's promise may start at any time after that (SAFETY S9).
+        var sentAt = _leaseClock.GetTimestamp();
+        var response = await CallAsync(channel, new RaftRequest { Append = append }, timeout, token).ConfigureAwait(false);
+        Volatile.Write(ref _isLow, response.LowDisk);
+        Volatile.Write(ref _isFilledByState, response.FilledDisk);
+        if (response.Result == 0)
+            return response;
+        Confirm(append.Term, sentAt, response);
+        return response;
+    }
+
+    private void Confirm(long term, long sentAt, RaftResponse response)
+    {
+        lock (_gate)
+        {
+            if (_confirmed is not { } last || last.Term != term || sentAt > last.SentAt)
+                _confirmed = (term, sentAt, new TimeSpan(response.PromiseTicks));
+        }
+    }
+
+    private void OnAnswer(RaftResponse response)
+    {
+        Volatile.Write(ref _answeredAt, Environment.TickCount64);
+        if (response.ClockTicks is > 0 and var clock && clock <= DateTime.MaxValue.Ticks)
+        {
+            lock (_gate)
+                _clock = (new DateTimeOffset(clock, TimeSpan.Zero), _leaseClock.GetTimestamp());
+        }
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<RaftResponse> CallAsync(RaftChannel channel, RaftRequest request, TimeSpan timeout, CancellationToken token)
+    {
+        try
+        {
+            var response = await channel.CallAsync(request, timeout, token).ConfigureAwait(false);
+            OnAnswer(response);
+            return response;
+        }
+        catch (PeerUnavailableException e)
+        {
+            if (channel == _replication)
+                _snapshots.OnUnavailable();
+            throw new MemberUnavailableException(this, e.Message, e);
+        }
+    }
+}
+
+/// <summary>A member's id, in the form that the engine needs. The engine only shows it in logs and metrics, and does not connect to it.</summary>
+internal sealed class MemberEndPoint(string id) : EndPoint
+{
+    public override string ToString() => id;
+
+    public override bool Equals(object? obj) => obj is MemberEndPoint other && other.ToString() == id;
+
+    public override int GetHashCode() => id.GetHashCode(StringComparison.Ordinal);
+}
+
+/// <summary>Converts member ids to the engine's ids, which have a fixed size: the first bytes of the SHA-256 of the id. They are stored in the log with each vote.</summary>
+internal static class MemberIds
+{
+    public static ClusterMemberId Of(string id) => new(SHA256.HashData(Encoding.UTF8.GetBytes(id)));
+}

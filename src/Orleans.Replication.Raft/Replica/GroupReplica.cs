@@ -1,0 +1,434 @@
+using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Adapter;
+using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Membership;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Proposals;
+using Orleans.Replication.Raft.Reads;
+using Orleans.Replication.Raft.Snapshots;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Storage;
+using Orleans.Replication.Raft.Time;
+using Orleans.Replication.Raft.Upkeep;
+using Orleans.Replication.Raft.Versions;
+using Orleans.Replication.Raft.Wire;
+
+namespace Orleans.Replication.Raft.Replica;
+
+/// <summary>This member's replica of one group. Creates all parts of the replica, connects them, and disposes them in the right order.</summary>
+internal sealed partial class GroupReplica : IAsyncDisposable
+{
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly GroupFolder _folder;
+    private readonly NodeLog _nodeLog;
+    private readonly GroupRecords _records;
+    private readonly TimeProvider _time;
+    private readonly ILogger _logger;
+    private readonly SnapshotTaker _snapshotTaker;
+    private readonly DiskWatch _diskWatch;
+    private readonly ProposalRouter _router;
+    private readonly LeaderTenure _tenure;
+    private readonly Admission _admission;
+    private readonly Roster _roster;
+    private readonly Autopilot _autopilot;
+    private readonly LeaderPreference _preference;
+    private Task _admitting = Task.CompletedTask;
+    private int _isGivenUp;
+    private volatile bool _isStarted;
+    private Task _asking = Task.CompletedTask;
+    private Task _steering = Task.CompletedTask;
+    private readonly DivergenceWatch _divergence;
+    private Task _comparing = Task.CompletedTask;
+    private string? _knownLeader;
+    private LoggedConfiguration? _committed;
+
+    private GroupReplica(
+        RaftNodeOptions node, RaftGroupOptions options, GroupFolder folder, LogHolder logs, PeerConnections connections, SharedHeartbeats heartbeats, StateStore state, WaitingPeers waiting, ILoggerFactory loggers, TimeProvider time)
+    {
+        var logger = loggers.CreateLogger("Orleans.Replication.Raft.Group");
+        Stopping = _stopping.Token;
+        _folder = folder;
+        _time = time;
+        _logger = logger;
+        var (own, settings) = (options, new SettingsTable());
+        options = own.Follow(settings) with { Tables = ReloadedTable.WrapWhereNeeded(own, logger) };
+        Options = options;
+        Health = new ReplicaHealth(options.Name, logger);
+        State = state;
+        Health.Failed += () => EndWatches($"is out of service: {Health.Fault}");
+        State.Failed = e => Health.Fail("Its state failed.", e);
+        Metrics = new GroupMetrics(options, node.Local.Id);
+        Snapshots = new SnapshotStore(folder.Snapshots, options.Name, options.SnapshotsKept, logger) { Metrics = Metrics };
+        Disk = new DiskSpace(logs.Disk, options.MinFreeDiskBytes, () => State.UnwrittenBytes, () => State.FileBytes);
+        _snapshotTaker = new SnapshotTaker(options, Snapshots, State, Disk, logger, time, Metrics);
+
+        var versions = new VersionTable(options);
+        var applier = new EntryApplier(options, settings, versions, State);
+        (_nodeLog, _records) = logs.Open(folder.Members.LogId);
+        ReplaceDamagedSnapshots(folder, options, _records.Entries, time);
+        if (Snapshots.Current is { } snapshot && snapshot.Index > State.Position.Index)
+        {
+            snapshot.Verify();
+            applier.Install(snapshot.Folder);
+        }
+
+        var machine = new ReplicaStateMachine(applier, Snapshots, _snapshotTaker.OnApplied, e => Health.Fail("A committed log entry could not be applied.", e));
+        ConfigurationFormat = new ConfigurationFormat(options.Name, node.FormatEndPoint, node.ParseEndPoint);
+        var configurations = new ConfigurationHistory(folder.Bootstrap, AppliedConfiguration.Decode(State.Get(StateKeys.Configuration), ConfigurationFormat));
+        var log = new GroupLogOptions(_nodeLog, _records, machine, ConfigurationFormat, configurations)
+        {
+            StateIndex = State.Position.Index,
+            FirstTerm = folder.Members.FirstTerm,
+            Flushed = Metrics.Flushed,
+            Begun = folder.IsLogBegun ? null : folder.BeginLog,
+            VoteBegun = folder.Members.VoteBegun ? null : folder.BeginVote,
+            MaxBytesPerRead = options.MaxBatchBytes,
+        };
+
+        var leaseClock = LeaseClock.Of(time);
+        var channels = new GroupChannels(connections, DescribeChannel, () => versions.Current);
+        Peers = new GroupPeers(node.Local.Id, options.Voters, channels);
+        Engine = new DotNextEngine(
+            options, node.Local.Id, log, machine, ConfigurationFormat, channels, heartbeats, Snapshots, Health, folder.IsAdmitted,
+            new EngineLogger(loggers.CreateLogger("Orleans.Replication.Raft.Consensus")), time, leaseClock, new VotePromise(options, leaseClock, Path.Combine(folder.Path, "promise")),
+            Disk);
+        FollowConfiguration();
+        var clock = new GroupClock(Engine, () => State.Position, leaseClock);
+        var checks = CoalescedTime.Of(time);
+        Clocks = new ClockWatch(options, Engine, clock, State, logger, checks);
+        Queue = new ProposalQueue(
+            options, Engine, () => new CommandEvaluator(options, settings, versions, State), clock.Next, logs.Rounds, time, logger, Metrics);
+        _tenure = new LeaderTenure(() => (Engine.Leader, Engine.Term));
+        _router = new ProposalRouter(options, node.Local.Id, Engine, _tenure, Queue, Peers, time);
+        Proposer = new Proposer(options, _router, logger, time, Metrics);
+        applier.Listener = Proposer;
+        Settings = new GroupSettingsKeeper(own, settings, State, Engine, Proposer, logger, time);
+        var wasEmpty = State.Position.Index == 0 && !folder.IsLogBegun;
+        Versions = new VersionKeeper(options, versions, Engine, Peers, Proposer, IsNew, MarkFolder, logger, checks);
+        Reads = new ReadIndexSource(options, node.Local.Id, Engine, _tenure, Peers, time, byLease: false);
+        LeaseReads = new ReadIndexSource(options, node.Local.Id, Engine, _tenure, Peers, time, byLease: true);
+        Epochs = new EpochExchange(options, folder, Engine, Peers, Health, checks);
+        _roster = new Roster(options, node.Local.Id, Engine, Peers, ConfigurationFormat, checks);
+        _admission = new Admission(node, options, folder, Engine, Reads.WaitAsync, Peers, _roster.Of, logger, time);
+        _divergence = new DivergenceWatch(options, node.Local.Id, Engine, State, Peers, Health, Metrics, logger, checks) { QuarantinesBefore = folder.CountQuarantines(DivergenceWatch.IsReason) };
+        LeaderMembership = new LeaderMembership(options, node.Local.Id, Engine, Peers, node.ParseEndPoint);
+        Membership = new MembershipRequests(options, node.Local.Id, Engine, Peers, LeaderMembership, time);
+        _autopilot = new Autopilot(node, options, Engine, LeaderMembership, Membership, waiting, logger, checks);
+        _diskWatch = new DiskWatch(options, Disk, State, _snapshotTaker, Engine, logger, checks);
+        _preference = new LeaderPreference(options, node.Local.Id, () => LeaderPriority, Engine, Peers, logger, checks);
+
+        bool IsNew() => wasEmpty && folder.Members.Genesis is not null && !logs.FolderVersion.IsHeldBack(options.NewestVersion);
+
+        void MarkFolder(int version)
+        {
+            folder.RaiseVersion(version);
+            logs.FolderVersion.Raise(version);
+        }
+    }
+
+    /// <summary>Raised with the id of a removed member, after the removal is committed.</summary>
+    public event Action<string>? MemberRemoved;
+
+    public RaftGroupOptions Options { get; }
+
+    /// <summary>Cancelled when this replica begins to close.</summary>
+    public CancellationToken Stopping { get; }
+
+    /// <summary>The ids of the other members.</summary>
+    public IEnumerable<string> PeerIds => Peers.Peers.Select(peer => peer.Id);
+
+    /// <summary>The id of the group's history (<see cref="RaftGroupStatus.Incarnation"/>). Null while this replica has no history and no peer has reported one.</summary>
+    public string? Incarnation => _folder.Incarnation;
+
+    /// <summary>The status that this member reports to others while the group is founded.</summary>
+    public FoundingStatus FoundingStatus => FoundingReports.Of(_folder.Members, _folder.MayFound);
+
+    /// <inheritdoc cref="Admission.OnNews"/>
+    public void OnFoundingNews() => _admission.OnNews();
+
+    /// <summary>What this member waits for before it takes part in the group. Null if it takes part already.</summary>
+    public string? WaitsFor => _folder.IsAdmitted ? null : _admission.WaitsFor;
+
+    /// <inheritdoc cref="Roster.IsRemovalConfirmed"/>
+    public bool IsRemovalConfirmed => _roster.IsRemovalConfirmed;
+
+    public ReplicaHealth Health { get; }
+
+    public GroupMetrics Metrics { get; }
+
+    public string FolderPath => _folder.Path;
+
+    /// <summary>Detects a group folder that was replaced by an older copy, on this member or on a peer.</summary>
+    public EpochExchange Epochs { get; }
+
+    /// <summary>The number of bytes that this group needs in the node's log.</summary>
+    public long LogBytes
+    {
+        get
+        {
+            lock (_nodeLog.Gate)
+                return _records.Entries.Concat(_records.Vote is { } vote ? [vote] : []).Sum(record => (long)record.Size);
+        }
+    }
+
+    public IConsensusEngine Engine { get; }
+
+    public StateStore State { get; }
+
+    public SnapshotStore Snapshots { get; }
+
+    /// <summary>The disk that stores the group's folder.</summary>
+    public DiskSpace Disk { get; }
+
+    public Proposer Proposer { get; }
+
+    public GroupSettingsKeeper Settings { get; }
+
+    public VersionKeeper Versions { get; }
+
+    /// <summary>Completes when the group has the newest cluster version, and this member's folder is marked with it.</summary>
+    public Task Upgrading { get; private set; } = Task.CompletedTask;
+
+    public ClockWatch Clocks { get; }
+
+    public ProposalQueue Queue { get; }
+
+    public ReadIndexSource Reads { get; }
+
+    public ReadIndexSource LeaseReads { get; }
+
+    public GroupPeers Peers { get; }
+
+    public ConfigurationFormat ConfigurationFormat { get; }
+
+    public LeaderMembership LeaderMembership { get; }
+
+    public MembershipRequests Membership { get; }
+
+    /// <summary>The reason why this member's files were moved to quarantine. Null once the peers have restored the data, and if there was no damage.</summary>
+    public string? QuarantineReason => _folder.QuarantineReason;
+
+    /// <exception cref="RaftStorageException">The group's folder cannot be used.</exception>
+    public static GroupReplica Open(RaftNodeOptions node, RaftGroupOptions options, LogHolder logs, PeerConnections connections, SharedHeartbeats heartbeats, WaitingPeers waiting, ILoggerFactory loggers, TimeProvider time)
+    {
+        var folder = GroupFolder.Open(node, options);
+        StateStore? state = null;
+        try
+        {
+            state = StateStore.Open(folder.State);
+            return new GroupReplica(node, options, folder, logs, connections, heartbeats, state, waiting, loggers, time);
+        }
+        catch
+        {
+            state?.Dispose();
+            folder.Dispose();
+            throw;
+        }
+    }
+
+    /// <inheritdoc cref="RaftGroupStatus.DiskAlarm"/>
+    public string? DiskAlarm
+    {
+        get
+        {
+            if (Health.Fault is { } fault)
+                return Health.Kind == FaultKind.Disk ? fault : null;
+            if (Disk.IsLow)
+                return $"The disk is nearly full: {Disk.FreeBytes >> 20} MiB are free, and {Disk.ReserveBytes >> 20} MiB are kept in reserve. Delete data, or add space.";
+            if (Engine.IsGroupLow)
+                return "The disks of other members are nearly full, and writes that need space are refused. Delete data, or add space there.";
+            return _snapshotTaker.Failure is { } failure ? $"No snapshot can be taken, and the log grows: {failure}" : null;
+        }
+    }
+
+    /// <summary>The priority of this replica for leadership. It is -1, below every other replica, while the disk is nearly full or the clock is wrong.</summary>
+    public int LeaderPriority => Disk.IsLow || Clocks.IsWrong ? -1 : Options.LeaderPriority;
+
+    /// <inheritdoc cref="RaftGroupStatus.Divergence"/>
+    public string? Divergence => _divergence.Alarm;
+
+    public async Task StartAsync(CancellationToken cancellationToken)
+    {
+        // The tenure comes first, so that it does not cancel the router's requests to the new leader.
+        Engine.LeadershipChanged += _tenure.OnLeadershipChanged;
+        Engine.LeadershipChanged += _router.OnLeadershipChanged;
+        Engine.LeadershipChanged += LogLeader;
+        Engine.Committed += Queue.OnCommitted;
+        Engine.Committed += FindRemovedMembers;
+        Engine.ConfigurationChanged += FollowConfiguration;
+        _nodeLog.Failed += OnLogFailed;
+        try
+        {
+            await Engine.StartAsync(cancellationToken).ConfigureAwait(false);
+            if (await Epochs.AnnounceAsync(cancellationToken).ConfigureAwait(false) is { } loss)
+                throw RaftStorageException.Damage(loss);
+        }
+        catch (DamagedLogException e)
+        {
+            throw RaftStorageException.Damage($"The log of group '{Options.Name}' is damaged: {e.Message}.", e);
+        }
+
+        ReplicaGauges.Add(this);
+        _snapshotTaker.Start();
+        Queue.Start();
+        Proposer.Start();
+        if (!_folder.IsAdmitted)
+            _admitting = AdmitAsync();
+        _asking = _roster.RunAsync(_stopping.Token);
+        _steering = Task.WhenAll(Settings.RunAsync(_stopping.Token), Epochs.RunAsync(_stopping.Token), Clocks.RunAsync(_stopping.Token), _autopilot.RunAsync(_stopping.Token), _preference.RunAsync(_stopping.Token), _diskWatch.RunAsync(_stopping.Token));
+        _comparing = _divergence.RunAsync(_stopping.Token);
+        Upgrading = Versions.RunAsync(_stopping.Token);
+        _isStarted = true;
+    }
+
+    /// <inheritdoc cref="RaftGroupStatus.UnknownVoters"/>
+    public IReadOnlyList<string> FindUnknownVoters()
+    {
+        var members = Engine.Configuration.Configuration;
+        var isCurrent = members.Voters.Count == 1 || Engine.Staleness is not null;
+        if (!_folder.IsAdmitted || !isCurrent || Options.Voters.All(voter => voter.Id != _folder.Members.Member))
+            return [];
+        return [.. Options.Voters.Select(voter => voter.Id).Where(id => members.Find(id) is null && !_folder.Members.Voters.Contains(id)).Order(StringComparer.Ordinal)];
+    }
+
+    /// <inheritdoc cref="RaftGroup.BackupAsync(Stream, CancellationToken)"/>
+    public Task<RaftBackupInfo> BackupAsync(Stream destination, CancellationToken cancellationToken) =>
+        new GroupBackup(_folder, Voters(), Options.Tables, Versions.Table, State, Snapshots, _time).WriteAsync(destination, cancellationToken);
+
+    /// <inheritdoc cref="RaftGroup.TakeSnapshotAsync"/>
+    public Task<long> TakeSnapshotAsync(CancellationToken cancellationToken) => _snapshotTaker.TakeAsync(cancellationToken);
+
+    public async ValueTask DisposeAsync()
+    {
+        ReplicaGauges.Remove(this);
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        EndWatches("is stopped.");
+        await Task.WhenAll(_admitting, _asking, _steering, _comparing, Upgrading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        Engine.LeadershipChanged -= _router.OnLeadershipChanged;
+        Engine.LeadershipChanged -= _tenure.OnLeadershipChanged;
+        Engine.LeadershipChanged -= LogLeader;
+        Engine.Committed -= Queue.OnCommitted;
+        Engine.Committed -= FindRemovedMembers;
+        Engine.ConfigurationChanged -= FollowConfiguration;
+        _nodeLog.Failed -= OnLogFailed;
+        try
+        {
+            await StopServingAsync().ConfigureAwait(false);
+        }
+        finally
+        {
+            // Close the state only after all its users have stopped. Release the folder even if closing the state fails.
+            await Engine.DisposeAsync().ConfigureAwait(false);
+            await _snapshotTaker.DisposeAsync().ConfigureAwait(false);
+            await Snapshots.DisposeAsync().ConfigureAwait(false);
+            try
+            {
+                State.Dispose();
+            }
+            finally
+            {
+                LeaderMembership.Dispose();
+                _folder.Dispose();
+                _stopping.Dispose();
+            }
+        }
+    }
+
+    /// <summary>True once the replica has read its log and applied the committed entries. Do not answer peers earlier: the replica would vote without knowing its earlier votes.</summary>
+    public bool IsStarted => _isStarted;
+
+    /// <summary>Returns true to the first caller only. That caller must close this replica.</summary>
+    public bool TryGiveUp() => Interlocked.Exchange(ref _isGivenUp, 1) == 0;
+
+    /// <summary>
+    /// Moves damaged snapshots to quarantine. If the state is intact and newer than the damaged snapshot, a new snapshot of the state replaces it. This needs no data from other
+    /// members.
+    /// </summary>
+    private void ReplaceDamagedSnapshots(GroupFolder folder, RaftGroupOptions options, IReadOnlyList<LogRecord> log, TimeProvider time)
+    {
+        foreach (var (path, index, damage) in Snapshots.DamagedFolders)
+        {
+            if (options.OnDamage == DamagePolicy.Refuse || State.Position.Index < index)
+                throw damage;
+            var target = Quarantine.Move(folder.Path, [path], damage.Message, time.GetUtcNow());
+            LogSnapshotReplaced(Options.Name, target, damage.Message);
+        }
+
+        var newest = Snapshots.Current?.Index ?? 0;
+        if (State.Position.Index > newest && (Snapshots.DamagedFolders.Any(lost => lost.Index > newest) || log is [var first, ..] && first.Index > newest + 1))
+            Snapshots.Take(State);
+    }
+
+    private void EndWatches(string reason) => State.Watches.End($"This member's replica of group '{Options.Name}' {reason}");
+
+    private async ValueTask StopServingAsync()
+    {
+        await Proposer.DisposeAsync().ConfigureAwait(false);
+        await Queue.DisposeAsync().ConfigureAwait(false);
+        await Reads.DisposeAsync().ConfigureAwait(false);
+        await LeaseReads.DisposeAsync().ConfigureAwait(false);
+        await _router.DisposeAsync().ConfigureAwait(false);
+        await Peers.DisposeAsync().ConfigureAwait(false);
+    }
+
+    private IReadOnlyList<string> Voters() => [.. Engine.CommittedConfiguration.Configuration.Voters.Select(voter => voter.Id).Order(StringComparer.Ordinal)];
+
+    private void OnLogFailed(Exception exception) => Health.Fail("Its log failed.", exception);
+
+    private void FollowConfiguration()
+    {
+        Peers.Follow(Engine.Configuration);
+        FindRemovedMembers(); // A received snapshot contains a configuration that is committed already.
+    }
+
+    private void FindRemovedMembers()
+    {
+        var committed = Engine.CommittedConfiguration;
+        var before = Interlocked.Exchange(ref _committed, committed);
+        if (before is null || ReferenceEquals(before, committed))
+            return;
+        foreach (var removed in before.Configuration.Members.Where(member => committed.Configuration.Find(member.Id) is null))
+            MemberRemoved?.Invoke(removed.Id);
+    }
+
+    private async Task AdmitAsync()
+    {
+        await _admission.RunAsync(_stopping.Token).ConfigureAwait(false);
+        if (await Epochs.AnnounceAsync(_stopping.Token).ConfigureAwait(false) is { } loss)
+            Health.Fail(loss, FaultKind.Damage);
+    }
+
+    private OpenChannel DescribeChannel(string peer) => new()
+    {
+        Group = Options.Name,
+        Incarnation = _folder.Incarnation ?? Model.Incarnation.Unknown,
+        Epochs = Epochs.For(peer),
+        Speaks = (uint)Options.NewestVersion,
+        ClusterVersion = (uint)Versions.Table.Current,
+    };
+
+    private void LogLeader()
+    {
+        var leader = Engine.Leader;
+        if (leader == Interlocked.Exchange(ref _knownLeader, leader))
+            return;
+        Metrics.LeaderChanged();
+        if (leader is null)
+            LogLeaderLost(Options.Name, Engine.Term);
+        else
+            LogLeaderFound(Options.Name, leader, Engine.Term);
+    }
+
+    [LoggerMessage(Level = LogLevel.Error, Message = "A damaged snapshot of group '{Group}' was moved to '{Folder}'. A new snapshot was taken from the state, which is intact. Damage: {Reason}")]
+    private partial void LogSnapshotReplaced(string group, string folder, string reason);
+
+    [LoggerMessage(Level = LogLevel.Information, Message = "The leader of group '{Group}' is {Leader} in term {Term}.")]
+    private partial void LogLeaderFound(string group, string leader, long term);
+
+    [LoggerMessage(Level = LogLevel.Information, Message = "Group '{Group}' has lost its leader in term {Term}.")]
+    private partial void LogLeaderLost(string group, long term);
+}

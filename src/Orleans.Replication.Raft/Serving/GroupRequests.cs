@@ -1,0 +1,102 @@
+using System.Runtime.CompilerServices;
+using Google.Protobuf;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Proposals;
+using Orleans.Replication.Raft.Replica;
+using Orleans.Replication.Raft.Upkeep;
+
+namespace Orleans.Replication.Raft.Serving;
+
+/// <summary>Answers the requests of the group protocol.</summary>
+internal static class GroupRequests
+{
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    public static async ValueTask<GroupResponse> AnswerAsync(GroupReplica group, string peer, GroupRequest request, CancellationToken cancellationToken)
+    {
+        // This method starts on the thread that receives the messages of all groups. The other requests may wait for the disk.
+        if (request.KindCase is not (GroupRequest.KindOneofCase.Propose or GroupRequest.KindOneofCase.ReadIndex))
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        var response = await DecideAsync(group, peer, request, cancellationToken).ConfigureAwait(false);
+        response.Term = group.Engine.Term;
+        response.Leader = group.Engine.Leader ?? string.Empty;
+        return response;
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private static async ValueTask<GroupResponse> DecideAsync(GroupReplica group, string peer, GroupRequest request, CancellationToken cancellationToken)
+    {
+        if (group.Health.Fault is { } fault)
+            return new GroupResponse { Answer = Answer.NotLeader, Reason = fault };
+        try
+        {
+            switch (request.KindCase)
+            {
+                case GroupRequest.KindOneofCase.Propose:
+                    return await ForwardedProposals.EnqueueAsync(request.Propose.Commands, group.Queue, cancellationToken).ConfigureAwait(false);
+                case GroupRequest.KindOneofCase.ReadIndex:
+                    if (request.ReadIndex.ByLease && group.Engine.TryGetLeaseIndex(out var index))
+                    {
+                        group.Queue.AnnounceCommits();
+                        return new GroupResponse { Answer = Answer.Ok, Index = index };
+                    }
+
+                    return new GroupResponse { Answer = Answer.Ok, Index = await group.Engine.GetReadIndexAsync(cancellationToken).ConfigureAwait(false) };
+                case GroupRequest.KindOneofCase.Status:
+                    if (request.Status.News)
+                        group.OnFoundingNews();
+                    return group.Epochs.Judge(peer, request.Status.Epochs) is { Length: > 0 } older
+                        ? new GroupResponse { Answer = Answer.Refused, Reason = older, KnownEpoch = group.Epochs.For(peer).Receiver }
+                        : DescribeStatus(group, peer);
+                case GroupRequest.KindOneofCase.Digests:
+                    return DigestFormat.Describe(group.State.Digests.All());
+                case GroupRequest.KindOneofCase.ChangeMember:
+                    await group.LeaderMembership.ChangeAsync(request.ChangeMember, cancellationToken).ConfigureAwait(false);
+                    return new GroupResponse { Answer = Answer.Ok };
+                case GroupRequest.KindOneofCase.Transfer:
+                    var to = request.Transfer.To.Length == 0 ? null : request.Transfer.To;
+                    await group.Engine.TransferLeadershipAsync(to, cancellationToken).ConfigureAwait(false);
+                    return new GroupResponse { Answer = Answer.Ok };
+                default:
+                    return new GroupResponse { Answer = Answer.Refused, Reason = "this version does not support this kind of request" };
+            }
+        }
+        catch (NotLeaderException)
+        {
+            return new GroupResponse { Answer = Answer.NotLeader };
+        }
+        catch (MembershipChangeException e)
+        {
+            return new GroupResponse { Answer = Answer.Refused, Reason = e.Message, Refusal = (int)e.Reason, Lag = e.Lag };
+        }
+        catch (OperationCanceledException) when (request.KindCase == GroupRequest.KindOneofCase.ChangeMember && !cancellationToken.IsCancellationRequested)
+        {
+            return new GroupResponse { Answer = Answer.Unknown };
+        }
+        catch (Exception e) when (e is LogFormatException or ArgumentException or FormatException or GroupUnavailableException)
+        {
+            return new GroupResponse { Answer = Answer.Refused, Reason = e.Message };
+        }
+    }
+
+    private static GroupResponse DescribeStatus(GroupReplica group, string peer)
+    {
+        var committed = group.Engine.CommittedConfiguration;
+        return new GroupResponse
+        {
+            Answer = Answer.Ok,
+            Index = group.Engine.LastIndex,
+            Votes = group.Engine.Role is not (RaftRole.Learner or RaftRole.Removed),
+            Admitted = group.Engine.IsAdmitted,
+            Incarnation = group.Incarnation ?? Incarnation.Unknown,
+            Founding = group.FoundingStatus,
+            KnownEpoch = group.Epochs.For(peer).Receiver,
+            LeaderPriority = group.LeaderPriority,
+            StateMachineVersion = group.Options.StateMachineVersion,
+            Speaks = (uint)group.Options.NewestVersion,
+            HeldTicks = group.Versions.Held?.Ticks ?? 0,
+            ConfigurationIndex = committed.Index,
+            Configuration = UnsafeByteOperations.UnsafeWrap(group.ConfigurationFormat.Encode(committed.Configuration)),
+        };
+    }
+}
