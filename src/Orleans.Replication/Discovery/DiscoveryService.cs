@@ -12,10 +12,9 @@ internal sealed class DiscoveryService(IOptions<RaftReplicationOptions> options,
 
     public override ValueTask<DiscoveryReply?> AnswerAsync(RpcCall<DiscoveryReply> call, DiscoveryRequest request, CancellationToken cancellationToken)
     {
-        if (!discovery.IsReady)
-            throw new RpcException(FailureKind.Unavailable, $"The silo does not look for others, or not yet. It does so with {nameof(RaftReplicationOptions.Discovery)}.");
-        discovery.Learn(call.Peer, request.Offer ?? new Offer());
-        return new(new DiscoveryReply { Token = discovery.ProveTo(call.Peer), Offer = discovery.Offer });
+        var offer = discovery.Exchange(call.Peer, request.Offer ?? new Offer()) ?? throw new RpcException(
+            FailureKind.Unavailable, $"The silo does not look for others, or not yet. It does so with {nameof(RaftReplicationOptions.Discovery)}.");
+        return new(new DiscoveryReply { Token = discovery.ProveTo(call.Peer), Offer = offer });
     }
 }
 

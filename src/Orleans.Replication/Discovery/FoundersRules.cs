@@ -21,7 +21,11 @@ internal sealed record FounderList(long Number, IReadOnlyList<string> Members) :
 /// <param name="Peer">Its peer id.</param>
 /// <param name="List">The list of founders that it has written to disk; null for none.</param>
 /// <param name="IsSettled">Whether that list is final.</param>
-internal sealed record FounderOffer(string Peer, FounderList? List, bool IsSettled);
+internal sealed record FounderOffer(string Peer, FounderList? List, bool IsSettled)
+{
+    /// <summary>False if the silo has sent nothing since the previous decision. It may have been replaced by another one.</summary>
+    public bool IsRecent { get; init; } = true;
+}
 
 /// <summary>The next step of a silo that has no cluster yet.</summary>
 internal enum FoundersAction
@@ -101,6 +105,10 @@ internal static class FoundersRules
         if (silent.Count > 0)
             return new(FoundersAction.Wait, Reason: $"No answer from {string.Join(", ", silent)}. A cluster is founded when all silos answer that the settings name.");
         string[] founders = [.. offers.Select(offer => offer.Peer).Append(self).Order(StringComparer.Ordinal).Take(voters)];
+
+        // A list with a silo that is gone would never become final.
+        if (founders.Contains(self) && offers.FirstOrDefault(offer => !offer.IsRecent && founders.Contains(offer.Peer)) is { } quiet)
+            return new(FoundersAction.Wait, Reason: $"{quiet.Peer} no longer answers. This silo waits a moment for it.");
         return founders.Contains(self)
             ? new(FoundersAction.Write, new FounderList((own?.Number ?? 0) + 1, founders))
             : new(FoundersAction.Wait, Reason: $"{string.Join(", ", founders)} found the cluster; this silo joins it then.");

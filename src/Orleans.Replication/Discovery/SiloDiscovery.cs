@@ -43,8 +43,14 @@ internal sealed partial class SiloDiscovery(
     private readonly ConcurrentDictionary<string, (Offer Offer, long ReceivedAt)> _offers = new();
     private readonly ConcurrentDictionary<IPEndPoint, string> _peers = new();
     private readonly SiloLookups _lookups = new(environment.LookUpAsync, time);
+    private readonly RequestTimeouts<IPEndPoint> _timeouts = new(RequestTimeout, time);
     private readonly CancellationTokenSource _stopping = new();
+
+    /// <summary>Orders the decisions of this silo and its answers to others.</summary>
+    private readonly Lock _deciding = new();
     private Task _following = Task.CompletedTask;
+
+    /// <summary>False until the list is read from disk, and while a new one is written. Other silos must not take the old one for true.</summary>
     private volatile bool _isReady;
 
     /// <summary>The list of founders that this silo has on disk; null if there is none.</summary>
@@ -52,9 +58,6 @@ internal sealed partial class SiloDiscovery(
 
     /// <summary>The report of this silo, which other silos receive.</summary>
     public Offer Offer => new() { Founders = _own, Addresses = { SiloEndPoint.Announce(transport) } };
-
-    /// <summary>True when <see cref="Offer"/> contains the list from disk. Do not send it earlier: other silos would conclude that this silo has no list.</summary>
-    public bool IsReady => _isReady;
 
     /// <summary>Finds the founders of the cluster. Waits until they are certain. The transport listens already.</summary>
     /// <param name="cancellationToken">Gives up.</param>
@@ -79,10 +82,12 @@ internal sealed partial class SiloDiscovery(
 
         var began = time.GetTimestamp();
         var (reason, loggedAt) = (string.Empty, began);
+        var decidedAt = began;
         while (_own is not { IsSettled: true })
         {
             var silent = await LookAroundAsync(cancellationToken).ConfigureAwait(false);
-            var step = FoundersRules.Next(transport.PeerId, options.Value.Voters, ListOf(_own), [.. _offers.Where(IsPresent).Select(offer => Read(offer.Key, offer.Value.Offer))], silent);
+            var step = Decide(silent, since: decidedAt);
+            decidedAt = time.GetTimestamp();
             if (step.Action == FoundersAction.Wait)
             {
                 if (time.GetElapsedTime(began) > TimeBeforeLogging && (step.Reason != reason || time.GetElapsedTime(loggedAt) > LoggingInterval))
@@ -98,6 +103,7 @@ internal sealed partial class SiloDiscovery(
             var founders = Describe(step.List!, step.Action != FoundersAction.Write);
             Save(file, founders);
             _own = founders;
+            _isReady = true;
             if (founders.IsSettled)
                 LogFound(step.List!.Members, step.Action == FoundersAction.Settle ? "founds the cluster with them" : "joins them");
         }
@@ -107,6 +113,8 @@ internal sealed partial class SiloDiscovery(
             return [.. addresses];
         if (_offers.IsEmpty)
             await LookAroundAsync(cancellationToken).ConfigureAwait(false);
+        if (!GroupFolder.HasData(options.Value.DataDirectory, ReplicationGroups.Default))
+            await FindClusterAsync(cancellationToken).ConfigureAwait(false);
         return [.. addresses.Concat(_offers.Values.Where(other => other.Offer.Founders?.IsSettled == true).SelectMany(other => other.Offer.Addresses)).Distinct()];
     }
 
@@ -117,14 +125,60 @@ internal sealed partial class SiloDiscovery(
     /// <summary>Creates the proof for another silo that this silo knows the secret.</summary>
     public string ProveTo(string peer) => RpcToken.Prove(options.Value.ClusterSecret, transport.PeerId, peer);
 
+    /// <summary>
+    /// Answers another silo, which has proven that it knows the secret. Either the next decision of this silo knows the
+    /// caller, or the caller receives the result of that decision. So the two never write lists without a common member.
+    /// </summary>
+    /// <returns>The report of this silo; null while it is not certain.</returns>
+    public Offer? Exchange(string peer, Offer offer)
+    {
+        lock (_deciding)
+        {
+            if (!_isReady)
+                return null;
+            Learn(peer, offer);
+            return Offer;
+        }
+    }
+
     /// <summary>Stores the report of another silo, which has proven that it knows the secret.</summary>
-    public void Learn(string peer, Offer offer) => _offers[peer] = (offer, time.GetTimestamp());
+    private void Learn(string peer, Offer offer) => _offers[peer] = (offer, time.GetTimestamp());
 
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
         await _following.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    /// <param name="silent">The silos that have not answered in this round.</param>
+    /// <param name="since">The time of the previous decision. All later reports count, however long the round has taken.</param>
+    private FoundersStep Decide(IReadOnlyList<string> silent, long since)
+    {
+        lock (_deciding)
+        {
+            var offers = _offers.Where(other => other.Value.ReceivedAt >= since || IsPresent(other))
+                .Select(other => Read(other.Key, other.Value.Offer) with { IsRecent = other.Value.ReceivedAt >= since });
+            var step = FoundersRules.Next(transport.PeerId, options.Value.Voters, ListOf(_own), [.. offers], silent);
+
+            // Only a list that is not final yet can compete with another one.
+            _isReady = step.Action != FoundersAction.Write;
+            return step;
+        }
+    }
+
+    /// <summary>Waits for an answer from a silo of the cluster. The founders may be gone, and a silo without data knows no others.</summary>
+    private async Task FindClusterAsync(CancellationToken cancellationToken)
+    {
+        for (long? loggedAt = null; !_offers.Values.Any(other => other.Offer.Founders?.IsSettled == true);)
+        {
+            await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false);
+            var silent = await LookAroundAsync(cancellationToken).ConfigureAwait(false);
+            if (silent.Count == 0 || (loggedAt is { } at && time.GetElapsedTime(at) < LoggingInterval))
+                continue;
+            loggedAt = time.GetTimestamp();
+            LogWaiting($"This silo looks for a silo of its cluster, to join it. No answer from {string.Join(", ", silent)}.");
+        }
     }
 
     /// <summary>Forgets the address of a peer that was disconnected. The peer may restart with another address, and another silo may get the old one.</summary>
@@ -175,35 +229,34 @@ internal sealed partial class SiloDiscovery(
     /// <returns>The reason for a failure; null after a success, and if the endpoint is this silo itself.</returns>
     private async Task<string?> AskAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
     {
-        using var deadline = new CancellationTokenSource(RequestTimeout, time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
         try
         {
-            if (!_peers.TryGetValue(endPoint, out var peer) || !transport.IsConnected(peer))
-                _peers[endPoint] = peer = await transport.FindPeerAsync(endPoint, either.Token).ConfigureAwait(false);
-            if (peer == transport.PeerId)
-                return null;
-            var exchange = await transport.OpenAsync<DiscoveryReply>(peer, either.Token).ConfigureAwait(false);
-            await using (exchange.ConfigureAwait(false))
-            {
-                var secret = options.Value.ClusterSecret!;
-                var hello = new Hello { Version = Hello.CurrentVersion, Cluster = options.Value.ClusterId ?? cluster.Value.ClusterId };
-                var reply = await exchange.AskAsync(secret, hello, new DiscoveryRequest { Offer = Offer }, either.Token).ConfigureAwait(false);
-                if (reply.Failure is { } failure)
-                    return $"{endPoint} ({failure.Message})";
-                if (!new RpcToken(nameof(RaftReplicationOptions.ClusterSecret), secret).IsProof(reply.Token, peer, transport.PeerId))
-                    return $"{endPoint} (it does not know the {nameof(RaftReplicationOptions.ClusterSecret)})";
-                Learn(peer, reply.Offer ?? new Offer());
-                return null;
-            }
+            return await _timeouts.AskAsync(endPoint, token => SendOfferAsync(endPoint, token), cancellationToken).ConfigureAwait(false);
         }
-        catch (Exception error) when (error is IOException or InvalidDataException)
+        catch (Exception error) when (error is IOException or InvalidDataException or TimeoutException)
         {
             return $"{endPoint} ({error.Message})";
         }
-        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+    }
+
+    private async Task<string?> SendOfferAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
+    {
+        if (!_peers.TryGetValue(endPoint, out var peer) || !transport.IsConnected(peer))
+            _peers[endPoint] = peer = await transport.FindPeerAsync(endPoint, cancellationToken).ConfigureAwait(false);
+        if (peer == transport.PeerId)
+            return null;
+        var exchange = await transport.OpenAsync<DiscoveryReply>(peer, cancellationToken).ConfigureAwait(false);
+        await using (exchange.ConfigureAwait(false))
         {
-            return $"{endPoint} (no answer within {RequestTimeout.TotalSeconds} s)";
+            var secret = options.Value.ClusterSecret!;
+            var hello = new Hello { Version = Hello.CurrentVersion, Cluster = options.Value.ClusterId ?? cluster.Value.ClusterId };
+            var reply = await exchange.AskAsync(secret, hello, new DiscoveryRequest { Offer = Offer }, cancellationToken).ConfigureAwait(false);
+            if (reply.Failure is { } failure)
+                return $"{endPoint} ({failure.Message})";
+            if (!new RpcToken(nameof(RaftReplicationOptions.ClusterSecret), secret).IsProof(reply.Token, peer, transport.PeerId))
+                return $"{endPoint} (it does not know the {nameof(RaftReplicationOptions.ClusterSecret)})";
+            Learn(peer, reply.Offer ?? new Offer());
+            return null;
         }
     }
 

@@ -21,6 +21,7 @@ internal sealed partial class JoinClient(
     private static readonly TimeSpan StartInterval = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(5);
 
+    private readonly RequestTimeouts<string> _timeouts = new(RequestTimeout, time);
     private readonly CancellationTokenSource _stopping = new();
     private readonly ConcurrentDictionary<(string, FailureKind), byte> _logged = new();
     private Task _asking = Task.CompletedTask;
@@ -79,22 +80,25 @@ internal sealed partial class JoinClient(
     /// <summary>Sends one silo a request for each group. Throws only when this silo stops.</summary>
     private async Task AskAsync(string peer, List<string> groups, JoinRequest request, string token)
     {
-        using var deadline = new CancellationTokenSource(RequestTimeout, time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, _stopping.Token);
         try
         {
             foreach (var group in groups)
             {
                 var hello = new Hello { Version = Hello.CurrentVersion, Cluster = options.Value.ClusterId ?? cluster.Value.ClusterId, Group = group };
                 hello.Speaks = (uint)options.Value.NewestVersion;
-                var exchange = await transport.OpenAsync<JoinReply>(peer, either.Token).ConfigureAwait(false);
-                await using (exchange.ConfigureAwait(false))
-                    Log(peer, (await exchange.AskAsync(token, hello, request, either.Token).ConfigureAwait(false)).Failure);
+                Log(peer, (await _timeouts.AskAsync(peer, stop => SendAsync(hello, stop), _stopping.Token).ConfigureAwait(false)).Failure);
             }
         }
-        catch (Exception error) when (error is IOException or InvalidDataException || (error is OperationCanceledException && !_stopping.IsCancellationRequested))
+        catch (Exception error) when (error is IOException or InvalidDataException or TimeoutException)
         {
             LogFailed(error, peer);
+        }
+
+        async Task<JoinReply> SendAsync(Hello hello, CancellationToken cancellationToken)
+        {
+            var exchange = await transport.OpenAsync<JoinReply>(peer, cancellationToken).ConfigureAwait(false);
+            await using (exchange.ConfigureAwait(false))
+                return await exchange.AskAsync(token, hello, request, cancellationToken).ConfigureAwait(false);
         }
     }
 

@@ -15,7 +15,7 @@ namespace Orleans.Replication.Shards;
 
 /// <summary>
 /// Changes the <see cref="ShardMap"/>s on the silo that leads the group <c>default</c>. It regularly asks all silos which shards they lead, and writes the next map of <see cref="ShardPlan"/>. A silo that does
-/// not answer is away at first. It is lost after <see cref="RaftOptions.DeadVoterGracePeriod"/>. This time starts again when another silo becomes the leader.
+/// not answer is away at first. It is lost after <see cref="RaftOptions.DeadVoterGracePeriod"/>. The followers measure this time too, so it survives a change of the leader.
 /// </summary>
 internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport transport, IOptions<RaftReplicationOptions> options, TimeProvider time, ILogger<ShardBalancer> logger)
 {
@@ -28,7 +28,8 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
     /// <summary>The time without an answer after which a silo is away. It is longer than a lost request and an election.</summary>
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
 
-    private readonly VoterSilence _silence = new(longestGap: Interval + RequestTimeout, time);
+    private readonly RequestTimeouts<string> _timeouts = new(RequestTimeout, time);
+    private readonly VoterSilence _silence = new(longestGap: Interval + (RequestTimeouts<string>.MaxFactor * RequestTimeout), time);
     private readonly Dictionary<string, long> _answeredAt = [];
     private readonly ConcurrentDictionary<(string Shard, string Incarnation), bool> _loggedIgnored = [];
     private long _term;
@@ -50,6 +51,8 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
                 var group = host.GetGroup(ReplicationGroups.Default);
                 if (group.LedMembers is { } members)
                     await BalanceAsync(group, members, cancellationToken).ConfigureAwait(false);
+                else if (group.GetStatus() is { Leader: not null } status) // Without a leader, this silo may be the one that is cut off.
+                    _silence.Look(status.Members.Select(member => member.Id), IsConnected);
             }
             catch (Exception error) when (!cancellationToken.IsCancellationRequested)
             {
@@ -98,7 +101,7 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
             return new ShardsReply { Silos = { host.PeerId } };
         var group = host.GetGroup(ReplicationGroups.Default);
         var silos = group.GetStatus().Members;
-        var (answered, led, _) = await CollectAsync(silos, cancellationToken).ConfigureAwait(false);
+        var (answered, led, _) = await CollectAsync(silos, isPatient: false, cancellationToken).ConfigureAwait(false);
         var reply = new ShardsReply { Silos = { answered } };
         foreach (var set in options.Value.Shards.Keys.Order(StringComparer.Ordinal))
         {
@@ -190,9 +193,9 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
     /// <summary>Asks all silos for the shards that they lead or can found.</summary>
     /// <returns>The silos that have answered, the shards with a leader by their names, and the folders for shards that are not founded yet by the names of the shards.</returns>
     private async Task<(HashSet<string> Answered, Dictionary<string, GroupStatus> Led, ILookup<string, FounderReport> Prepared)> CollectAsync(
-        IReadOnlyList<RaftMember> silos, CancellationToken cancellationToken)
+        IReadOnlyList<RaftMember> silos, bool isPatient, CancellationToken cancellationToken)
     {
-        var answers = await Task.WhenAll(silos.Select(silo => AskAsync(silo.Id, cancellationToken))).ConfigureAwait(false);
+        var answers = await Task.WhenAll(silos.Select(silo => AskAsync(silo.Id, isPatient, cancellationToken))).ConfigureAwait(false);
         return (
             silos.Zip(answers).Where(answer => answer.Second is not null).Select(answer => answer.First.Id).ToHashSet(),
             ChooseLeaders(answers.SelectMany(answer => answer?.Groups ?? []).ToLookup(led => led.Name)),
@@ -206,12 +209,11 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
         if (status.Term != _term)
         {
             _term = status.Term;
-            _silence.Clear();
             _answeredAt.Clear();
         }
 
         // While nothing changes, ask the silos less often. A connection counts as an answer in between.
-        if (_settled is var (at, index) && index == status.AppliedIndex && time.GetElapsedTime(at) < Patience && members.All(member => member.Id == host.PeerId || transport.IsConnected(member.Id)))
+        if (_settled is var (at, index) && index == status.AppliedIndex && time.GetElapsedTime(at) < Patience && members.All(member => IsConnected(member.Id)))
         {
             foreach (var member in members)
                 _answeredAt[member.Id] = time.GetTimestamp();
@@ -219,7 +221,7 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
             return;
         }
 
-        var (answered, led, prepared) = await CollectAsync(members, cancellationToken).ConfigureAwait(false);
+        var (answered, led, prepared) = await CollectAsync(members, isPatient: true, cancellationToken).ConfigureAwait(false);
         foreach (var silo in answered)
             _answeredAt[silo] = time.GetTimestamp();
         _silence.Look(members.Select(member => member.Id), answered.Contains);
@@ -249,6 +251,8 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
         }
     }
 
+    private bool IsConnected(string silo) => silo == host.PeerId || transport.IsConnected(silo);
+
     private SiloPresence PresenceOf(string silo)
     {
         if (_answeredAt.TryGetValue(silo, out var at) && time.GetElapsedTime(at) < Patience)
@@ -260,27 +264,32 @@ internal sealed partial class ShardBalancer(ReplicationHost host, ISiloTransport
         group is { WaitsFor.Length: 0 } ? group.Members.ToDictionary(member => member.PeerId, member => Enum.Parse<RaftMemberRole>(member.Role)) : null;
 
     /// <summary>Asks a silo which shards it leads or can found.</summary>
+    /// <param name="isPatient">Whether a connected silo gets more than <see cref="RequestTimeout"/> when it has been slow.</param>
     /// <returns>Null if the silo does not answer.</returns>
-    private async Task<StatusReply?> AskAsync(string silo, CancellationToken cancellationToken)
+    private async Task<StatusReply?> AskAsync(string silo, bool isPatient, CancellationToken cancellationToken)
     {
         if (silo == host.PeerId)
             return DescribeLocal();
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        deadline.CancelAfter(RequestTimeout);
         try
         {
-            var exchange = await transport.OpenAsync<AdminResponse>(silo, deadline.Token).ConfigureAwait(false);
-            await using (exchange.ConfigureAwait(false))
-            {
-                var hello = new Hello { Version = Hello.CurrentVersion };
-                return (await exchange.AskAsync(null, hello, new AdminRequest { LedShards = new LedShardsRequest() }, deadline.Token).ConfigureAwait(false)).Status;
-            }
+            var timeouts = isPatient && transport.IsConnected(silo) ? _timeouts : new(RequestTimeout, time);
+            return await timeouts.AskAsync(silo, SendAsync, cancellationToken).ConfigureAwait(false);
         }
-        catch (Exception error) when (error is IOException or InvalidDataException or ObjectDisposedException or OperationCanceledException)
+        catch (Exception error) when (error is IOException or InvalidDataException or ObjectDisposedException or TimeoutException)
         {
             cancellationToken.ThrowIfCancellationRequested();
             LogSilent(error, silo);
             return null;
+        }
+
+        async Task<StatusReply?> SendAsync(CancellationToken deadline)
+        {
+            var exchange = await transport.OpenAsync<AdminResponse>(silo, deadline).ConfigureAwait(false);
+            await using (exchange.ConfigureAwait(false))
+            {
+                var (hello, request) = (new Hello { Version = Hello.CurrentVersion }, new AdminRequest { LedShards = new() });
+                return (await exchange.AskAsync(null, hello, request, deadline).ConfigureAwait(false)).Status;
+            }
         }
     }
 
