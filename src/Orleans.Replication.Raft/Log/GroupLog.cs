@@ -33,7 +33,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     private readonly ConfigurationHistory _configurations = options.Configurations;
     private readonly IStateMachine _stateMachine = options.StateMachine;
 
-    /// <summary>The index and the term of the last entry in the snapshot that replaces the start of the log.</summary>
+    /// <summary>The index and the term of the last entry that was removed. The newest snapshot contains it.</summary>
     private (long Index, long Term) _base;
     private long _last;
 
@@ -115,8 +115,9 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         if (_ballot is not null)
             return;
         Ballot ballot;
+        var tail = options.Tail();
         lock (_log.Gate)
-            ballot = Open();
+            ballot = Open(tail);
 
         // The state already contains the configurations of the entries that it has applied.
         foreach (var entry in _records.Entries.Where(entry => entry.Index > _applied))
@@ -191,7 +192,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     /// <summary>Sets the configuration of the snapshot that will be installed next; null if the snapshot contains none.</summary>
     public void Expect(LoggedConfiguration? arriving) => _arriving = arriving;
 
-    /// <summary>Returns the term of an entry. For an entry in the snapshot, returns the term of the snapshot's last entry. Returns 0 for index 0.</summary>
+    /// <summary>Returns the term of an entry. For a removed entry, returns the term of the last removed entry. Returns 0 for index 0.</summary>
     /// <exception cref="ArgumentOutOfRangeException">The log has no entry with this index.</exception>
     public long GetTerm(long index)
     {
@@ -259,7 +260,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         {
             if (startIndex <= _committed)
                 throw new InvalidOperationException($"Snapshot {startIndex} cannot be installed, because entry {_committed} is committed already.");
-            Replace((startIndex, entry.Term));
+            Replace((startIndex, entry.Term), start: (startIndex, entry.Term));
             _configurations.Install(startIndex, Interlocked.Exchange(ref _arriving, null));
             _configurations.TruncateFrom(_last + 1);
             _isInstalling = true;
@@ -395,7 +396,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         foreach (var record in records)
         {
             // If the entry is not in the log any more, another leader's entry or a snapshot has replaced it.
-            if (_log.Read(record) is not { } payload)
+            if (ReadToSend(record) is not { } payload)
                 return entries.Count > 0 ? entries : Read(first);
             entries.Add(new ReceivedEntry(record.Term, payload));
         }
@@ -403,23 +404,46 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         return entries;
     }
 
-    /// <summary>Removes the entries that are in this member's newest snapshot.</summary>
+    /// <summary>Removes the entries that are in this member's newest snapshot, except for the <see cref="LogTail"/>.</summary>
     public void ForgetBeforeSnapshot()
     {
+        var tail = options.Tail();
         lock (_log.Gate)
         {
-            var snapshot = _stateMachine.LastSnapshot;
-            if (snapshot.Index <= _base.Index || snapshot.Index > _committed)
-                return;
-            _records.DropThrough(snapshot.Index);
-            _base = snapshot;
+            var snapshot = _stateMachine.LastSnapshot.Index;
 
             // Writing a record also lets the node's log release files that are not needed any more.
-            WriteCommitted();
+            if (snapshot <= _committed && RemoveThrough(tail.FindCut(_records, _base.Index, snapshot)))
+                WriteCommitted();
         }
     }
 
-    private Ballot Open()
+    /// <returns>False if these entries were removed already.</returns>
+    private bool RemoveThrough(long index)
+    {
+        if (index <= _base.Index)
+            return false;
+        _base = (index, TermOf(index));
+        _records.DropThrough(index);
+        return true;
+    }
+
+    /// <summary>Reads an entry for another member. Damage in the tail only shortens it, because the snapshot has the same data.</summary>
+    private ReadOnlyMemory<byte>? ReadToSend(LogRecord record)
+    {
+        try
+        {
+            return _log.Read(record);
+        }
+        catch (DamagedLogException) when (record.Index <= Math.Min(_stateMachine.LastSnapshot.Index, LastAppliedIndex))
+        {
+            lock (_log.Gate)
+                RemoveThrough(record.Index);
+            return null;
+        }
+    }
+
+    private Ballot Open(LogTail tail)
     {
         var snapshot = _stateMachine.LastSnapshot;
         if (_records.Damage is { } damage)
@@ -432,9 +456,10 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         else
             Write(ballot.Encode(_records.Id, _records.Committed));
         _last = _records.Entries is [.., var last] ? last.Index : 0;
-        Replace(snapshot);
+        Replace(snapshot, LogTail.FindStart(_records, snapshot));
+        RemoveThrough(tail.FindCut(_records, _base.Index, snapshot.Index));
         _emptyUntil = snapshot.Index;
-        var term = snapshot.Term;
+        var term = _base.Term;
         for (var i = 0; i < _records.Entries.Count; i++)
         {
             var entry = _records.Entries[i];
@@ -461,13 +486,15 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     /// Replaces all entries up to the snapshot's last entry by the snapshot. Later entries are kept if the log contains the snapshot's last entry with the same term. Otherwise
     /// they come from another leader, and are removed.
     /// </summary>
-    private void Replace((long Index, long Term) snapshot)
+    /// <param name="snapshot">The snapshot's last entry.</param>
+    /// <param name="start">The last entry to remove. If it is before the snapshot's, the entries between them are the tail.</param>
+    private void Replace((long Index, long Term) snapshot, (long Index, long Term) start)
     {
         var isContinued = snapshot.Index == 0 || snapshot.Index > _last || _records.Find(snapshot.Index) is null || TermOf(snapshot.Index) == snapshot.Term;
         if (!isContinued)
             Write(new LogRecord(LogRecordKind.Snapshot, _records.Id, snapshot.Index, snapshot.Term, _records.Committed, default));
-        _records.DropThrough(snapshot.Index);
-        _base = snapshot;
+        _records.DropThrough(start.Index);
+        _base = start;
         Volatile.Write(ref _last, _records.Entries is [.., var last] ? last.Index : snapshot.Index);
         _lastTerm = TermOf(_last);
     }

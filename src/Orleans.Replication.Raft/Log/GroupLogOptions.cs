@@ -30,6 +30,9 @@ internal sealed record GroupLogOptions(NodeLog Log, GroupRecords Records, IState
     /// <summary>The last entry that the state has applied. If the log ends earlier, it is damaged.</summary>
     public long StateIndex { get; init; }
 
+    /// <summary>Returns the entries to keep behind the newest snapshot. Called without the log's gate.</summary>
+    public Func<LogTail> Tail { get; init; } = () => default;
+
     /// <summary>The minimum term of this member.</summary>
     public long FirstTerm { get; init; }
 

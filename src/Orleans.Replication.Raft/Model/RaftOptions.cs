@@ -127,8 +127,10 @@ public abstract record RaftOptions
     public long SnapshotEntries { get; set; } = 100_000;
 
     /// <summary>
-    /// Number of log bytes that are applied before the next snapshot is taken. Default: 64 MiB; at least 1 MiB. A higher value makes restarts slower. While a snapshot is sent to
-    /// another member, the log after the snapshot may grow to four times this size.
+    /// Number of log bytes that are applied before the next snapshot is taken. Default: 64 MiB; at least 1 MiB. A higher value makes
+    /// restarts slower. Up to this size, and up to half the size of the snapshot, the log is also kept behind the newest snapshot: a
+    /// member that has missed less gets only entries. For a member that receives a snapshot or catches up, the log may grow to four
+    /// times this size, or twice the size of the snapshot. Neither is kept on a nearly full disk.
     /// </summary>
     public long SnapshotBytes { get; set; } = 64 << 20;
 

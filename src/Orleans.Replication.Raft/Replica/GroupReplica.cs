@@ -79,6 +79,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         var machine = new ReplicaStateMachine(applier, Snapshots, _snapshotTaker.OnApplied, e => Health.Fail("A committed log entry could not be applied.", e));
         ConfigurationFormat = new ConfigurationFormat(options.Name, node.FormatEndPoint, node.ParseEndPoint);
         var configurations = new ConfigurationHistory(folder.Bootstrap, AppliedConfiguration.Decode(State.Get(StateKeys.Configuration), ConfigurationFormat));
+        var retention = new LogRetention(options, Snapshots, Disk);
         var log = new GroupLogOptions(_nodeLog, _records, machine, ConfigurationFormat, configurations)
         {
             StateIndex = State.Position.Index,
@@ -87,6 +88,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             Begun = folder.IsLogBegun ? null : folder.BeginLog,
             VoteBegun = folder.Members.VoteBegun ? null : folder.BeginVote,
             MaxBytesPerRead = options.MaxBatchBytes,
+            Tail = retention.Decide,
         };
 
         var leaseClock = LeaseClock.Of(time);
@@ -118,7 +120,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         LeaderMembership = new LeaderMembership(options, node.Local.Id, Engine, Peers, node.ParseEndPoint);
         Membership = new MembershipRequests(options, node.Local.Id, Engine, Peers, LeaderMembership, time);
         _autopilot = new Autopilot(node, options, Engine, LeaderMembership, Membership, waiting, logger, checks);
-        _diskWatch = new DiskWatch(options, Disk, State, _snapshotTaker, Engine, logger, checks);
+        _diskWatch = new DiskWatch(options, Disk, State, _snapshotTaker, retention, Engine, logger, checks);
         _preference = new LeaderPreference(options, node.Local.Id, () => LeaderPriority, Engine, Peers, logger, checks);
 
         bool IsNew() => wasEmpty && folder.Members.Genesis is not null && !logs.FolderVersion.IsHeldBack(options.NewestVersion);

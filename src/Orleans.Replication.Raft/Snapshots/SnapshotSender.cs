@@ -135,7 +135,8 @@ internal sealed class SnapshotSender(
 
 /// <summary>
 /// Sends snapshots to one member, one at a time. Snapshots have their own connection, so that heartbeats are not delayed. Holds no lock of the log (SAFETY S6). Only a single part has a time
-/// limit (SAFETY S7). The snapshot, and the log after it, are kept until the member has caught up with the log.
+/// limit (SAFETY S7). An interrupted transfer continues with the same snapshot, even if there is a newer one. The log that the member
+/// needs next is claimed until it has caught up (<see cref="SnapshotStore.Claim"/>).
 /// </summary>
 internal sealed partial class SnapshotTransfers(RaftGroupOptions options, SnapshotStore snapshots, RaftPeer peer, RaftChannel? channel, ILogger logger, TimeProvider time)
     : IAsyncDisposable
@@ -146,8 +147,17 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
     /// <summary>The factor for the time limit of the last request: the receiver answers it only after it has opened the new state.</summary>
     private const int InstallTimeoutFactor = 12;
 
+    /// <summary>How long the snapshot and the log are kept for a member that makes no progress after a failure.</summary>
+    private static readonly TimeSpan KeptAfterFailure = TimeSpan.FromMinutes(2);
+
     private readonly Lock _gate = new();
     private Transfer? _transfer;
+
+    /// <summary>True while the log is claimed. Always true while there is a transfer.</summary>
+    private volatile bool _isClaiming;
+
+    /// <summary>Runs from a failure to the next progress.</summary>
+    private ITimer? _expiry;
     private int _failures;
     private long _retryAt;
 
@@ -170,38 +180,53 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
                     current.Cancel();
                 if (!current.IsOver)
                     return;
-                Release();
+                if (current.Cancellation.IsCancellationRequested || current.Snapshot.IsDamaged)
+                    Release();
             }
 
-            if (time.GetTimestamp() >= _retryAt && snapshots.Lease(minIndex) is { } leased)
+            if (time.GetTimestamp() >= _retryAt && (_transfer ??= Begin(term, minIndex)) is { } transfer)
             {
-                _transfer = new Transfer(term, leased);
-                _transfer.Sending = SendAsync(_transfer, installed);
+                transfer.IsOver = false;
+                transfer.Sending = SendAsync(transfer, installed);
             }
         }
     }
 
-    /// <summary>Call this when the member has acknowledged the log up to an index.</summary>
+    /// <summary>Call this when the member has acknowledged the log up to an index. A member that reads the tail claims it, too.</summary>
     public void OnAcknowledged(long index, long commitIndex)
     {
-        if (index >= commitIndex && Volatile.Read(ref _transfer) is not null)
-            ReleaseInstalled();
+        if (!_isClaiming && !(index < snapshots.Current?.Index))
+            return;
+        lock (_gate)
+        {
+            if (_transfer is { IsOver: false })
+                return;
+            if (index < commitIndex)
+                Claim(index);
+            else
+                EndClaim();
+            ReturnSnapshot();
+            StopExpiry();
+        }
     }
 
-    /// <summary>Call this when sending entries to the member has failed. Then the log is not kept for this member any more.</summary>
+    /// <summary>Call this when sending entries to the member has failed. Its claim ends, unless it makes progress soon.</summary>
     public void OnUnavailable()
     {
-        if (Volatile.Read(ref _transfer) is not null)
-            ReleaseInstalled();
+        lock (_gate)
+        {
+            if (_isClaiming)
+                _expiry ??= time.CreateTimer(_ => Cancel(), null, KeptAfterFailure, Timeout.InfiniteTimeSpan);
+        }
     }
 
-    /// <summary>Cancels the transfer, because this member is not the leader any more, or because the other member was removed.</summary>
+    /// <summary>Ends the transfer and the claim: this member is not the leader any more, or the other one was removed or is lost.</summary>
     public void Cancel()
     {
         lock (_gate)
         {
             _transfer?.Cancel();
-            if (_transfer is { IsOver: true })
+            if (_transfer is not { IsOver: false })
                 Release();
         }
     }
@@ -219,16 +244,27 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
             await channel.DisposeAsync().ConfigureAwait(false);
     }
 
-    private void ReleaseInstalled()
+    private Transfer? Begin(long term, long minIndex)
     {
-        lock (_gate)
-        {
-            if (_transfer is { IsInstalled: true, IsOver: true })
-                Release();
-        }
+        if (snapshots.Lease(minIndex) is not { } leased)
+            return null;
+        Claim(leased.Index);
+        return new Transfer(term, leased);
     }
 
-    private void Release()
+    private void Claim(long index)
+    {
+        _isClaiming = true;
+        snapshots.Claim(this, index);
+    }
+
+    private void EndClaim()
+    {
+        _isClaiming = false;
+        snapshots.EndClaim(this);
+    }
+
+    private void ReturnSnapshot()
     {
         if (_transfer is not { } transfer)
             return;
@@ -237,11 +273,25 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
         _transfer = null;
     }
 
-    /// <summary>Sends the snapshot. Never throws: after a failure, the next round starts a new transfer, which continues at the same position.</summary>
+    private void Release()
+    {
+        ReturnSnapshot();
+        EndClaim();
+        StopExpiry();
+    }
+
+    private void StopExpiry()
+    {
+        _expiry?.Dispose();
+        _expiry = null;
+    }
+
+    /// <summary>Sends the snapshot. Never throws: after a failure, the next round calls it again, and it continues at the same position.</summary>
     private async Task SendAsync(Transfer transfer, Action<long> installed)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         var sender = new SnapshotSender(transfer.Snapshot, transfer.Term, options.SnapshotBytesPerSecond, CallAsync, time);
+        var isInstalled = false;
         try
         {
             LogBegun(options.Name, transfer.Snapshot.Index, peer.Id);
@@ -249,9 +299,7 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
             if (answer.Result == 0)
                 throw new PeerUnavailableException($"It is in term {answer.Term}.");
             LogEnded(options.Name, transfer.Snapshot.Index, peer.Id, sender.SentBytes);
-            transfer.IsInstalled = true;
-            installed(transfer.Snapshot.Index);
-            _failures = 0;
+            (isInstalled, _failures) = (true, 0);
         }
         catch (Exception e)
         {
@@ -259,33 +307,42 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
                 LogCut(options.Name, transfer.Snapshot.Index, peer.Id, sender.SentBytes, e.Message);
             var delay = TimeSpan.FromMilliseconds(FirstRetryMilliseconds << Math.Min(_failures++, MaxRetryDoublings));
             Volatile.Write(ref _retryAt, time.GetTimestamp() + (long)(delay.TotalSeconds * time.TimestampFrequency));
+            OnUnavailable();
         }
-        finally
+
+        lock (_gate)
         {
             SentBytes += sender.SentBytes;
             transfer.IsOver = true;
-            lock (_gate)
-            {
-                // Nobody else releases the snapshot if the transfer was cancelled while it was running.
-                if (_transfer == transfer && transfer.Cancellation.IsCancellationRequested)
-                    Release();
-            }
+
+            // Nobody else releases the snapshot if the transfer was cancelled while it was running.
+            if (transfer.Cancellation.IsCancellationRequested)
+                Release();
         }
+
+        if (isInstalled)
+            installed(transfer.Snapshot.Index);
     }
 
     private async Task<RaftResponse> CallAsync(RaftRequest request, CancellationToken cancellationToken)
     {
         var timeout = request.KindCase == RaftRequest.KindOneofCase.SnapshotEnd ? options.SnapshotPartTimeout * InstallTimeoutFactor : options.SnapshotPartTimeout;
         var response = await channel!.CallAsync(request, timeout, cancellationToken).ConfigureAwait(false);
-        if (request.KindCase == RaftRequest.KindOneofCase.SnapshotChunk)
-            snapshots.Metrics?.SnapshotSent(peer.Id, request.SnapshotChunk.Content.Length);
+        if (request.SnapshotChunk is not { } chunk)
+            return response;
+        snapshots.Metrics?.SnapshotSent(peer.Id, chunk.Content.Length);
+        if (response.Result != 0)
+        {
+            lock (_gate)
+                StopExpiry();
+        }
+
         return response;
     }
 
     private sealed class Transfer(long term, CheckpointSnapshot snapshot) : IDisposable
     {
         private readonly CancellationTokenSource _ended = new();
-        private volatile bool _isOver;
 
         public long Term => term;
 
@@ -295,11 +352,8 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
 
         public CancellationToken Cancellation => _ended.Token;
 
-        /// <summary>True if the member has the snapshot on disk.</summary>
-        public bool IsInstalled { get; set; }
-
-        /// <summary>True if the transfer has ended. Written last.</summary>
-        public bool IsOver { get => _isOver; set => _isOver = value; }
+        /// <summary>True if no attempt is running.</summary>
+        public bool IsOver { get; set; }
 
         public void Cancel() => _ended.Cancel();
 

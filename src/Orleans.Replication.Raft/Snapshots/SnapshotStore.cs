@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -20,6 +21,7 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
     private readonly ILogger _logger;
     private readonly Lock _gate = new();
     private readonly Dictionary<long, int> _leases = [];
+    private readonly ConcurrentDictionary<object, long> _claims = new();
     private readonly List<(string Folder, long Index, RaftStorageException Damage)> _damaged = [];
     private readonly SemaphoreSlim _arriving = new(1, 1);
     private volatile CheckpointSnapshot? _current;
@@ -27,6 +29,7 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
     private SnapshotReceiver? _receiver;
     private long _unfinished;
     private long _refusedParts;
+    private bool _hasEndedClaims;
 
     /// <param name="folder">The folder that contains the snapshots.</param>
     /// <param name="group">The group.</param>
@@ -52,7 +55,7 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
     /// <summary>The damaged snapshots that were found at the start. They were complete earlier.</summary>
     public IReadOnlyList<(string Folder, long Index, RaftStorageException Damage)> DamagedFolders => _damaged;
 
-    /// <summary>Called when there is a new current snapshot.</summary>
+    /// <summary>Called when the log before the current snapshot may be removed.</summary>
     public Action? Used { get; set; }
 
     /// <summary>Records the parts that are sent and received.</summary>
@@ -61,15 +64,8 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
     /// <summary>The newest snapshot; null if there is none.</summary>
     public CheckpointSnapshot? Current => _current;
 
-    /// <summary>True while a snapshot is in use. The log after this snapshot is still needed.</summary>
-    public bool IsLeased
-    {
-        get
-        {
-            lock (_gate)
-                return _leases.Count > 0;
-        }
-    }
+    /// <summary>The indexes after which other members need the log (<see cref="Claim"/>).</summary>
+    public IReadOnlyCollection<long> Claims => [.. _claims.Values];
 
     /// <summary>The number of received parts that were ignored, because they were damaged or had the wrong position.</summary>
     public long RefusedParts => Volatile.Read(ref _refusedParts);
@@ -153,6 +149,20 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
         if (snapshot.IsDamaged && snapshot == _current)
             Damaged?.Invoke();
     }
+
+    /// <summary>Asks to keep the log after an index, whatever snapshots are taken. <see cref="LogRetention"/> limits this.</summary>
+    /// <param name="owner">Identifies the claim. It replaces an earlier claim of the same owner.</param>
+    /// <param name="index">The last entry that is not needed.</param>
+    public void Claim(object owner, long index) => _claims[owner] = index;
+
+    public void EndClaim(object owner)
+    {
+        if (_claims.TryRemove(owner, out _))
+            Volatile.Write(ref _hasEndedClaims, true);
+    }
+
+    /// <summary>True if a claim has ended since the last call.</summary>
+    public bool TakeEndedClaims() => Interlocked.Exchange(ref _hasEndedClaims, false);
 
     /// <summary>Deletes the snapshots before an index, except for those that are in use or must be kept.</summary>
     public void Reclaim(long watermark)

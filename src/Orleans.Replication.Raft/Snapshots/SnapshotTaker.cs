@@ -11,8 +11,6 @@ namespace Orleans.Replication.Raft.Snapshots;
 internal sealed partial class SnapshotTaker(
     RaftGroupOptions options, SnapshotStore snapshots, StateStore state, DiskSpace disk, ILogger logger, TimeProvider time, GroupMetrics? metrics = null) : IAsyncDisposable
 {
-    private const int MaxStretch = 4;
-
     private readonly Channel<TaskCompletionSource<long>?> _orders = Channel.CreateBounded<TaskCompletionSource<long>?>(16);
     private Task _taking = Task.CompletedTask;
     private long _entries;
@@ -41,10 +39,6 @@ internal sealed partial class SnapshotTaker(
         _bytes += bytes;
         if (_entries < options.SnapshotEntries && _bytes < options.SnapshotBytes && (_bytes < disk.ReserveBytes / 4 || !disk.IsTight))
             return;
-
-        // A member that receives a snapshot also needs the log after it. A new snapshot would remove this log, and the transfer would have to start again.
-        if (snapshots.IsLeased && _entries < MaxStretch * options.SnapshotEntries && _bytes < MaxStretch * options.SnapshotBytes)
-            return;
         (_entries, _bytes) = (0, 0);
         Order();
     }
@@ -52,7 +46,7 @@ internal sealed partial class SnapshotTaker(
     /// <summary>Requests a snapshot, if entries were applied since the last one, or if the last attempt failed.</summary>
     public void OrderIfBehind()
     {
-        if ((Failure is not null || state.Position.Index > (snapshots.Current?.Index ?? 0)) && !snapshots.IsLeased)
+        if (Failure is not null || state.Position.Index > (snapshots.Current?.Index ?? 0))
             Order();
     }
 

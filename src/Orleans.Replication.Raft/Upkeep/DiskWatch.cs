@@ -14,7 +14,8 @@ namespace Orleans.Replication.Raft.Upkeep;
 /// deleted and replaced records becomes free only when RocksDB merges the state's files. A merge needs space itself, so it is controlled here (<see cref="StateStore.Compact"/>).
 /// </summary>
 internal sealed partial class DiskWatch(
-    RaftGroupOptions options, DiskSpace disk, StateStore state, SnapshotTaker snapshots, IConsensusEngine engine, ILogger logger, TimeProvider time)
+    RaftGroupOptions options, DiskSpace disk, StateStore state, SnapshotTaker snapshots, LogRetention retention,
+    IConsensusEngine engine, ILogger logger, TimeProvider time)
 {
     /// <summary>The approximate maximum size of one merge of RocksDB.</summary>
     private const long MaxMergeBytes = 1L << 30;
@@ -35,6 +36,7 @@ internal sealed partial class DiskWatch(
             state.MayCompact = disk.FreeBytes > (disk.ReserveBytes * 3 / 2) + Math.Min(state.FileBytes, MaxMergeBytes);
             if (disk.FreeBytes > disk.ReserveBytes / 2)
                 state.ResumeMerging();
+            await retention.ReviewAsync().ConfigureAwait(false);
             var isLow = disk.IsLow;
             if (isLow || snapshots.Failure is not null)
                 snapshots.OrderIfBehind();

@@ -76,16 +76,21 @@ public sealed class SnapshotsAndRoundsTests
     }
 
     [Fact]
-    public async Task A_newer_snapshot_replaces_the_one_that_is_being_sent()
+    public async Task A_transfer_continues_with_its_snapshot_after_a_newer_one_and_an_interruption()
     {
         await using var cluster = await TestCluster.StartAsync(3, Slow);
         var behind = await StartBehindAsync(cluster);
         await SomePartsAsync(behind);
         var leader = cluster.Leader;
+        var sent = leader.Group.Replica!.Snapshots.Current!.Index;
+
+        // This is more than the tail that is kept for any member.
+        await leader.Group.ProposeAsync(KeyValueTable.Put("large", new string('x', StateBytes)));
         await leader.ForgetLogAsync();
-        await Eventually.TrueAsync("the snapshot", () => behind.Read("state") is not null);
-        Assert.Equal("value", await behind.ReadLinearizableAsync("late"));
-        Assert.Equal(2, behind.Table.Resets);
+        cluster.Network.Break(leader.Id, behind.Id);
+        await Eventually.TrueAsync("the snapshot and the log", () => behind.Read("large") is not null);
+        Assert.Equal((sent, 2), (behind.Group.Replica!.Snapshots.Current!.Index, behind.Table.Resets));
+        await Eventually.TrueAsync("the end of the claim", () => leader.Group.Replica!.Snapshots.Claims.Count == 0);
     }
 
     [Fact]

@@ -119,6 +119,9 @@ public sealed class LogCrashTests
         /// <summary>The last acknowledged content, followed by the content after each record that is being written.</summary>
         private readonly List<Contents> _possible = [new Contents(default, [], 0, null)];
 
+        /// <summary>The entries that a snapshot contains, by index and term. Only they may be in the tail.</summary>
+        private readonly HashSet<(long Index, long Term)> _replaced = [];
+
         private GroupLog? _log;
         private long _applied;
         private long _committed;
@@ -141,6 +144,7 @@ public sealed class LogCrashTests
             _log = GroupLog.Create(new GroupLogOptions(log, log.Find(id), this, TestLog.Format, new ConfigurationHistory(new LoggedConfiguration(0, TestLog.Bootstrap), applied: null))
             {
                 StateIndex = _applied,
+                Tail = () => new LogTail(new(Bytes: id == 1 ? 8 << 10 : 0, Entries: 20), default, null),
                 Begun = _isBegun ? null : () => _isBegun = true,
                 VoteBegun = _isVoteBegun ? null : () => _isVoteBegun = true,
             }, new TestOwner());
@@ -161,6 +165,8 @@ public sealed class LogCrashTests
             if (known < 0)
                 Assert.Fail($"Group {id} has {found}; possible are: {string.Join(" | ", _possible.Select(Forget))}");
             Assert.InRange(State.LastCommittedEntryIndex, Math.Max(LastSnapshot.Index, _applied), _committed);
+            for (var index = LastSnapshot.Index; _log.Read(index) is [var entry, ..]; index--)
+                Assert.Contains((index, entry.Term), _replaced);
             (_possible[0], _committed) = (found, State.LastCommittedEntryIndex);
             _possible.RemoveRange(1, _possible.Count - 1);
         }
@@ -221,6 +227,8 @@ public sealed class LogCrashTests
             if (LastSnapshot.Index <= contents.Base.Index)
                 return contents;
             var isContinued = LastSnapshot.Index <= contents.Last && contents.TermOf(LastSnapshot.Index) == LastSnapshot.Term;
+            for (var index = contents.Base.Index + 1; isContinued && index <= LastSnapshot.Index; index++)
+                _replaced.Add((index, contents.TermOf(index)));
             return contents with { Base = LastSnapshot, Entries = isContinued ? [.. contents.Entries.Skip((int)(LastSnapshot.Index - contents.Base.Index))] : [] };
         }
 

@@ -29,8 +29,11 @@ internal sealed class TestLog : IAsyncDisposable
 
     /// <param name="folder">The folder of an existing log; null for a new one.</param>
     /// <param name="term">The term of a new log. By default, it is later than all entries of the tests.</param>
+    /// <param name="tail">Returns the entries to keep behind a snapshot; null keeps none.</param>
+    /// <param name="snapshot">The last entry of the snapshot at the start.</param>
     /// <exception cref="DamagedLogException">The log is damaged.</exception>
-    public static async Task<TestLog> OpenAsync(string? folder = null, long term = 100)
+    public static async Task<TestLog> OpenAsync(
+        string? folder = null, long term = 100, Func<LogTail>? tail = null, (long Index, long Term) snapshot = default)
     {
         var isNew = folder is null;
         folder ??= Directory.CreateTempSubdirectory("raft-log-").FullName;
@@ -39,9 +42,10 @@ internal sealed class TestLog : IAsyncDisposable
         try
         {
             var owner = new TestOwner();
-            var state = new Nowhere();
+            var state = new Nowhere { LastSnapshot = snapshot };
             var log = GroupLog.Create(new GroupLogOptions(node, node.Find(1), state, Format, new ConfigurationHistory(new LoggedConfiguration(0, Bootstrap), applied: null))
             {
+                Tail = tail ?? (() => default),
                 Begun = isNew ? () => { } : null,
                 VoteBegun = isNew ? () => { } : null,
             }, owner);
