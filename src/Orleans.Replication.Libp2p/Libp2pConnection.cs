@@ -96,6 +96,9 @@ public sealed class Libp2pConnection
     /// <summary>The last time a stream was opened or transferred data; the time of opening when there was none.</summary>
     internal long ActiveAt => _session.ActiveAt;
 
+    /// <inheritdoc cref="YamuxSession.Silence"/>
+    internal TimeSpan Silence => _session.Silence;
+
     /// <summary>True when another connection has displaced this one, which is now closing. Set under the lock of the connection table.</summary>
     internal bool IsDisplaced { get; set; }
 

@@ -199,7 +199,7 @@ public sealed partial class Libp2pHost
     /// </summary>
     private void WatchAsKept(Libp2pConnection connection) => connection.Watch(
         IsKeptConnected(connection.RemotePeer) && _options.KeptPeerTimeout is { } timeout
-            ? KeepAlive.Within(timeout)
+            ? KeepAlive.Within(timeout) with { Interval = _options.KeptPeerPingInterval ?? KeepAlive.Within(timeout).Interval }
             : new KeepAlive(_options.Yamux.KeepAliveInterval, _options.Yamux.KeepAliveTimeout));
 
     private void NotifyKept(PeerId peer)

@@ -13,6 +13,17 @@ public sealed partial class Libp2pHost
     /// <param name="peer">The peer.</param>
     public bool IsKeptConnected(PeerId peer) => _kept.ContainsKey(peer);
 
+    /// <summary>How long a peer has not answered on the connection that new streams use; zero without a connection.</summary>
+    internal TimeSpan SilenceOf(PeerId peer) => _connections.TryGetBest(peer, out var best) ? best.Silence : TimeSpan.Zero;
+
+    /// <summary>Changes time limits in the options while the host runs. Open connections get the new keep-alive.</summary>
+    internal void ChangeTimeouts(Action<Libp2pOptions> change)
+    {
+        change(_options);
+        foreach (var connection in _connections.Snapshot())
+            WatchAsKept(connection);
+    }
+
     /// <summary>Whether the connections with a peer stay open without streams.</summary>
     private bool IsNeeded(PeerId peer) => IsKeptConnected(peer) || _relayServer?.HasReservation(peer) == true;
 

@@ -79,7 +79,10 @@ internal sealed class Upgrader(
             await AdmitAsync(secured, direction, transport, cancellationToken).ConfigureAwait(false);
             if (secured.EarlyMuxer is null)
                 await AgreeAsync(secured, [Yamux], dialled, cancellationToken).ConfigureAwait(false);
-            var session = new YamuxSession(secured, dialled, _yamux, swarm.YamuxLogger, swarm.Time, swarm.Metrics.Yamux);
+            var session = new YamuxSession(secured, dialled, _yamux, swarm.YamuxLogger, swarm.Time, swarm.Metrics.Yamux)
+            {
+                ReceivedBytes = () => transport.ReceivedBytes,
+            };
             return new Libp2pConnection(transport, secured, agreed, session, direction, swarm);
         }
         catch

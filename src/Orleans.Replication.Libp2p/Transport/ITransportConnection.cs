@@ -15,6 +15,9 @@ internal interface ITransportConnection : IDuplexPipe, IDisposable
     /// <summary>The limits of the relay; null without a relay, and when the relay has no limits.</summary>
     RelayLimits? Limits => null;
 
+    /// <summary>The number of bytes that have arrived, complete frames or not; always 0 if they are not counted.</summary>
+    long ReceivedBytes => 0;
+
     /// <summary>Waits until the remote peer has sent data or has closed the connection.</summary>
     ValueTask WaitForDataAsync(CancellationToken cancellationToken);
 }

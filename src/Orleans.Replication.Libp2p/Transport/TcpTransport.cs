@@ -32,6 +32,7 @@ internal sealed class SocketConnection : ITransportConnection
     private const int TcpNotSentLowAt = 25;
 
     private readonly Socket _socket;
+    private readonly Reader _reader;
 
     /// <param name="socket">The socket. The connection takes ownership of it.</param>
     /// <param name="count">Counts the sent and received bytes.</param>
@@ -40,11 +41,13 @@ internal sealed class SocketConnection : ITransportConnection
         _socket = socket;
         LimitUnsentBytes(socket);
         count ??= new TransferCount();
-        Input = new Reader(socket, count);
+        _reader = new Reader(socket, count);
         Output = new Writer(socket, count);
     }
 
-    public PipeReader Input { get; }
+    public PipeReader Input => _reader;
+
+    public long ReceivedBytes => _reader.ReceivedBytes;
 
     public PipeWriter Output { get; }
 
@@ -86,6 +89,10 @@ internal sealed class SocketConnection : ITransportConnection
 
     private sealed class Reader(Socket socket, TransferCount transferred) : ContiguousPipeReader(ReceiveBufferBytes)
     {
+        private long _receivedBytes;
+
+        public long ReceivedBytes => Volatile.Read(ref _receivedBytes);
+
         [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
         protected override async ValueTask<bool> FillAsync(CancellationToken cancellationToken)
         {
@@ -95,6 +102,7 @@ internal sealed class SocketConnection : ITransportConnection
                 if (count > 0)
                     Commit(count);
                 transferred.AddReceived(count);
+                Volatile.Write(ref _receivedBytes, _receivedBytes + count);
                 return count > 0;
             }
             catch (Exception error) when (error is SocketException or ObjectDisposedException)

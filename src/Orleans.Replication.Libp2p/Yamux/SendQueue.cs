@@ -43,6 +43,9 @@ internal sealed class SendQueue
 
     public void AddPing(PingRequest ping) => _ping = ping;
 
+    /// <summary>Queues a ping again, unless it is still queued. The round trip is measured from its first sending.</summary>
+    public void RepeatPing(PingRequest ping) => _ping ??= new(ping.Value, ping.QueuedAt);
+
     public void AddGoAway(YamuxErrorCode code) => _goAway ??= code;
 
     /// <returns>False when too many refusals are queued, because the peer does not read them.</returns>

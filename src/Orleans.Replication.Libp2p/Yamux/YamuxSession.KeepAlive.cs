@@ -21,6 +21,20 @@ internal sealed partial class YamuxSession
     /// </summary>
     private TimeSpan _notListening;
     private long _silentSince;
+    private long _receivedBytes;
+    private long _silenceTicks;
+
+    /// <summary>
+    /// Counts the bytes below the encryption. On a slow link, one encrypted frame may need longer than the time limit,
+    /// so its first bytes must already count as received data.
+    /// </summary>
+    public Func<long>? ReceivedBytes { get; init; }
+
+    /// <summary>
+    /// How long the answer to a ping is overdue while nothing else has arrived; zero if the peer answers. Measured at
+    /// each tick of the keep-alive.
+    /// </summary>
+    public TimeSpan Silence => new(Volatile.Read(ref _silenceTicks));
 
     /// <summary>Measures a round trip. Concurrent callers share one ping.</summary>
     /// <exception cref="Microsoft.AspNetCore.Connections.ConnectionResetException">The session ended before the answer arrived.</exception>
@@ -108,6 +122,7 @@ internal sealed partial class YamuxSession
             var lookedAt = Time.GetTimestamp();
             while (await timer.WaitForNextTickAsync(_stopReading.Token).ConfigureAwait(false))
             {
+                CountReceivedBytes(since: lookedAt);
                 CountLateness(Time.GetElapsedTime(lookedAt) - (2 * timer.Period));
                 lookedAt = Time.GetTimestamp();
                 OnTick();
@@ -118,6 +133,14 @@ internal sealed partial class YamuxSession
         {
             // The session has ended.
         }
+    }
+
+    private void CountReceivedBytes(long since)
+    {
+        var bytes = ReceivedBytes?.Invoke() ?? 0;
+        if (bytes != _receivedBytes && Volatile.Read(ref _receivedAt) < since)
+            Volatile.Write(ref _receivedAt, Time.GetTimestamp());
+        _receivedBytes = bytes;
     }
 
     private void CountLateness(TimeSpan lateness)
@@ -141,13 +164,21 @@ internal sealed partial class YamuxSession
 
         PingRequest? ping;
         long pingedAt;
+        TimeSpan roundTrip;
         lock (Gate)
-            (ping, pingedAt) = (_ping, _pingedAt);
+            (ping, pingedAt, roundTrip) = (_ping, _pingedAt, RoundTrip);
 
         // Any received data proves that the peer is running, even when its answer is delayed by a large transfer.
-        if (ping is not null && Time.GetElapsedTime(Math.Max(ping.QueuedAt, Volatile.Read(ref _receivedAt))) - _notListening > timeout)
+        var receivedAt = Volatile.Read(ref _receivedAt);
+        var silence = ping is null ? TimeSpan.Zero : Time.GetElapsedTime(Math.Max(ping.QueuedAt, receivedAt)) - _notListening;
+        Volatile.Write(ref _silenceTicks, Math.Max(0, (silence - roundTrip).Ticks));
+
+        // A peer that fills a slow link needs the same proof, and its own ping waits behind its data. So pings go on
+        // while data arrives.
+        var isDue = interval != Timeout.InfiniteTimeSpan && Time.GetElapsedTime(pingedAt) >= interval;
+        if (silence > timeout)
             End(new TimeoutException($"The peer did not answer for {timeout}."), goAway: null);
-        else if (ping is null && interval != Timeout.InfiniteTimeSpan && Time.GetElapsedTime(pingedAt) >= interval)
+        else if (isDue && (ping is null || receivedAt > pingedAt))
             StartPing();
         ResetLingeringStreams();
     }
@@ -168,14 +199,16 @@ internal sealed partial class YamuxSession
         }
     }
 
+    /// <summary>Sends a ping. If the last one has no answer yet, sends that one again.</summary>
     private void StartPing()
     {
         bool mustWake;
         lock (Gate)
         {
-            if (IsOver || _isClosing || _ping is not null)
+            if (IsOver || _isClosing)
                 return;
-            AddPing();
+            _queue.RepeatPing(_ping ?? AddPing());
+            _pingedAt = Time.GetTimestamp();
             mustWake = TakeWake();
         }
 
