@@ -38,7 +38,16 @@ internal sealed class AdminClient : IAsyncDisposable
         if (identityFile is not null && !File.Exists(identityFile))
             throw new ArgumentException($"The identity file '{identityFile}' does not exist. Create it with 'orleans-replication keygen --data DIR', and add its peer id to the silo's Administrators.");
         var identity = identityFile is null ? PeerIdentity.Generate() : PeerIdentity.LoadOrCreate(identityFile);
-        var host = new Libp2pHost(new Libp2pOptions { Identity = identity, Gater = new PeerAllowList(at.PeerId!.Value) });
+        var limit = TimeSpan.FromSeconds(Math.Clamp(timeout.TotalSeconds, 10, 24 * 60 * 60)); // No step may end before --timeout.
+        var host = new Libp2pHost(new Libp2pOptions
+        {
+            Identity = identity,
+            Gater = new PeerAllowList(at.PeerId!.Value),
+            DialTimeout = limit,
+            HandshakeTimeout = limit,
+            NegotiationTimeout = limit,
+            Yamux = { KeepAliveTimeout = limit },
+        });
         var client = new AdminClient(identity, identityFile, host, at.PeerId.Value, token, new Hello { Version = Hello.CurrentVersion, Group = group }, timeout);
         try
         {
@@ -82,6 +91,7 @@ internal sealed class AdminClient : IAsyncDisposable
             var stream = await connections.ConnectAsync(new PeerEndPoint(_silo), deadline.Token).ConfigureAwait(false);
             var exchange = new RpcExchange<AdminResponse>(_host.PeerId.ToString(), _silo.ToString(), stream);
             await using var closing = exchange.ConfigureAwait(false);
+            exchange.Progressed = () => deadline.CancelAfter(_timeout);
             var response = await exchange.AskAsync(_token, new Hello(_hello) { Group = group }, request, deadline.Token).ConfigureAwait(false);
             while (response.KindCase == AdminResponse.KindOneofCase.Chunk)
             {

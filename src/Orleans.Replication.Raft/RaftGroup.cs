@@ -6,6 +6,7 @@ using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Membership;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Proposals;
 using Orleans.Replication.Raft.Replica;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Raft.Wire;
@@ -105,6 +106,7 @@ public sealed partial class RaftGroup
             Members = members.Members,
             Waiting = _waiting.Except(members),
             Fault = replica?.Health.Fault ?? _fault,
+            IsRecovering = replica?.Health.Fault is null ? _fault is not null : CanRecover(replica),
             WaitsFor = replica?.WaitsFor,
             UnknownVoters = replica?.FindUnknownVoters() ?? [],
             Quarantine = replica?.QuarantineReason,
@@ -148,7 +150,15 @@ public sealed partial class RaftGroup
     /// <exception cref="OutcomeUnknownException">The time limit passed, and the command may have been written.</exception>
     /// <exception cref="ArgumentException">The table is unknown, or the command is larger than <see cref="RaftOptions.MaxCommandBytes"/>.</exception>
     /// <exception cref="OperationCanceledException">The caller cancelled. The command may have been written.</exception>
-    public ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken = default)
+    public ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken = default) =>
+        ProposeAsync(command, caller: null, cancellationToken);
+
+    /// <inheritdoc cref="Proposer.OpenSessionAsync"/>
+    internal Task<ulong> OpenSessionAsync(CancellationToken cancellationToken) => Serving.Proposer.OpenSessionAsync(cancellationToken);
+
+    /// <summary>Proposes a command in the session of a caller that is not a member; without a caller, in this member's session.</summary>
+    /// <exception cref="CallerSessionEndedException">The group has ended the caller's session.</exception>
+    internal ValueTask<CommandResult> ProposeAsync(Command command, CallerNumber? caller, CancellationToken cancellationToken)
     {
         PrefixOf(command.Table);
         if (command.Key.Length > CommandFormat.MaxKeyBytes)
@@ -169,7 +179,7 @@ public sealed partial class RaftGroup
                 $"The disks of group '{Name}' are nearly full. Nothing was written. Delete data or add space, then retry. Reads and deletions still work.");
         }
 
-        return replica.Proposer.ProposeAsync(command, cancellationToken);
+        return replica.Proposer.ProposeAsync(command, cancellationToken, caller);
     }
 
     /// <summary>

@@ -37,7 +37,10 @@ public interface ISiloTransport : IAsyncDisposable
     event Action<string>? PeerConnected;
 
     /// <summary>
-    /// Raised when the last connection with a peer is lost or closed. The silo uses it to detect the loss of another silo. So the transport must detect within a second that a peer does not answer.
+    /// Raised when the last connection with a peer is lost or closed. Raise it at once when the peer closes or resets the
+    /// connection: the silo then checks whether the peer's process has ended. Close the connection of a silent peer in the
+    /// end, but there is no deadline for that. Elections do not wait for it, and a connection that is closed during a pause
+    /// loses the grain calls on it. The default transport waits for 20 s.
     /// </summary>
     event Action<string>? PeerDisconnected;
 

@@ -35,6 +35,7 @@ internal static class SiloHost
         app.MapStatus();
         app.MapHealthChecks("/health/live", Checks("live"));
         app.MapHealthChecks("/health/ready", Checks("ready"));
+        app.MapHealthChecks("/health/progress", Checks("progress"));
         var guarded = app.MapGroup("").AddEndpointFilter<FailureFilter>();
         guarded.MapKeys();
         guarded.MapCounters();

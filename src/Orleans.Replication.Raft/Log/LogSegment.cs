@@ -195,6 +195,7 @@ internal sealed class LogDisk(string folder) : ILogDisk
     private sealed class LogFile(string path) : ILogFile
     {
         private readonly SafeFileHandle _file = File.OpenHandle(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite | FileShare.Delete);
+        private long _unflushedBytes;
 
         public long Length => RandomAccess.GetLength(_file);
 
@@ -206,9 +207,19 @@ internal sealed class LogDisk(string folder) : ILogDisk
             return read;
         }
 
-        public void Write(ReadOnlySpan<byte> source, long offset) => RandomAccess.Write(_file, source, offset);
+        public void Write(ReadOnlySpan<byte> source, long offset)
+        {
+            _unflushedBytes += source.Length;
+            using (DiskWork.Begin(path, source.Length))
+                RandomAccess.Write(_file, source, offset);
+        }
 
-        public void Flush() => DiskFlush.Content(_file, path);
+        public void Flush()
+        {
+            using (DiskWork.Begin(path, _unflushedBytes))
+                DiskFlush.Content(_file, path);
+            _unflushedBytes = 0;
+        }
 
         public void Dispose() => _file.Dispose();
     }

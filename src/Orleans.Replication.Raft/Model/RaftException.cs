@@ -24,7 +24,11 @@ public sealed class GroupBusyException(string message, Exception? innerException
 public sealed class GroupDiskFullException(string message, Exception? innerException = null) : GroupUnavailableException(message, innerException);
 
 /// <summary>The time limit passed after the command may have entered the log. The command may be applied already, or later, or never. It will not be applied twice.</summary>
-public sealed class OutcomeUnknownException(string message, Exception? innerException = null) : RaftException(message, innerException);
+public sealed class OutcomeUnknownException(string message, Exception? innerException = null) : RaftException(message, innerException)
+{
+    /// <summary>True if no leader was lost while it ran the command. Otherwise a repetition may end the next leader too.</summary>
+    internal bool MayRepeat { get; init; }
+}
 
 /// <summary>The leader could not run the command, because the table threw an exception or took too long. Nothing was written. A retry fails again until the cause is removed.</summary>
 public sealed class CommandFailedException(string message, Exception? innerException = null) : RaftException(message, innerException);

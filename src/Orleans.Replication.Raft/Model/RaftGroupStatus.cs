@@ -56,6 +56,9 @@ public sealed record RaftGroupStatus
     /// <summary>Why this replica is out of service; null while it is healthy.</summary>
     public string? Fault { get; init; }
 
+    /// <summary>True if the member replaces the replica with the <see cref="Fault"/> by itself.</summary>
+    internal bool IsRecovering { get; init; }
+
     /// <summary>
     /// A problem with the disk; null if there is none. Possible problems: the disk of this member, or the disks of the group, are nearly full; no snapshot can be taken; or the
     /// disk accepts no writes, and <see cref="Fault"/> is set too. The alarm ends when there is enough space. No restart is needed.

@@ -53,7 +53,10 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
     }
 
     /// <summary>The time limit for the result, in ticks of the clock.</summary>
-    public long Deadline => deadline;
+    public long Deadline { get; set; } = deadline;
+
+    /// <summary>The number that the log gets in place of this member's session and <see cref="Sequence"/>; null for none.</summary>
+    public CallerNumber? Caller { get; init; }
 
     /// <summary>The command's number in the session. For a request to open a session, a nonce.</summary>
     public required ulong Sequence { get; init; }
@@ -77,7 +80,7 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
     public int InDoubt => Volatile.Read(ref _inDoubt);
 
     /// <summary>The number of leaders that were lost while they had this command. The command may be the reason: user code that overflows the stack ends the process.</summary>
-    public int LostLeaders => Volatile.Read(ref _lostLeaders);
+    public int LostLeaders => Volatile.Read(ref _lostLeaders) + (Caller?.LostMembers ?? 0);
 
     /// <summary>True until the command gets a session.</summary>
     public bool IsWithoutSession => Volatile.Read(ref _place) == WithoutSession;
@@ -99,7 +102,7 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
         if (!TryMove(WithoutSession, Queued))
             return false;
         Session = session;
-        Encoded = IsOrder ? CommandFormat.EncodeOpenSession(Sequence) : CommandFormat.EncodeApply(session, Sequence, floor, command);
+        Encoded = IsOrder ? CommandFormat.EncodeOpenSession(Sequence) : CommandFormat.EncodeApply(session, Caller?.Sequence ?? Sequence, floor, command);
         return true;
     }
 

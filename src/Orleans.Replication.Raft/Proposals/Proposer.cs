@@ -34,6 +34,9 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     private readonly ILogger _logger;
     private readonly GroupMetrics? _metrics;
     private readonly ConcurrentDictionary<ulong, PendingCommand> _pending = new();
+
+    /// <summary>The pending commands with a <see cref="CallerNumber"/>, by that number.</summary>
+    private readonly ConcurrentDictionary<(ulong Session, ulong Sequence), PendingCommand> _ofCallers = new();
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _numbering = new();
     private readonly SessionOpener _opener;
@@ -43,6 +46,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
 
     /// <summary>1 while the timer runs. It runs only while commands wait for a result.</summary>
     private int _isSweeping;
+    private long _sweepOrderedAt;
     private ulong _next = 1;
     private ulong _floor = 1;
 
@@ -66,9 +70,9 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
 
     public void Start() => _sending = _router.RunAsync(_space, _stopping.Token);
 
-    /// <inheritdoc cref="RaftGroup.ProposeAsync"/>
+    /// <inheritdoc cref="RaftGroup.ProposeAsync(Command, CancellationToken)"/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken)
+    public async ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken, CallerNumber? caller = null)
     {
         cancellationToken.ThrowIfCancellationRequested();
         using var activity = Tracing.StartProposal(_options.Name, command);
@@ -79,7 +83,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         {
             while (true)
             {
-                var pending = Register(command, deadline, activity);
+                var pending = Register(command, deadline, activity, caller);
                 await using (AbandonWhen(pending, cancellationToken).ConfigureAwait(false))
                 {
                     if (await pending.Task.ConfigureAwait(false) is { } result)
@@ -92,6 +96,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
                 }
 
                 // The group has ended this member's session, and has not applied the command. Try again in a new session.
+                if (caller is not null)
+                    throw new CallerSessionEndedException(_options.Name);
             }
         }
         catch (Exception e)
@@ -112,7 +118,30 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         }
     }
 
-    void IAppliedCommands.OnSessionOpened(ulong nonce, ulong session) => _opener.OnOpened(nonce, session);
+    /// <summary>Opens a session for a caller that is not a member (<see cref="CallerNumber"/>).</summary>
+    /// <exception cref="GroupUnavailableException">No session was opened in time.</exception>
+    public async Task<ulong> OpenSessionAsync(CancellationToken cancellationToken)
+    {
+        var order = CreateOrder(SessionOpener.NewNonce());
+        SendOrder(order);
+        try
+        {
+            await using (AbandonWhen(order, cancellationToken).ConfigureAwait(false))
+                return (ulong)(await order.Task.ConfigureAwait(false))!.Value.Version;
+        }
+        catch (OutcomeUnknownException e)
+        {
+            // An unused session is harmless.
+            throw new GroupUnavailableException($"Group '{_options.Name}' opened no session in time. {_router.Describe()} Nothing was written.", e);
+        }
+    }
+
+    void IAppliedCommands.OnSessionOpened(ulong nonce, ulong session)
+    {
+        _opener.OnOpened(nonce, session);
+        if (_pending.TryGetValue(nonce, out var order) && order.IsOrder && TryRemove(order))
+            order.TrySetResult(new CommandResult(CommandStatus.Ok, (long)session, default));
+    }
 
     void IAppliedCommands.OnApplied(ulong session, ulong sequence, in CommandResult result)
     {
@@ -134,7 +163,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         if (pending.InDoubt == 1)
             pending.TrySetResult(null);
         else
-            pending.TrySetException(Unknown("its session ended while the command was being repeated"));
+            pending.TrySetException(Unknown(pending, "its session ended while the command was being repeated"));
     }
 
     public async ValueTask DisposeAsync()
@@ -175,6 +204,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         if (!pending.TryFinish())
             return false;
         _pending.TryRemove(pending.Sequence, out _);
+        if (pending.Caller is { } caller)
+            _ofCallers.TryRemove(KeyValuePair.Create(caller.Key, pending));
         pending.LetGo();
         return true;
     }
@@ -182,9 +213,11 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     private long NewDeadline() => _time.GetTimestamp() + (long)(_options.ProposalTimeout.TotalSeconds * _time.TimestampFrequency);
 
     private PendingCommand? TryFind(ulong session, ulong sequence) =>
-        _pending.TryGetValue(sequence, out var pending) && pending.Session == session ? pending : null;
+        _pending.TryGetValue(sequence, out var pending) && pending.Session == session && pending.Caller is null
+            ? pending
+            : _ofCallers.GetValueOrDefault((session, sequence));
 
-    private PendingCommand Register(Command command, long deadline, Activity? activity)
+    private PendingCommand Register(Command command, long deadline, Activity? activity, CallerNumber? caller)
     {
         if (!_space.TryTake(PendingCommand.BytesOf(command)))
         {
@@ -194,12 +227,21 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         }
 
         PendingCommand pending;
+        PendingCommand? earlier = null;
         lock (_numbering)
         {
-            pending = new PendingCommand(command, deadline, _space) { Sequence = _next++, Activity = activity };
+            pending = new PendingCommand(command, deadline, _space) { Sequence = _next++, Activity = activity, Caller = caller };
+            if (caller is not null)
+            {
+                _ofCallers.TryGetValue(caller.Key, out earlier);
+                _ofCallers[caller.Key] = pending;
+            }
+
             _pending[pending.Sequence] = pending;
         }
 
+        if (earlier is not null)
+            GiveUp(earlier, "its caller has sent it again");
         StartSweeping();
         SendFirst(pending);
         if (_stopping.IsCancellationRequested)
@@ -210,9 +252,9 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     /// <summary>Sends a command for the first time. If there is no session yet, the command waits for it.</summary>
     private void SendFirst(PendingCommand pending)
     {
-        if (_opener.Session is var session and not 0)
+        if ((pending.Caller?.Session ?? _opener.Session) is var session and not 0)
         {
-            if (pending.TryPrepare(session, FloorFor(pending)))
+            if (pending.TryPrepare(session, pending.Caller?.Floor ?? FloorFor(pending)))
                 _router.Enqueue(pending);
         }
         else if (!_stopping.IsCancellationRequested)
@@ -248,9 +290,13 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         var now = _time.GetTimestamp();
         var epoch = _router.Epoch;
         var isRemoved = _router.IsRemoved;
+
+        // A late timer means that this process was paused. The group had no chance to answer, so the pause does not count.
+        var paused = _time.GetElapsedTime(_sweepOrderedAt, now) > Deadline.MaxTimerDelay ? now - _sweepOrderedAt : 0;
         GiveUpDangerous();
         foreach (var pending in _pending.Values)
         {
+            pending.Deadline += paused;
             if (now >= pending.Deadline)
                 GiveUp(pending, $"there was no result within {_options.ProposalTimeout}");
             else if (isRemoved)
@@ -270,7 +316,10 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     private void StartSweeping()
     {
         if (Volatile.Read(ref _isSweeping) == 0 && Interlocked.Exchange(ref _isSweeping, 1) == 0)
+        {
+            _sweepOrderedAt = _time.GetTimestamp();
             _sweep.Change(CoalescedTime.UntilNextTick(SweepInterval), Timeout.InfiniteTimeSpan);
+        }
     }
 
     private bool IsWorthRepeating(PendingCommand pending, long now, long epoch) =>
@@ -302,11 +351,14 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
             return;
         pending.TrySetException(pending.InDoubt == 0
             ? new GroupUnavailableException($"A command for group '{_options.Name}' failed: {reason}. {_router.Describe()} Nothing was written.")
-            : Unknown(reason));
+            : Unknown(pending, reason));
     }
 
-    private OutcomeUnknownException Unknown(string reason) =>
-        new($"A command for group '{_options.Name}' may or may not have been applied: {reason}. {_router.Describe()}");
+    private OutcomeUnknownException Unknown(PendingCommand pending, string reason) =>
+        new($"A command for group '{_options.Name}' may or may not have been applied: {reason}. {_router.Describe()}")
+        {
+            MayRepeat = pending.LostLeaders == (pending.Caller?.LostMembers ?? 0),
+        };
 
     [LoggerMessage(
         Level = LogLevel.Error,
@@ -380,5 +432,5 @@ internal sealed class SessionOpener(Proposer proposer) : IAsyncDisposable
     }
 
     /// <summary>Creates a nonce. Its highest bit is set. Sequence numbers stay below 2^62, so a nonce is never equal to a sequence number.</summary>
-    private static ulong NewNonce() => BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))) | (1UL << 63);
+    public static ulong NewNonce() => BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))) | (1UL << 63);
 }

@@ -77,13 +77,27 @@ internal sealed class ReadIndexSource(
 
             try
             {
-                await AskAsync().ConfigureAwait(false);
+                await AskDespitePauseAsync().ConfigureAwait(false);
                 round.SetResult();
             }
             catch (Exception e)
             {
                 round.SetException(e as GroupUnavailableException ?? Unavailable(e));
             }
+        }
+    }
+
+    /// <summary>Asks once more if the time limit has passed while this process was paused.</summary>
+    private async Task AskDespitePauseAsync()
+    {
+        var began = time.GetTimestamp();
+        try
+        {
+            await AskAsync().ConfigureAwait(false);
+        }
+        catch (GroupUnavailableException) when (time.GetElapsedTime(began) > options.ReadTimeout + Deadline.MaxTimerDelay)
+        {
+            await AskAsync().ConfigureAwait(false);
         }
     }
 

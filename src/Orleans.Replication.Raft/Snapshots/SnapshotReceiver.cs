@@ -1,5 +1,6 @@
 using System.IO.Hashing;
 using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Storage;
 using Orleans.Replication.Raft.Wire;
 
 namespace Orleans.Replication.Raft.Snapshots;
@@ -152,7 +153,7 @@ internal sealed class ArrivingSnapshot : IDisposable
 
         try
         {
-            DiskFlush.File(_file!);
+            DiskWork.Flush(_file!);
         }
         catch (IOException)
         {
@@ -189,7 +190,7 @@ internal sealed class ArrivingSnapshot : IDisposable
             if (file.Length > 0)
                 return;
             using (var empty = new FileStream(PathOf(file), FileMode.Create, FileAccess.Write, FileShare.None))
-                DiskFlush.File(empty);
+                DiskWork.Flush(empty);
             _complete[file.Name] = new SnapshotPart(file.Name, 0, new XxHash3().GetCurrentHashAsUInt64());
         }
     }

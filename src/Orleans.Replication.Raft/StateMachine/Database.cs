@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Globalization;
 using System.Numerics;
 using System.Text;
+using Orleans.Replication.Raft.Storage;
 using RocksDbSharp;
 
 namespace Orleans.Replication.Raft.StateMachine;
@@ -213,6 +214,7 @@ internal sealed class Database
         try
         {
             var options = new FlushOptions().SetWaitForFlush(true);
+            using var work = DiskWork.Begin(_folder, UnwrittenBytes, isOfDatabase: true);
             _rocks.Flush(options);
             GC.KeepAlive(options);
         }
@@ -240,6 +242,7 @@ internal sealed class Database
         try
         {
             using var checkpoint = _rocks.Checkpoint();
+            using var work = DiskWork.Begin(folder, UnwrittenBytes + FileBytes, isOfDatabase: true); // RocksDB may copy all files.
             checkpoint.Save(folder);
         }
         catch (RocksDbException e)

@@ -55,7 +55,7 @@ internal static class DatabaseCopy
         using var original = new FileStream(path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
         using var copy = PrivateFile.Create(Path.Combine(folder, Path.GetFileName(path)));
         original.CopyTo(copy, 1 << 20);
-        DiskFlush.File(copy);
+        DiskWork.Flush(copy);
     }
 
     /// <summary>Deletes the table files that were obsolete or unfinished. Fails if the copy lacks a file.</summary>

@@ -150,7 +150,7 @@ internal static class DiskProbe
             using (var file = new FileStream(path, FileMode.Create, FileAccess.Write, FileShare.None, bufferSize: 0, FileOptions.DeleteOnClose))
             {
                 file.Write(new byte[bytes]);
-                DiskFlush.File(file);
+                DiskWork.Flush(file);
             }
 
             return null;

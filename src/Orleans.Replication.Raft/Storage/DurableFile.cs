@@ -16,7 +16,7 @@ internal static class DurableFile
         using (var file = PrivateFile.Create(temporary))
         {
             file.Write(content);
-            DiskFlush.File(file);
+            DiskWork.Flush(file);
         }
 
         File.Move(temporary, path, overwrite: true);
@@ -61,11 +61,15 @@ internal static class DurableFile
     public static void SyncFile(string path)
     {
         using var file = new FileStream(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
-        DiskFlush.File(file);
+        DiskWork.Flush(file);
     }
 
     /// <summary>Flushes the names in a folder. Does nothing on Windows, which has no such function and does not need it.</summary>
-    public static void SyncFolder(string path) => DiskFlush.Folder(path);
+    public static void SyncFolder(string path)
+    {
+        using (DiskWork.Begin(path, bytes: 0))
+            DiskFlush.Folder(path);
+    }
 
     /// <summary>Gives a flushed file a name that does not exist yet. If the name cannot be flushed, deletes the file.</summary>
     public static void Publish(string source, string target)

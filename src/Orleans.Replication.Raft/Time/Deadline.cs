@@ -7,6 +7,9 @@ namespace Orleans.Replication.Raft.Time;
 [SuppressMessage("Design", "CA1001", Justification = "Dispose keeps the source for another call, or disposes it.")]
 internal readonly struct Deadline : IDisposable
 {
+    /// <summary>A timer that is later than this shows that the process was paused.</summary>
+    public static readonly TimeSpan MaxTimerDelay = TimeSpan.FromMilliseconds(300);
+
     private static readonly ConcurrentBag<CancellationTokenSource> Unused = [];
 
     private readonly CancellationTokenSource _source;

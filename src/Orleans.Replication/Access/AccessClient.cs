@@ -4,6 +4,8 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Access.Wire;
+using Orleans.Replication.Clustering.Membership;
+using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Rpc;
@@ -15,13 +17,18 @@ namespace Orleans.Replication.Access;
 
 /// <summary>
 /// Sends the requests of this process to silos that have a replica of the group. It tries the seeds, and the members that the silos report. A silo without a replica reports the silos that have one. The
-/// client keeps using the silo that answered last, and changes to another silo when that one fails. Until the time limit, it retries reads, and changes that were certainly not made. It never retries a
-/// change whose answer was lost, because the change may have been made.
+/// client keeps using the silo that answered last, and changes to another silo when that one fails. Until the time limit, it retries reads, and changes that were certainly not made. It retries a
+/// change whose answer was lost only in a <see cref="RemoteSession"/>, which applies it once.
 /// </summary>
 /// <remarks>Connects at the first request. A process without any replica has a new identity each time.</remarks>
 internal sealed partial class AccessClient : IAsyncDisposable
 {
     private const int AttemptsOfAReadInTime = 3;
+    private const int AttemptsOfAWriteInTime = 2;
+
+    /// <summary>A write is not repeated after this number of lost silos, because it may end every process that runs it.</summary>
+    private const int MaxLostSilos = 2;
+
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan TellInterval = TimeSpan.FromSeconds(30);
@@ -41,6 +48,8 @@ internal sealed partial class AccessClient : IAsyncDisposable
     private readonly SemaphoreSlim _watches = new(AccessProtocol.MaxWatchesPerConnection);
     private readonly CancellationTokenSource _stopping = new();
     private readonly ConcurrentDictionary<string, string> _incarnations = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, RemoteSession> _sessions = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, RemoteWrites> _writes = new(StringComparer.Ordinal);
     private volatile int _operationsVersion = 1;
 
     /// <summary>Creates the client of a process without replicas, with a transport of its own.</summary>
@@ -78,6 +87,9 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <summary>The last silo that did not serve a request, and the reason; null when the last request was served.</summary>
     public string? Problem { get; private set; }
 
+    /// <summary>The writes of this process, by group.</summary>
+    public IReadOnlyDictionary<string, RemoteWrites> Writes => _writes;
+
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
@@ -99,20 +111,49 @@ internal sealed partial class AccessClient : IAsyncDisposable
         return null;
     }
 
-    /// <summary>Sends a request that has exactly one response, and waits for the response.</summary>
-    /// <param name="group">The group.</param>
-    /// <param name="request">The request.</param>
-    /// <param name="cancellationToken">Cancels the waiting. A change may have been made.</param>
-    /// <exception cref="ReplicationException">The request failed. Each derived type defines whether something was written.</exception>
-    /// <exception cref="ArgumentException">The request is invalid. Nothing was written.</exception>
+    /// <summary>Sends a read that has exactly one response, and waits for the response.</summary>
+    /// <exception cref="ReplicationException">The request failed.</exception>
+    /// <exception cref="ArgumentException">The request is invalid.</exception>
     public async ValueTask<AccessResponse> AskAsync(string group, AccessRequest request, CancellationToken cancellationToken)
     {
-        using var deadline = new CancellationTokenSource(_options.RequestTimeout, _time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, _stopping.Token, cancellationToken);
-        using var slot = await EnterAsync(either.Token, cancellationToken).ConfigureAwait(false);
-        var (exchange, response) = await BeginAsync(group, request, either.Token, cancellationToken).ConfigureAwait(false);
-        await exchange.DisposeAsync().ConfigureAwait(false);
-        return response;
+        using var call = Begin(group, cancellationToken);
+        using var slot = await EnterAsync(call).ConfigureAwait(false);
+        return await AnswerAsync(call, request).ConfigureAwait(false);
+    }
+
+    /// <summary>Sends a write, and waits for the response. Opens a session first, if the group may offer one.</summary>
+    /// <param name="group">The group.</param>
+    /// <param name="write">The write.</param>
+    /// <param name="cancellationToken">Cancels the waiting. The write may have been made.</param>
+    /// <exception cref="ReplicationException">The request failed. Each derived type defines whether something was written.</exception>
+    /// <exception cref="ArgumentException">The request is invalid. Nothing was written.</exception>
+    public async ValueTask<AccessResponse> ProposeAsync(string group, ProposeRequest write, CancellationToken cancellationToken)
+    {
+        var session = _sessions.GetOrAdd(group, static _ => new());
+        var writes = _writes.GetOrAdd(group, static _ => new());
+        using var waiting = writes.Enter();
+        using var call = Begin(group, cancellationToken);
+        using var slot = await EnterAsync(call).ConfigureAwait(false);
+        while (true)
+        {
+            if (session.ShouldOpen)
+                await OpenAsync(session, call).ConfigureAwait(false);
+            write.Number = session.Begin();
+            try
+            {
+                var response = await AnswerAsync(call, new AccessRequest { Propose = write }).ConfigureAwait(false);
+                writes.OnAnswered();
+                return response;
+            }
+            catch (SessionEndedException)
+            {
+                session.OnEnded(write.Number?.Session ?? 0);
+            }
+            finally
+            {
+                session.Finish(write.Number);
+            }
+        }
     }
 
     /// <summary>Reads ranges of records from one consistent snapshot. When the connection to a silo is lost during the answer, another silo is asked for all ranges again.</summary>
@@ -120,20 +161,19 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <exception cref="ArgumentException">The request is invalid.</exception>
     public async ValueTask<List<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>>> ScanAsync(string group, ScanRequest request, CancellationToken cancellationToken)
     {
-        using var deadline = new CancellationTokenSource(_options.RequestTimeout, _time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, _stopping.Token, cancellationToken);
-        using var slot = await EnterAsync(either.Token, cancellationToken).ConfigureAwait(false);
+        using var call = Begin(group, cancellationToken);
+        using var slot = await EnterAsync(call).ConfigureAwait(false);
         while (true)
         {
-            var (exchange, first) = await BeginAsync(group, new AccessRequest { Scan = request }, either.Token, cancellationToken).ConfigureAwait(false);
+            var (exchange, first) = await BeginAsync(call, new AccessRequest { Scan = request }).ConfigureAwait(false);
             await using (exchange.ConfigureAwait(false))
             {
-                if (await CollectAsync(exchange, first, either.Token, cancellationToken).ConfigureAwait(false) is { } rows)
+                if (await CollectAsync(call, exchange, first).ConfigureAwait(false) is { } rows)
                     return rows;
             }
 
             Fail(group, exchange.Peer);
-            await Task.Delay(FirstPause, _time, either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(FirstPause, _time, call.Deadline.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -149,28 +189,28 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <exception cref="ReplicationException">No silo accepted the watch.</exception>
     public async ValueTask<(RpcExchange<AccessResponse> Exchange, AccessResponse First)> BeginWatchAsync(string group, AccessRequest request, CancellationToken cancellationToken)
     {
-        using var deadline = new CancellationTokenSource(_options.RequestTimeout, _time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, _stopping.Token, cancellationToken);
-        return await BeginAsync(group, request, either.Token, cancellationToken).ConfigureAwait(false);
+        using var call = Begin(group, cancellationToken);
+        return await BeginAsync(call, request).ConfigureAwait(false);
     }
 
     /// <summary>Waits for the next response to a watch.</summary>
-    /// <exception cref="TimeoutException">The silo sent nothing for <see cref="AccessProtocol.MaxSilence"/>, not even a keep-alive.</exception>
+    /// <exception cref="TimeoutException">The silo is silent, or sent nothing on this watch for <see cref="AccessProtocol.MaxSilence"/>.</exception>
     /// <exception cref="InvalidDataException">The silo sent data that is not a valid response.</exception>
     /// <exception cref="IOException">The connection to the silo was lost, or the silo ended the stream.</exception>
     public async ValueTask<AccessResponse> NextOfWatchAsync(RpcExchange<AccessResponse> exchange, string group, CancellationToken cancellationToken)
     {
-        using var silence = new CancellationTokenSource(AccessProtocol.MaxSilence, _time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(silence.Token, cancellationToken);
+        using var silence = new WaitLimit(AccessProtocol.MaxSilence, _time, cancellationToken);
+        silence.EndWhen(() => SilenceOf(exchange.Peer) > _options.SilenceTimeout && MembersOf(group).HasOtherThan(exchange.Peer, PeerId));
+        exchange.Progressed = silence.OnProgress;
         try
         {
-            var response = await exchange.NextAsync(either.Token).ConfigureAwait(false);
+            var response = await exchange.NextAsync(silence.Token).ConfigureAwait(false);
             Learn(group, response);
             return response;
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
-            throw new TimeoutException($"Silo {exchange.Peer} sent nothing for {AccessProtocol.MaxSilence}.");
+            throw new TimeoutException($"Silo {exchange.Peer} is silent.");
         }
     }
 
@@ -193,6 +233,8 @@ internal sealed partial class AccessClient : IAsyncDisposable
             _operationsVersion = response.OperationsVersion;
         if (response.HasIncarnation)
             _incarnations.TryAdd(group, response.Incarnation);
+        if (response.OffersSessions && _sessions.TryGetValue(group, out var session))
+            session.OnOffered();
     }
 
     private ISiloTransport Transport => _silo ?? _own!.Value;
@@ -200,23 +242,63 @@ internal sealed partial class AccessClient : IAsyncDisposable
     // The seeds are read after the options were validated.
     private KnownMembers MembersOf(string group) => _members.GetOrAdd(group, static (_, options) => new KnownMembers(options.Seeds), _options);
 
-    private async ValueTask<IDisposable> EnterAsync(CancellationToken deadline, CancellationToken cancellationToken)
+    private AccessCall Begin(string group, CancellationToken cancellationToken) =>
+        new(group, MembersOf(group), new WaitLimit(_options.RequestTimeout, _time, _stopping.Token, cancellationToken), cancellationToken)
+        {
+            MaxSilence = _options.SilenceTimeout,
+        };
+
+    /// <summary>Another transport reports no silence. With it, only the time limits end an attempt.</summary>
+    private TimeSpan SilenceOf(string peer) => (Transport as Libp2pTransport)?.SilenceOf(peer) ?? TimeSpan.Zero;
+
+    private async ValueTask<IDisposable> EnterAsync(AccessCall call)
     {
         try
         {
-            await _requests.WaitAsync(deadline).ConfigureAwait(false);
+            await _requests.WaitAsync(call.Deadline.Token).ConfigureAwait(false);
             return new Slot(_requests);
         }
-        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        catch (OperationCanceledException) when (!call.Cancelled.IsCancellationRequested)
         {
             throw new ReplicationBusyException($"This process had {_maxRequests} open requests, which is the limit, for {_options.RequestTimeout}. Nothing was written.");
         }
     }
 
+    /// <summary>Asks for a session, unless another write has done so meanwhile. An unused session is harmless.</summary>
+    private async ValueTask OpenAsync(RemoteSession session, AccessCall call)
+    {
+        try
+        {
+            await session.Opening.WaitAsync(call.Deadline.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (!call.Cancelled.IsCancellationRequested)
+        {
+            throw new ReplicationUnavailableException($"No silo opened a session for group '{call.Group}'. Nothing was written. {Problem}");
+        }
+
+        try
+        {
+            var request = new AccessRequest { Scan = new ScanRequest { Table = MembershipStateTable.TableName }, OpenSession = true };
+            if (session.ShouldOpen)
+                session.OnOpened((await AnswerAsync(call, request).ConfigureAwait(false)).Session);
+        }
+        finally
+        {
+            session.Opening.Release();
+        }
+    }
+
+    private async ValueTask<AccessResponse> AnswerAsync(AccessCall call, AccessRequest request)
+    {
+        var (exchange, response) = await BeginAsync(call, request).ConfigureAwait(false);
+        await exchange.DisposeAsync().ConfigureAwait(false);
+        return response;
+    }
+
     /// <summary>Collects the rows of all responses.</summary>
     /// <returns>Null when the connection was lost before the last response.</returns>
     private async ValueTask<List<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>>?> CollectAsync(
-        RpcExchange<AccessResponse> exchange, AccessResponse response, CancellationToken deadline, CancellationToken cancellationToken)
+        AccessCall call, RpcExchange<AccessResponse> exchange, AccessResponse response)
     {
         var rows = new List<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>>();
         while (true)
@@ -230,79 +312,72 @@ internal sealed partial class AccessClient : IAsyncDisposable
                 return rows;
             try
             {
-                using var attempt = CancellationTokenSource.CreateLinkedTokenSource(deadline);
-                attempt.CancelAfter(_options.RequestTimeout / AttemptsOfAReadInTime);
+                using var attempt = LimitAttempt(call, exchange, write: null);
                 response = await exchange.NextAsync(attempt.Token).ConfigureAwait(false);
             }
             catch (Exception error) when (error is IOException or InvalidDataException or OperationCanceledException or ObjectDisposedException)
             {
-                cancellationToken.ThrowIfCancellationRequested();
+                call.Cancelled.ThrowIfCancellationRequested();
                 LogFailed(error, exchange.Peer);
                 return null;
             }
         }
     }
 
-    /// <summary>Tries one silo after the other until one answers.</summary>
-    private async ValueTask<(RpcExchange<AccessResponse> Exchange, AccessResponse First)> BeginAsync(
-        string group, AccessRequest request, CancellationToken deadline, CancellationToken cancellationToken)
+    /// <summary>Tries one silo after the other until one answers. A silent silo gets no request until it answers again.</summary>
+    private async ValueTask<(RpcExchange<AccessResponse> Exchange, AccessResponse First)> BeginAsync(AccessCall call, AccessRequest request)
     {
         var failures = new AccessFailureList();
-        var begun = _time.GetTimestamp();
         var longest = TimeSpan.Zero;
-        var members = MembersOf(group);
         for (var pause = FirstPause; ; pause = pause < LongestPause ? pause * 2 : LongestPause)
         {
             // A silo without a replica may report silos that were not known before. They are asked next.
             var asked = new HashSet<string> { PeerId };
-            while (!IsOver() && members.InOrder().FirstOrDefault(silo => !asked.Contains(silo.Peer)) is { Addresses: { } addresses, Peer: var peer })
+            while (!IsOver() && call.Members.InOrder().FirstOrDefault(silo => !asked.Contains(silo.Peer)) is { Addresses: { } addresses, Peer: var peer })
             {
                 asked.Add(peer);
-                var tried = _time.GetTimestamp();
-                if (await TryAsync(peer, addresses, group, members, request, failures, deadline, cancellationToken).ConfigureAwait(false) is { } answered)
+                var left = call.Deadline.Left;
+                if (SilenceOf(peer) > _options.SilenceTimeout)
+                    failures.Add(peer, "The silo is silent.");
+                else if (await TryAsync(call, peer, addresses, request, failures).ConfigureAwait(false) is { } answered)
                     return answered;
-                longest = TimeSpan.FromTicks(Math.Max(longest.Ticks, _time.GetElapsedTime(tried).Ticks));
+                longest = TimeSpan.FromTicks(Math.Max(longest.Ticks, (left - call.Deadline.Left).Ticks));
             }
 
             if (!failures.IsFinal && !IsOver())
-                await Task.Delay(pause * (0.5 + (Random.Shared.NextDouble() / 2)), _time, deadline).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            cancellationToken.ThrowIfCancellationRequested();
+            {
+                await Task.Delay(pause * (0.5 + (Random.Shared.NextDouble() / 2)), _time, call.Deadline.Token)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+
+            call.Cancelled.ThrowIfCancellationRequested();
             if (failures.IsFinal || IsOver())
-                throw failures.ToError(group);
+                throw failures.ToError(call.Group);
         }
 
         // When a change runs out of time, its outcome is unknown. So a change is not retried when the remaining time is probably too short: then the caller knows that nothing was written.
-        bool IsOver() => deadline.IsCancellationRequested || (request.Propose is not null && _time.GetElapsedTime(begun) + longest > _options.RequestTimeout);
+        bool IsOver() => call.Deadline.Token.IsCancellationRequested
+            || (request.Propose is not null && failures.Doubt is null && longest > call.Deadline.Left);
     }
 
     /// <summary>Sends the request to one silo.</summary>
     /// <returns>Null when another silo, or a later retry, may succeed.</returns>
     private async ValueTask<(RpcExchange<AccessResponse> Exchange, AccessResponse First)?> TryAsync(
-        string peer,
-        IReadOnlyList<string> addresses,
-        string group,
-        KnownMembers members,
-        AccessRequest request,
-        AccessFailureList failures,
-        CancellationToken deadline,
-        CancellationToken cancellationToken)
+        AccessCall call, string peer, IReadOnlyList<string> addresses, AccessRequest request, AccessFailureList failures)
     {
         RpcExchange<AccessResponse>? exchange = null;
         AccessResponse? answer = null;
+        var members = call.Members;
         try
         {
-            exchange = await ConnectAsync(peer, addresses, deadline).ConfigureAwait(false);
-            var response = await AskAsync(exchange, group, members, request, deadline).ConfigureAwait(false);
-            Learn(group, response);
+            exchange = await ConnectAsync(peer, addresses, call.Deadline.Token).ConfigureAwait(false);
+            var response = await AskAsync(call, exchange, request).ConfigureAwait(false);
+            Learn(call.Group, response);
             if (response.Failure is { } failure)
             {
                 members.Fail(peer);
                 members.Learn(failure.Members);
-                if (!AccessFailures.IsWorthAnotherTry(failure.Kind))
-                    throw AccessFailures.ToError(failure, request);
-                failures.Add(peer, failure);
-                Problem = $"{peer}: {failure.Message}";
-                LogRefused(peer, failure.Kind, failure.Message);
+                OnRefused(peer, request, failure, failures);
                 return null;
             }
 
@@ -317,9 +392,9 @@ internal sealed partial class AccessClient : IAsyncDisposable
         {
             members.Fail(peer);
             members.ToldAt = null;
-            cancellationToken.ThrowIfCancellationRequested();
-            if (exchange is { MayBeReceived: true } && request.Propose is not null)
-                throw new ReplicationOutcomeUnknownException($"The answer of silo {peer} to a write was lost. The write may have been applied: {Explain(error)}", error);
+            call.Cancelled.ThrowIfCancellationRequested();
+            if (exchange is { MayBeReceived: true } && request.Propose is { } write)
+                OnAnswerLost(peer, write, error, failures);
             failures.Add(peer, Explain(error));
             Problem = $"{peer}: {Explain(error)}";
             LogFailed(error, peer);
@@ -329,6 +404,60 @@ internal sealed partial class AccessClient : IAsyncDisposable
         {
             if (answer is null && exchange is not null)
                 await exchange.DisposeAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Records a failure in a silo's answer. Throws if another attempt is useless.</summary>
+    private void OnRefused(string peer, AccessRequest request, Failure failure, AccessFailureList failures)
+    {
+        if (failure.Kind == FailureKind.Repeatable && request.Propose?.Number is not null)
+        {
+            failures.Doubt ??= $"Silo {peer} did not finish a write.";
+        }
+        else if (!AccessFailures.IsWorthAnotherTry(failure.Kind))
+        {
+            // A rejection is the stored result of the write. Every other failure is only about this attempt.
+            throw failures.Doubt is null || failure.Kind == FailureKind.Rejected
+                ? AccessFailures.ToError(failure, request)
+                : failures.ToUnknown(failure.Message);
+        }
+
+        failures.Add(peer, failure);
+        Problem = $"{peer}: {failure.Message}";
+        LogRefused(peer, failure.Kind, failure.Message);
+    }
+
+    /// <summary>Records that a silo may have received a write. Throws if the write must not be repeated.</summary>
+    private static void OnAnswerLost(string peer, ProposeRequest write, Exception error, AccessFailureList failures)
+    {
+        var lost = $"The answer of silo {peer} to a write was lost.";
+        var mayHaveCrashed = error is IOException and not StreamResetException;
+        if (write.Number is not { } number || (mayHaveCrashed && ++number.LostSilos >= MaxLostSilos))
+            throw new ReplicationOutcomeUnknownException($"{lost} The write may have been applied: {Explain(error)}", error);
+        failures.Doubt ??= lost;
+    }
+
+    /// <summary>Limits the wait for one response. A silo that hangs must not use all the time: another one may be able to answer.</summary>
+    private WaitLimit LimitAttempt(AccessCall call, RpcExchange<AccessResponse> exchange, ProposeRequest? write)
+    {
+        var attempts = write is null ? AttemptsOfAReadInTime : write.Number is null ? 1 : AttemptsOfAWriteInTime;
+        var attempt = new WaitLimit(_options.RequestTimeout / attempts, _time, call.Deadline.Token);
+        if (attempts > 1)
+            attempt.EndWhen(ShouldLeave);
+        call.Deadline.BeginTransfer();
+        exchange.Progressed = () =>
+        {
+            attempt.OnProgress();
+            call.Deadline.OnProgress();
+        };
+        return attempt;
+
+        bool ShouldLeave()
+        {
+            if (SilenceOf(exchange.Peer) <= call.MaxSilence || !call.Members.HasOtherThan(exchange.Peer, PeerId))
+                return false;
+            call.MaxSilence *= 2;
+            return true;
         }
     }
 
@@ -347,9 +476,9 @@ internal sealed partial class AccessClient : IAsyncDisposable
         return Transport;
     }
 
-    private async ValueTask<AccessResponse> AskAsync(
-        RpcExchange<AccessResponse> exchange, string group, KnownMembers members, AccessRequest request, CancellationToken deadline)
+    private async ValueTask<AccessResponse> AskAsync(AccessCall call, RpcExchange<AccessResponse> exchange, AccessRequest request)
     {
+        var (group, members) = (call.Group, call.Members);
         var hello = new Hello
         {
             Version = Hello.CurrentVersion,
@@ -360,11 +489,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
         };
         request.TellMembers = members.ToldAt is not { } toldAt || _time.GetElapsedTime(toldAt) > TellInterval;
         request.Shards = _replication is null ? 0 : (uint)ShardSets.CountOf(_replication, group);
-        using var attempt = CancellationTokenSource.CreateLinkedTokenSource(deadline);
-
-        // A silo that hangs must not use all the time: another silo may be able to answer.
-        if (request.Propose is null)
-            attempt.CancelAfter(_options.RequestTimeout / AttemptsOfAReadInTime);
+        using var attempt = LimitAttempt(call, exchange, request.Propose);
         return await exchange.AskAsync(_options.AccessToken, hello, request, attempt.Token).ConfigureAwait(false);
     }
 

@@ -27,6 +27,7 @@ internal static class AccessFailures
         FailureKind.NotReached => NotReached(request.ReadAt?.Version ?? 0, failure.Message),
         FailureKind.Invalid or FailureKind.Malformed => new ArgumentException(failure.Message),
         FailureKind.Unreadable or FailureKind.NotAllowed or FailureKind.WrongVersion or FailureKind.OtherCluster or FailureKind.NoGroup => new ReplicationConfigurationException(failure.Message),
+        FailureKind.SessionEnded => new SessionEndedException(failure.Message),
 
         // Also for failure kinds of later versions.
         _ => request.Propose is null ? new ReplicationUnavailableException(failure.Message) : new ReplicationOutcomeUnknownException(failure.Message),
@@ -35,10 +36,16 @@ internal static class AccessFailures
     private static ArgumentOutOfRangeException NotReached(long version, string message) => new(nameof(version), version, message);
 }
 
+/// <summary>The group has ended the session of a write. Nothing was written.</summary>
+internal sealed class SessionEndedException(string message) : Exception(message);
+
 /// <summary>The last failure of each silo that received one request.</summary>
 internal sealed class AccessFailureList
 {
     private readonly Dictionary<string, (FailureKind Kind, string Reason)> _last = [];
+
+    /// <summary>Why an attempt of a write may have been applied; null if none has written anything.</summary>
+    public string? Doubt { get; set; }
 
     /// <summary>True when all failures are caused by the configuration of the caller or of the silos, so that a retry cannot succeed.</summary>
     public bool IsFinal => _last.Count > 0 && _last.Values.All(failure => AccessFailures.IsOfTheSilo(failure.Kind));
@@ -49,10 +56,16 @@ internal sealed class AccessFailureList
     /// <summary>Adds a silo that did not answer.</summary>
     public void Add(string peer, string reason) => _last[peer] = (FailureKind.Unspecified, reason);
 
-    /// <summary>Creates the exception for the caller. Nothing was written.</summary>
+    /// <summary>Creates the exception for a write with a <see cref="Doubt"/> that is not repeated again.</summary>
+    public ReplicationOutcomeUnknownException ToUnknown(string reason) =>
+        new($"{Doubt} The write may have been applied. Its repetition has failed: {reason}");
+
+    /// <summary>Creates the exception for the caller. Without a <see cref="Doubt"/>, nothing was written.</summary>
     public ReplicationException ToError(string group)
     {
         var reasons = string.Join(" ", _last.Select(failure => $"{failure.Key}: {failure.Value.Reason}"));
+        if (Doubt is not null)
+            return ToUnknown($"no silo served it in time. {reasons}");
         var message = $"No silo served the request for group '{group}'. Nothing was written. {(reasons.Length > 0 ? reasons : "The time limit was reached before a silo was asked.")}";
         if (IsFinal)
             return new ReplicationConfigurationException(message);

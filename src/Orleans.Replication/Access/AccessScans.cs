@@ -8,20 +8,18 @@ namespace Orleans.Replication.Access;
 /// <summary>
 /// Reads ranges of a table's records from this silo's replica, linearizably and from one snapshot. Never holds more than one response in memory.
 /// </summary>
-internal sealed class AccessScans(TimeProvider time)
+/// <remarks>The replica keeps the snapshot until the scan ends. The RPC host ends the scan of a caller that stops reading.</remarks>
+internal static class AccessScans
 {
     /// <summary>Maximum bytes of a row, without its key and its value.</summary>
     private const int RowOverheadBytes = 32;
-
-    /// <summary>Time limit of a whole scan. The limit is needed because the replica keeps the snapshot until the scan ends.</summary>
-    private static readonly TimeSpan MaxDuration = TimeSpan.FromMinutes(1);
 
     /// <summary>Reads the ranges, and sends the records.</summary>
     /// <param name="group">The group. This silo has a replica of it.</param>
     /// <param name="request">The table and the ranges.</param>
     /// <param name="send">Sends a response.</param>
     /// <param name="cancellationToken">Canceled when the caller has disconnected.</param>
-    public async ValueTask RunAsync(RaftGroup group, ScanRequest request, Func<AccessResponse, ValueTask> send, CancellationToken cancellationToken)
+    public static async ValueTask RunAsync(RaftGroup group, ScanRequest request, Func<AccessResponse, ValueTask> send, CancellationToken cancellationToken)
     {
         if (request.Ranges.Count > AccessProtocol.MaxRanges)
             throw new ArgumentException($"A scan can read at most {AccessProtocol.MaxRanges} ranges, not {request.Ranges.Count}.");
@@ -39,9 +37,8 @@ internal sealed class AccessScans(TimeProvider time)
         return rows.Select(row => new Row { Key = UnsafeByteOperations.UnsafeWrap(row.Key), Version = row.Value.Version, Value = UnsafeByteOperations.UnsafeWrap(row.Value.Value) });
     }
 
-    private async ValueTask SendAsync(IEnumerable<Row> rows, Func<AccessResponse, ValueTask> send)
+    private static async ValueTask SendAsync(IEnumerable<Row> rows, Func<AccessResponse, ValueTask> send)
     {
-        var begun = time.GetTimestamp();
         var reply = new ScanReply();
         var bytes = 0;
         foreach (var row in rows)
@@ -51,8 +48,6 @@ internal sealed class AccessScans(TimeProvider time)
                 throw new ArgumentException($"The record has {row.Value.Length} bytes. Through another silo, a record of at most about {AccessResponse.MaxBytes} bytes can be read.");
             if (bytes > 0 && bytes + rowBytes > AccessProtocol.ScanResponseBytes)
             {
-                if (time.GetElapsedTime(begun) > MaxDuration)
-                    throw new ReplicationUnavailableException($"The scan took longer than {MaxDuration}, because the caller reads slowly.");
                 await send(new AccessResponse { Scan = reply }).ConfigureAwait(false);
                 (reply, bytes) = (new ScanReply(), 0);
             }

@@ -5,6 +5,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Access.Wire;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Proposals;
 using Orleans.Replication.Rpc;
 using Orleans.Replication.Shards;
 using Orleans.Replication.States;
@@ -23,8 +24,10 @@ internal sealed class AccessService(
 {
     private const int MaxHeldCommands = 8;
 
+    /// <summary>The cluster version from which every silo knows the numbers of writes (<see cref="RemoteSession"/>).</summary>
+    private const int SessionsVersion = 3;
+
     private readonly AccessWatches _watches = new(time);
-    private readonly AccessScans _scans = new(time);
 
     public override RpcCallers Callers { get; } = new() { Members = true, Token = new(nameof(RaftReplicationOptions.AccessToken), options.Value.AccessToken) };
     public override string Cluster => options.Value.ClusterId ?? cluster.Value.ClusterId;
@@ -40,6 +43,8 @@ internal sealed class AccessService(
         RequireSameCount(group.Name, (int)request.Shards);
         RequireVersion(call, request);
         shards?.RequireServing(group);
+        if (request.OpenSession && group.ClusterVersion >= SessionsVersion)
+            return Complete(new AccessResponse { Session = await group.OpenSessionAsync(cancellationToken).ConfigureAwait(false) });
         switch (request.KindCase)
         {
             case AccessRequest.KindOneofCase.Propose:
@@ -49,7 +54,7 @@ internal sealed class AccessService(
                 else
                     IRemoteTable.Require(group, command.Table);
                 call.MayHaveChanged = true;
-                var result = await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
+                var result = await ProposeAsync(group, command, request.Propose.Number, cancellationToken).ConfigureAwait(false);
                 return Complete(new AccessResponse
                 {
                     Propose = new ProposeReply { Status = (int)result.Status, Version = result.Version, Payload = UnsafeByteOperations.UnsafeWrap(result.Payload) },
@@ -61,7 +66,7 @@ internal sealed class AccessService(
                 await SendAsync(await ReadAtAsync(group, request.ReadAt, cancellationToken).ConfigureAwait(false)).ConfigureAwait(false);
                 return null;
             case AccessRequest.KindOneofCase.Scan:
-                await _scans.RunAsync(group, request.Scan, SendAsync, cancellationToken).ConfigureAwait(false);
+                await AccessScans.RunAsync(group, request.Scan, SendAsync, cancellationToken).ConfigureAwait(false);
                 return null;
             case AccessRequest.KindOneofCase.Watch:
                 await _watches.RunAsync(group, request.Watch, SendAsync, cancellationToken).ConfigureAwait(false);
@@ -80,6 +85,7 @@ internal sealed class AccessService(
             var status = group.GetStatus();
             if (status.Incarnation is { } incarnation)
                 response.Incarnation = incarnation;
+            response.OffersSessions = status.ClusterVersion >= SessionsVersion;
             if (options.Value.OperationsVersion > 1)
                 response.OperationsVersion = options.Value.OperationsVersion;
             if (request.TellMembers)
@@ -124,6 +130,28 @@ internal sealed class AccessService(
         catch (UnreadableStateException error)
         {
             throw new ArgumentException($"{error.Message} Nothing was proposed.", error);
+        }
+    }
+
+    private static async ValueTask<CommandResult> ProposeAsync(
+        RaftGroup group, Command command, WriteNumber? number, CancellationToken cancellationToken)
+    {
+        if (number is null)
+            return await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
+        if (number.Session == 0 || number.Sequence is 0 or > long.MaxValue || number.Floor > number.Sequence || number.LostSilos > 1)
+            throw new ArgumentException("The number of the write is invalid. Nothing was proposed.");
+        try
+        {
+            var caller = new CallerNumber(number.Session, number.Sequence, number.Floor, (int)number.LostSilos);
+            return await group.ProposeAsync(command, caller, cancellationToken).ConfigureAwait(false);
+        }
+        catch (CallerSessionEndedException error)
+        {
+            throw new RpcException(FailureKind.SessionEnded, error.Message);
+        }
+        catch (OutcomeUnknownException error) when (error.MayRepeat)
+        {
+            throw new RpcException(FailureKind.Repeatable, error.Message);
         }
     }
 

@@ -77,7 +77,7 @@ internal sealed class RemoteGroupClient(AccessClient access, string group, TimeP
         };
         if (command.ExpectedVersion is { } expected)
             request.ExpectedVersion = expected;
-        var response = await AskAsync(new AccessRequest { Propose = request }, cancellationToken).ConfigureAwait(false);
+        var response = await NoteAsync(access.ProposeAsync(group, request, cancellationToken)).ConfigureAwait(false);
         return response.Propose is { Status: >= (int)CommandStatus.Ok and <= (int)CommandStatus.Rejected } reply
             ? new CommandResult((CommandStatus)reply.Status, reply.Version, reply.Payload.Memory)
             : throw new ReplicationOutcomeUnknownException("The silo answered a write with a response that this version does not know. The write may have been applied.");

@@ -8,8 +8,11 @@ namespace Orleans.Hosting;
 public static partial class RaftReplicationExtensions
 {
     /// <summary>
-    /// Adds six health checks. They also work in silos and clients without replicas. Only the last one sends requests.
+    /// Adds eight health checks. They also work in silos and clients without replicas. Only the last one sends requests.
     /// <c>raft-replication-live</c>, tagged <c>live</c>, fails when a replica is out of service and only a restart or a repair can help.
+    /// <c>raft-replication-disk</c>, tagged <c>live</c> and <c>ready</c>, fails while a flush on this silo's own disk has hung for
+    /// <see cref="Configuration.RaftReplicationOptions.DiskStallTimeout"/>.
+    /// <c>raft-replication-progress</c>, tagged <c>progress</c>, fails while a group commits nothing although writes wait.
     /// <c>raft-replication-serving</c>, tagged <c>ready</c>, fails until the silo serves grain calls.
     /// <c>raft-replication-ready</c>, tagged <c>ready</c>, fails while a replica knows no leader, has many committed entries to apply, or is new and a lost voter is not replaced yet.
     /// <c>raft-replication-equal</c>, tagged <c>equal</c>, fails while the members of a group have different states and no majority has the same state.
@@ -28,6 +31,8 @@ public static partial class RaftReplicationExtensions
         return builder
             .AddCheck<SiloServesCheck>("raft-replication-serving", failureStatus, ["ready"])
             .AddReplicaCheck("raft-replication-live", failureStatus, "live", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Fault))
+            .AddStallCheck("raft-replication-disk", failureStatus, ["live", "ready"], watch => watch.Disk?.Problem)
+            .AddStallCheck("raft-replication-progress", failureStatus, ["progress"], watch => watch.Progress.Problem)
             .AddReplicaCheck("raft-replication-ready", failureStatus, "ready", (manager, services) => ActivatorUtilities.CreateInstance<ReplicasReadyCheck>(services, manager))
             .AddReplicaCheck("raft-replication-equal", failureStatus, "equal", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Divergence))
             .AddReplicaCheck("raft-replication-clocks", HealthStatus.Degraded, "clocks", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Clock))
@@ -39,6 +44,11 @@ public static partial class RaftReplicationExtensions
         this IHealthChecksBuilder builder, string name, HealthStatus failureStatus, string tag, Func<ReplicationManager, IServiceProvider, IHealthCheck> create) =>
         builder.Add(new HealthCheckRegistration(
             name, services => services.GetService<ReplicationManager>() is { } manager ? create(manager, services) : new NoReplicasCheck(), failureStatus, [tag]));
+
+    private static IHealthChecksBuilder AddStallCheck(
+        this IHealthChecksBuilder builder, string name, HealthStatus failureStatus, string[] tags, Func<StallWatch, string?> problemOf) =>
+        builder.Add(new HealthCheckRegistration(
+            name, services => services.GetService<StallWatch>() is { } watch ? new StallCheck(problemOf(watch)) : new NoReplicasCheck(), failureStatus, tags));
 
     private sealed class NoReplicasCheck : IHealthCheck
     {

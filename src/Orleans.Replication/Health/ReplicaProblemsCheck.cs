@@ -11,8 +11,11 @@ internal sealed class ReplicaProblemsCheck(ReplicationManager manager, Func<Raft
 {
     /// <summary>
     /// Liveness: a replica is out of service, and only a restart or a repair can help. A full disk is not such a problem, because a restart does not free space.
+    /// Neither is a replica that is being replaced: its peers may have caused that, and on a slow disk it takes long.
     /// </summary>
-    public static string? Fault(RaftGroupStatus group) => group.Fault is { } fault && group.DiskAlarm is null ? $"Group '{group.Name}' is out of service on this silo: {fault}" : null;
+    public static string? Fault(RaftGroupStatus group) => group is { Fault: { } fault, DiskAlarm: null, IsRecovering: false }
+        ? $"Group '{group.Name}' is out of service on this silo: {fault}"
+        : null;
 
     /// <summary>
     /// The members of the group have different states, and no majority has the same state. Only an operator can then decide which state is correct. Neither a restart nor less traffic helps, so

@@ -9,6 +9,7 @@ using Orleans.Replication.Access;
 using Orleans.Replication.Administration;
 using Orleans.Replication.Discovery;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Health;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Joining;
 using Orleans.Replication.Placement;
@@ -148,6 +149,8 @@ public static partial class RaftReplicationExtensions
         services.TryAddSingleton<ISiloTransport, Libp2pTransport>();
         services.TryAddSingleton<ISiloEnvironment, SiloEnvironment>();
         services.AddSingleton<KnownSilos>();
+        services.AddSingleton<StallWatch>();
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<StallWatch>());
         services.AddSingleton<ReplicationManager>();
         services.AddSingleton<IReplicationManager>(provider => provider.GetRequiredService<ReplicationManager>());
         services.AddSingleton<RpcService, AdminService>();

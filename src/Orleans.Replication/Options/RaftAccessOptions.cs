@@ -19,7 +19,8 @@ public sealed class RaftAccessOptions
     public string? ClusterId { get; set; }
 
     /// <summary>
-    /// Maximum time for a call, including all retries. Default: 20 s, twice <see cref="Orleans.Replication.Raft.RaftOptions.ProposalTimeout"/>; 100 ms to 10 minutes. When grains make the calls,
+    /// Maximum time for a call, including all retries. The time in which large data is being transferred does not count.
+    /// Default: 20 s, twice <see cref="Orleans.Replication.Raft.RaftOptions.ProposalTimeout"/>; 100 ms to 10 minutes. When grains make the calls,
     /// keep it below Orleans' response timeout.
     /// </summary>
     public TimeSpan RequestTimeout { get; set; } = TimeSpan.FromSeconds(20);
@@ -28,7 +29,8 @@ public sealed class RaftAccessOptions
     public TimeSpan ConnectTimeout { get; set; } = TimeSpan.FromSeconds(3);
 
     /// <summary>
-    /// Maximum time without any data from a connected silo, keep-alive answers included. After this time, the silo counts as lost: its waiting calls and watches fail or continue on another silo.
+    /// Maximum time without any data from a connected silo, keep-alive answers included. After this time, its waiting calls and
+    /// watches continue on another silo. The connection stays open for at least 20 s, because the silo may only be paused.
     /// Default: 3 s; 100 ms to 1 minute.
     /// </summary>
     public TimeSpan SilenceTimeout { get; set; } = TimeSpan.FromSeconds(3);

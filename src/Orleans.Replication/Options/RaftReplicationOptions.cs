@@ -123,13 +123,22 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     public TimeSpan CatchUpTimeout { get; set; } = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// Interval of the keep-alive messages to peers that are not members, such as clients. Default: 5 s; 100 ms or more. Connections to members do not use this option: a member that disappears is
-    /// detected within <see cref="RaftOptions.MaxElectionTimeout"/>.
+    /// Interval of the keep-alive messages to peers that are not members, such as clients. Default: 5 s; 100 ms or more. Connections to members do not use this option: they are closed
+    /// after a silence of 20 s, or of three times the groups' <see cref="RaftOptions.MaxElectionTimeout"/> if that is longer.
     /// </summary>
     public TimeSpan KeepAliveInterval { get; set; } = TimeSpan.FromSeconds(5);
 
-    /// <summary>Maximum time that such a peer may take to answer a keep-alive message. After this time its connection is closed. Default: 5 s; 100 ms or more.</summary>
-    public TimeSpan KeepAliveTimeout { get; set; } = TimeSpan.FromSeconds(5);
+    /// <summary>
+    /// Maximum time that such a peer may be silent after a keep-alive message. After this time its connection is closed, and
+    /// its calls fail. Default: 20 s; 100 ms or more.
+    /// </summary>
+    public TimeSpan KeepAliveTimeout { get; set; } = Replication.Transport.HostSettings.MaxSilence;
+
+    /// <summary>
+    /// How long a write or a flush may hang on this silo's disk before the health checks <c>live</c> and <c>ready</c> fail.
+    /// They pass again when the disk answers. A large write gets one more second for each MiB. Default: 20 s; 1 s to 1 day.
+    /// </summary>
+    public TimeSpan DiskStallTimeout { get; set; } = TimeSpan.FromSeconds(20);
 
     /// <summary>
     /// Limits for connections and streams with peers that are not members, for example <c>Limits:MaxConnections</c>. Connections with members have no common limit, so other peers cannot keep members out.

@@ -37,6 +37,10 @@ internal sealed class RaftReplicationOptionsValidator(IOptions<RaftReplicationOp
         ValidateJoining(value);
         ValidateAccess(value);
         ValidateConnections(value);
+        Require(
+            value.DiskStallTimeout >= TimeSpan.FromSeconds(1) && value.DiskStallTimeout <= TimeSpan.FromDays(1),
+            nameof(value.DiskStallTimeout),
+            $"is {value.DiskStallTimeout}. Write 1 second to 1 day.");
         Require(value.CatchUpTimeout >= TimeSpan.Zero, nameof(value.CatchUpTimeout), "is negative. Write zero to start without waiting.");
         Require(
             value.ShutdownTimeout >= MinShutdownTimeout && value.ShutdownTimeout <= MaxShutdownTimeout,

@@ -76,6 +76,15 @@ internal sealed class ConnectionPolicy
     /// <summary>Whether a peer may connect to this silo.</summary>
     public bool AllowPeer(string peerId) => _isOpen || IsKnown(peerId);
 
+    /// <summary>True for members, administrators, and peers that have authenticated on their connection.</summary>
+    public bool IsTrusted(string peerId)
+    {
+        if (IsKnown(peerId))
+            return true;
+        lock (_lock)
+            return _authenticated.Contains(peerId);
+    }
+
     /// <summary>Keeps a connection whose peer has authenticated.</summary>
     /// <returns>False when there are too many such connections.</returns>
     public bool TryKeep(string peerId)

@@ -3,10 +3,32 @@ using Google.Protobuf;
 
 namespace Orleans.Replication.Rpc;
 
-/// <summary>The framing of messages: each is preceded by its length as a varint. An instance reads the messages of one stream.</summary>
+/// <summary>The framing of messages: each is preceded by its length as a varint. An instance transfers the messages of one stream.</summary>
 internal sealed class MessageStream(IDuplexPipe stream)
 {
+    private const int PartBytes = 64 << 10;
+
     private readonly Stream _input = stream.Input.AsStream(leaveOpen: true);
+
+    /// <summary>
+    /// Called for each part of a message but the last one, when it was sent or received. With it, a time limit can measure
+    /// silence instead of the size of a message.
+    /// </summary>
+    public Action? Progressed { get; set; }
+
+    /// <summary>Sends the result of <see cref="Frame"/>.</summary>
+    /// <returns>False if the other end does not read any more.</returns>
+    public async ValueTask<bool> WriteAsync(ReadOnlyMemory<byte> frame, CancellationToken cancellationToken)
+    {
+        for (; frame.Length > PartBytes; frame = frame[PartBytes..])
+        {
+            if ((await stream.Output.WriteAsync(frame[..PartBytes], cancellationToken).ConfigureAwait(false)).IsCompleted)
+                return false;
+            Progressed?.Invoke();
+        }
+
+        return !(await stream.Output.WriteAsync(frame, cancellationToken).ConfigureAwait(false)).IsCompleted;
+    }
 
     /// <returns>The next message; null at the end of the stream.</returns>
     /// <exception cref="InvalidDataException">The bytes are not such a message, or are too many.</exception>
@@ -43,7 +65,13 @@ internal sealed class MessageStream(IDuplexPipe stream)
         var bytes = new byte[length];
         try
         {
-            await _input.ReadExactlyAsync(bytes, cancellationToken).ConfigureAwait(false);
+            for (var read = 0; read < length;)
+            {
+                if (read > 0)
+                    Progressed?.Invoke();
+                read += await _input.ReadAtLeastAsync(bytes.AsMemory(read), 1, true, cancellationToken).ConfigureAwait(false);
+            }
+
             var message = new T();
             message.MergeFrom(bytes);
             return message;

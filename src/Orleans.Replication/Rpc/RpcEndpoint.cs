@@ -5,7 +5,7 @@ using Microsoft.AspNetCore.Connections;
 namespace Orleans.Replication.Rpc;
 
 /// <summary>
-/// Serves the requests of one service. Each request has its own stream. The stream is reset, and the request ends, if the caller cancels or is too slow, or if an unauthenticated caller is displaced by
+/// Serves the requests of one service. Each request has its own stream. The stream is reset, and the request ends, if the caller cancels or is silent, or if an unauthenticated caller is displaced by
 /// a new one.
 /// </summary>
 internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TResponse> service, RpcHost host)
@@ -18,9 +18,10 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
     /// <summary>Maximum number of refusals that are logged. Further refusals are only counted, so that unknown peers cannot fill the log.</summary>
     private const int MaxLoggedRefusals = 1024;
 
+    /// <summary>Replaces <see cref="TransferTimeout"/> for the hello of an unknown peer, and after a refusal.</summary>
     private static readonly TimeSpan HelloTimeout = TimeSpan.FromSeconds(5);
 
-    /// <summary>Time limit for the transfer of one message after the hello. The time to create the answer has its own limits, in the options of the group.</summary>
+    /// <summary>Maximum silence during the transfer of a message. The time to create the answer has its own limits, in the options of the group.</summary>
     private static readonly TimeSpan TransferTimeout = TimeSpan.FromSeconds(30);
 
     private readonly ByteBudget _budget = new(service.MaxHeldBytes);
@@ -49,13 +50,13 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
             if (last is not null)
             {
                 using var share = _budget.TryTake(last.CalculateSize()); // It is sent also when there is no room.
-                await SendAsync(stream, last).ConfigureAwait(false);
+                await SendAsync(stream, messages, last).ConfigureAwait(false);
             }
 
             // The end of a long answer may still be on its way.
             await stream.Transport.Output.CompleteAsync().ConfigureAwait(false);
             var limit = last?.Failure is null ? TransferTimeout : HelloTimeout;
-            await WithinAsync(stream, limit, messages.WaitForEndAsync(MaxHelloBytes + service.MaxRequestBytes, stream.ConnectionClosed)).ConfigureAwait(false);
+            await WithinAsync(stream, messages, limit, messages.WaitForEndAsync(MaxHelloBytes + service.MaxRequestBytes, stream.ConnectionClosed)).ConfigureAwait(false);
         }
         catch (Exception error) when (error is IOException or OperationCanceledException)
         {
@@ -76,7 +77,10 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
         RpcCall<TResponse>? call = null;
         try
         {
-            var hello = await WithinAsync(stream, HelloTimeout, messages.ReadAsync<Hello>(MaxHelloBytes, gone)).ConfigureAwait(false) ?? new Hello();
+            // On a full link, a hello waits behind the other streams of its connection.
+            var limit = host.Connections.IsTrusted(peer) ? TransferTimeout : HelloTimeout;
+            var hello = await WithinAsync(stream, messages: null, limit, messages.ReadAsync<Hello>(MaxHelloBytes, gone)).ConfigureAwait(false)
+                ?? new Hello();
             host.RequireRight(service.Callers, peer, hello); // First, so that callers without rights cannot use up the rate of the others.
             if (!_rate.TryTake())
                 throw new RpcException(FailureKind.Busy, "Too many requests. Retry later.");
@@ -84,10 +88,10 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
             if (!service.Callers.Everyone)
                 _unauthenticated.Remove(stream);
 
-            var length = await WithinAsync(stream, HelloTimeout, messages.ReadLengthAsync(service.MaxRequestBytes, gone)).ConfigureAwait(false)
+            var length = await WithinAsync(stream, messages, limit, messages.ReadLengthAsync(service.MaxRequestBytes, gone)).ConfigureAwait(false)
                 ?? throw new InvalidDataException("The stream ended before the request.");
             using var share = Hold(length);
-            var request = await WithinAsync(stream, TransferTimeout, messages.ReadBodyAsync<TRequest>(length, gone)).ConfigureAwait(false);
+            var request = await WithinAsync(stream, messages, TransferTimeout, messages.ReadBodyAsync<TRequest>(length, gone)).ConfigureAwait(false);
 
             // The caller may have been removed from the group while it sent the request.
             if (service.Callers.Members)
@@ -105,7 +109,7 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
         async ValueTask SendPartAsync(TResponse response)
         {
             using var share = Hold(response.CalculateSize());
-            await SendAsync(stream, response).ConfigureAwait(false);
+            await SendAsync(stream, messages, response).ConfigureAwait(false);
         }
     }
 
@@ -130,11 +134,12 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
     private IDisposable Hold(long bytes) =>
         _budget.TryTake(bytes) ?? throw new RpcException(FailureKind.Busy, "The silo holds too many bytes of requests and answers at this moment. Retry later.");
 
-    private async ValueTask SendAsync(ConnectionContext stream, TResponse response)
+    private async ValueTask SendAsync(ConnectionContext stream, MessageStream messages, TResponse response)
     {
         try
         {
-            await WithinAsync(stream, TransferTimeout, stream.Transport.Output.WriteAsync(MessageStream.Frame(response), stream.ConnectionClosed)).ConfigureAwait(false);
+            var sending = messages.WriteAsync(MessageStream.Frame(response), stream.ConnectionClosed);
+            await WithinAsync(stream, messages, TransferTimeout, sending).ConfigureAwait(false);
         }
         catch (IOException error)
         {
@@ -142,10 +147,21 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
         }
     }
 
-    /// <summary>Waits for a transfer, with a time limit. After the limit, the stream is reset, which ends the transfer.</summary>
-    private async ValueTask<T> WithinAsync<T>(ConnectionContext stream, TimeSpan limit, ValueTask<T> transfer)
+    /// <summary>
+    /// Waits for a transfer, with a time limit. After the limit, the stream is reset, which ends the transfer. The limit starts
+    /// again whenever <paramref name="messages"/> makes progress.
+    /// </summary>
+    private async ValueTask<T> WithinAsync<T>(ConnectionContext stream, MessageStream? messages, TimeSpan limit, ValueTask<T> transfer)
     {
         using var timer = host.Time.CreateTimer(static stream => ((ConnectionContext)stream!).Abort(), stream, limit, Timeout.InfiniteTimeSpan);
-        return await transfer.ConfigureAwait(false);
+        messages?.Progressed = () => timer.Change(limit, Timeout.InfiniteTimeSpan);
+        try
+        {
+            return await transfer.ConfigureAwait(false);
+        }
+        finally
+        {
+            messages?.Progressed = null;
+        }
     }
 }

@@ -46,6 +46,9 @@ internal sealed class RpcExchange<TResponse>(string self, string peer, Connectio
     /// <summary>False while it is certain that the silo has not received the request.</summary>
     public bool MayBeReceived { get; private set; }
 
+    /// <inheritdoc cref="MessageStream.Progressed"/>
+    public Action? Progressed { set => _messages.Progressed = value; }
+
     /// <summary>Sends a request, and then uses its stream for something else.</summary>
     /// <param name="secret">The secret of the silo's service; null for none.</param>
     /// <param name="hello">The cluster and the group of the request.</param>
@@ -116,7 +119,7 @@ internal sealed class RpcExchange<TResponse>(string self, string peer, Connectio
 
     private async Task SendAsync(byte[] frame, CancellationToken cancellationToken)
     {
-        await stream.Transport.Output.WriteAsync(frame, cancellationToken).ConfigureAwait(false);
+        await _messages.WriteAsync(frame, cancellationToken).ConfigureAwait(false);
         if (!_staysOpen)
             await stream.Transport.Output.CompleteAsync().ConfigureAwait(false);
     }

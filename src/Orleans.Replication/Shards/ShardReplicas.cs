@@ -71,10 +71,13 @@ internal sealed partial class ShardReplicas(
     /// <exception cref="ReplicationUnavailableException">This silo is starting.</exception>
     public AccessClient Access => _access ?? throw new ReplicationUnavailableException("This silo is starting, and cannot use shards yet. Nothing was written.");
 
+    /// <summary>The writes that this silo sends to other silos, by shard; null while it starts.</summary>
+    public IReadOnlyDictionary<string, RemoteWrites>? RemoteWrites => _access?.Writes;
+
     /// <summary>Starts to follow the maps. Waits until the shards are founded, and the replicas of this silo are up to date, but not longer than <see cref="RaftReplicationOptions.CatchUpTimeout"/>.</summary>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        var access = new RaftAccessOptions { RequestTimeout = 2 * options.Value.ProposalTimeout };
+        var access = new RaftAccessOptions { RequestTimeout = 2 * options.Value.ProposalTimeout, SilenceTimeout = options.Value.MaxElectionTimeout };
         _access = new AccessClient(access, options.Value.ClusterId ?? cluster.Value.ClusterId, transport, time, loggers);
         _running = Task.WhenAll(RunAsync(), balancer.RunAsync(_stopping.Token));
 

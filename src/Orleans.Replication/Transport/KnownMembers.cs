@@ -20,6 +20,13 @@ internal sealed class KnownMembers
     /// <summary>The time of the last answer with members, in the caller's clock; null when the caller should request them.</summary>
     public long? ToldAt { get; set; }
 
+    /// <summary>True if a silo is known beside these two.</summary>
+    public bool HasOtherThan(string one, string other)
+    {
+        lock (_lock)
+            return _seeds.Keys.Concat(_learned.Keys).Any(peer => peer != one && peer != other);
+    }
+
     /// <summary>The silos with all their addresses, in the order to ask them.</summary>
     public IReadOnlyList<(string Peer, IReadOnlyList<string> Addresses)> InOrder()
     {

@@ -48,15 +48,13 @@ internal sealed class Libp2pTransport : ISiloTransport
     public PeerAllowList Relayed { get; } = new();
 
     /// <summary>Creates the transport of a client.</summary>
-    /// <param name="connectTimeout">Maximum time for each step of connecting to a silo.</param>
-    /// <param name="silenceTimeout">Maximum time without data from a connected silo; null for the default.</param>
+    /// <param name="connectTimeout">How long the client waits for a connection.</param>
+    /// <param name="silenceTimeout">The silence after which the client turns to another silo.</param>
     /// <param name="maxMessageBytes">The largest message that must be buffered whole.</param>
     /// <param name="loggers">Creates the loggers.</param>
-    public static Libp2pTransport CreateClient(TimeSpan connectTimeout, TimeSpan? silenceTimeout, int maxMessageBytes, ILoggerFactory loggers)
+    public static Libp2pTransport CreateClient(TimeSpan connectTimeout, TimeSpan silenceTimeout, int maxMessageBytes, ILoggerFactory loggers)
     {
-        var settings = new Libp2pOptions { IdentifyOnConnect = false, DialTimeout = connectTimeout, HandshakeTimeout = connectTimeout };
-        if (silenceTimeout is { } timeout)
-            settings.Yamux.DetectLossWithin(timeout);
+        var settings = HostSettings.CreateForClient(connectTimeout, silenceTimeout);
         settings.BufferMessages(maxMessageBytes);
         return new Libp2pTransport(new Libp2pHost(settings, loggers));
     }
@@ -67,6 +65,13 @@ internal sealed class Libp2pTransport : ISiloTransport
         await _host.Value.StartAsync(cancellationToken).ConfigureAwait(false);
         _host.Value.AddressBook.Set(Libp2p.PeerId.Parse(peerId), addresses.Select(address => Multiaddr.Parse(address)));
     }
+
+    /// <inheritdoc cref="Libp2pHost.SilenceOf"/>
+    public TimeSpan SilenceOf(string peerId) => _host.Value.SilenceOf(Libp2p.PeerId.Parse(peerId));
+
+    /// <inheritdoc cref="HostSettings.FollowElectionTimeout"/>
+    public void FollowElectionTimeout(TimeSpan maxElectionTimeout) =>
+        _host.Value.ChangeTimeouts(settings => settings.FollowElectionTimeout(maxElectionTimeout));
 
     /// <inheritdoc/>
     public void Serve(string protocol, Func<string, bool> allowPeer, Func<string, ConnectionContext, Task> serve)

@@ -32,7 +32,11 @@ internal sealed class SiloNetwork(
     /// <summary>The protocol of commands and questions on their way to the leader.</summary>
     public const string GroupProtocol = "/orleans-replication/group/1.0.0";
 
+    /// <summary>How often the groups' settings are read. Far below <see cref="HostSettings.MaxSilence"/>.</summary>
+    private static readonly TimeSpan FollowInterval = TimeSpan.FromSeconds(2);
+
     private RpcHost? _rpc;
+    private ITimer? _following;
 
     /// <summary>Starts the transport, and finds the founders of the cluster. Does not wait for peers otherwise. Call <see cref="DisposeAsync"/> afterwards, also after a failure.</summary>
     /// <exception cref="ReplicationConfigurationException">The identity, an address or the list of peers is invalid.</exception>
@@ -51,6 +55,8 @@ internal sealed class SiloNetwork(
         transport.Serve(RaftProtocol, silos.MayConnect, raft.ServeAsync);
         transport.Serve(GroupProtocol, silos.MayConnect, group.ServeAsync);
         await transport.StartAsync(_rpc.Connections.AllowPeer, cancellationToken).ConfigureAwait(false);
+        if (transport is Libp2pTransport libp2p)
+            _following = time.CreateTimer(_ => FollowGroups(libp2p), null, FollowInterval, FollowInterval);
         if (searches)
         {
             peers = ClusterPeers.Parse(await discovery.FindFoundersAsync(cancellationToken).ConfigureAwait(false));
@@ -70,10 +76,26 @@ internal sealed class SiloNetwork(
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
+        if (_following is not null)
+            await _following.DisposeAsync().ConfigureAwait(false);
         await joining.DisposeAsync().ConfigureAwait(false);
         await discovery.DisposeAsync().ConfigureAwait(false);
         await transport.DisposeAsync().ConfigureAwait(false);
         _rpc?.Dispose();
+    }
+
+    /// <summary>Adapts the time limits of connections to the group with the longest election timeout.</summary>
+    private void FollowGroups(Libp2pTransport libp2p)
+    {
+        try
+        {
+            var timeouts = replication.Groups.Select(group => group.Replica?.Options.MaxElectionTimeout ?? TimeSpan.Zero);
+            libp2p.FollowElectionTimeout(timeouts.Append(options.Value.MaxElectionTimeout).Max());
+        }
+        catch (ReplicationUnavailableException)
+        {
+            // The groups are not open yet.
+        }
     }
 
     private void RequireMembership(string self, ClusterPeers peers)

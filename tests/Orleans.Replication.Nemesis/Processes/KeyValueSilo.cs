@@ -10,7 +10,6 @@ internal sealed class KeyValueSilo : IAsyncDisposable
 
     private readonly string[] _arguments;
     private readonly string _logFile;
-    private readonly IReadOnlyDictionary<string, string>? _environment;
     private readonly NetworkHost? _host;
     private ChildProcess? _process;
 
@@ -36,7 +35,7 @@ internal sealed class KeyValueSilo : IAsyncDisposable
         Client = new KeyValueClient(httpPort, host?.Namespace);
         _arguments = arguments;
         _logFile = logFile;
-        _environment = environment;
+        Variables = environment;
         _host = host;
     }
 
@@ -51,6 +50,9 @@ internal sealed class KeyValueSilo : IAsyncDisposable
 
     /// <summary>The program that its next start runs: this build's, unless a test says otherwise.</summary>
     public string Program { get; set; } = CurrentBuild;
+
+    /// <summary>The environment variables that its next start adds.</summary>
+    public IReadOnlyDictionary<string, string>? Variables { get; set; }
 
     public KeyValueClient Client { get; }
 
@@ -69,8 +71,8 @@ internal sealed class KeyValueSilo : IAsyncDisposable
 
         // The program "ip" becomes the silo and keeps its process id, so signals reach the silo.
         _process = _host is null
-            ? ChildProcess.Start("dotnet", [Program, .. _arguments], _logFile, _environment)
-            : ChildProcess.Start("ip", ["netns", "exec", _host.Namespace, .. _host.Launcher, "dotnet", Program, .. _arguments], _logFile, _environment);
+            ? ChildProcess.Start("dotnet", [Program, .. _arguments], _logFile, Variables)
+            : ChildProcess.Start("ip", ["netns", "exec", _host.Namespace, .. _host.Launcher, "dotnet", Program, .. _arguments], _logFile, Variables);
     }
 
     /// <summary>Ends its process in good order, and waits until it is gone.</summary>

@@ -53,6 +53,9 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
     /// <summary>True keeps the default election timeouts. That is enough for three silos.</summary>
     public bool HasDefaultTimeouts { get; init; }
 
+    /// <summary>Further arguments of each silo. They replace earlier ones with the same name.</summary>
+    public string[] Arguments { get; init; } = [];
+
     /// <summary>Set at the end of a successful drill. Otherwise, the data and the logs are kept.</summary>
     public bool IsDone { get; set; }
 
@@ -228,6 +231,7 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
                 "--Orleans:Replication:DeadVoterGracePeriod", $"{GracePeriod}",
                 $"--Orleans:Replication:Shards:{Set}:Count", $"{count}",
                 $"--Orleans:Replication:Shards:{Set}:Replicas", $"{Replicas}",
+                .. Arguments,
             ],
             ports[2],
             Path.Combine(_folder.FullName, $"{name}.log"),

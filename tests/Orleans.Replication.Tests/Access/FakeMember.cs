@@ -17,6 +17,9 @@ internal sealed class FakeMember : IAsyncDisposable
     /// <summary>How many requests it has taken.</summary>
     public int Taken => Volatile.Read(ref _taken);
 
+    /// <summary>Its answer to a request for a session; 0 for none, as before cluster version 3.</summary>
+    public ulong Session { get; set; }
+
     /// <summary>Where it is.</summary>
     public string Address => _host.ListenAddresses[0].WithPeerId(_host.PeerId).ToString();
 
@@ -32,8 +35,14 @@ internal sealed class FakeMember : IAsyncDisposable
                 var requests = new MessageStream(stream);
                 await requests.ReadAsync<Hello>(AccessResponse.MaxBytes, cancellationToken);
                 var request = await requests.ReadAsync<AccessRequest>(AccessResponse.MaxBytes, cancellationToken);
+                if (request!.OpenSession)
+                {
+                    await SendAsync(stream, new AccessResponse { Session = fake.Session }, cancellationToken);
+                    return;
+                }
+
                 Interlocked.Increment(ref fake._taken);
-                await answer(request!, stream, cancellationToken);
+                await answer(request, stream, cancellationToken);
             });
         }
 
@@ -52,13 +61,16 @@ internal sealed class FakeMember : IAsyncDisposable
     public static Task<FakeMember> HangingAsync() => StartAsync((_, _, cancellationToken) => Task.Delay(Timeout.InfiniteTimeSpan, cancellationToken));
 
     /// <summary>It answers with one failure.</summary>
-    public static Task<FakeMember> RefusingAsync(FailureKind kind) => StartAsync(async (_, stream, cancellationToken) =>
+    public static Task<FakeMember> RefusingAsync(FailureKind kind) => StartAsync((_, stream, cancellationToken) =>
+        SendAsync(stream, new AccessResponse { Failure = new Failure { Kind = kind, Message = $"{kind}, it says." } }, cancellationToken));
+
+    /// <summary>Sends the only response to a request.</summary>
+    public static async Task SendAsync(Libp2pStream stream, AccessResponse response, CancellationToken cancellationToken)
     {
-        var response = new AccessResponse { Failure = new Failure { Kind = kind, Message = $"{kind}, it says." } };
         await stream.Output.WriteAsync(MessageStream.Frame(response), cancellationToken);
         await stream.CloseWriteAsync(cancellationToken);
         await new MessageStream(stream).WaitForEndAsync(AccessResponse.MaxBytes, cancellationToken);
-    });
+    }
 
     /// <inheritdoc/>
     public ValueTask DisposeAsync() => _host.DisposeAsync();

@@ -1,8 +1,11 @@
+using Google.Protobuf;
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Access.Wire;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Libp2p.Tests.Support;
 using Orleans.Replication.Rpc;
 using Orleans.Replication.Tests.Grains;
+using Orleans.Replication.Tests.Groups;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Access;
@@ -74,7 +77,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
     }
 
     [Fact]
-    public async Task A_write_whose_answer_is_lost_is_not_repeated_and_its_outcome_is_unknown()
+    public async Task Without_a_session_a_write_whose_answer_is_lost_is_not_repeated_and_its_outcome_is_unknown()
     {
         await using var losing = await FakeMember.LosingAsync();
         var state = await StateAsync(losing);
@@ -118,23 +121,73 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
     }
 
     [Fact]
-    public async Task Calls_to_a_silo_that_disappears_fail_long_before_their_timeout()
+    public async Task A_write_whose_silo_falls_silent_is_made_once_by_another_silo()
     {
-        await using var vanishing = await FakeMember.HangingAsync();
-        var address = Multiaddr.Parse(vanishing.Address);
-        await using var link = FaultProxy.Start(address.WithoutPeerId()!);
-        var services = await cluster.ConnectAsync(options =>
+        await using var link = Link();
+        var state = await StateBehindAsync(link);
+        link.Back.Fault = LinkFault.Hold;
+        Assert.Equal(2, await state.ApplyAsync(new Add(1), Cancelled).AsTask().WaitAsync(TimeSpan.FromSeconds(15), Cancelled));
+        Assert.Equal(2, (await state.ReadAsync(cancellationToken: Cancelled)).Total);
+    }
+
+    [Fact]
+    public async Task A_write_whose_connection_is_lost_after_the_commit_returns_its_first_result()
+    {
+        await using var link = Link();
+        var state = await StateBehindAsync(link, silence: TimeSpan.FromMinutes(1));
+        var direct = (await cluster.ConnectAsync(1)).GetState(_a);
+        link.Back.Fault = LinkFault.Drop;
+        var write = state.ApplyAsync(new Add(1), Cancelled).AsTask();
+        await Silos.Wait.UntilAsync("the write is committed", async () => (await direct.ReadAsync(cancellationToken: Cancelled)).Total == 2);
+        Assert.Equal(12, await direct.ApplyAsync(new Add(10), Cancelled));
+        link.Cut();
+        link.Back.Fault = LinkFault.None;
+        Assert.Equal(2, await write);
+        Assert.Equal(12, (await direct.ReadAsync(cancellationToken: Cancelled)).Total);
+    }
+
+    [Fact]
+    public async Task A_transfer_that_takes_longer_than_the_request_timeout_succeeds()
+    {
+        await using var slow = await FakeMember.StartAsync(async (_, stream, cancellationToken) =>
         {
-            options.Seeds = [link.Address.WithPeerId(address.PeerId!.Value).ToString()];
-            options.RequestTimeout = TimeSpan.FromMinutes(5);
-            options.SilenceTimeout = TimeSpan.FromMilliseconds(500);
+            var response = new AccessResponse { Propose = new ProposeReply { Payload = ByteString.CopyFrom(new byte[8_000]) } };
+            foreach (var part in MessageStream.Frame(response).Chunk(100))
+            {
+                await stream.Output.WriteAsync(part, cancellationToken);
+                await Task.Delay(60, cancellationToken);
+            }
         });
-        var write = services.GetRequiredService<IReplicationGroup>().GetState(_a).ApplyAsync(new Add(1), Cancelled).AsTask();
-        await Eventually.TrueAsync(() => vanishing.Taken > 0, "the silo has received the write");
+        await using var client = GroupDoor.Connect(TimeSpan.FromSeconds(4), slow.Address);
+        Assert.Equal(8_000, (await client.ProposeAsync("default", new ProposeRequest(), Cancelled)).Propose.Payload.Length);
+    }
 
-        (link.Forth.Fault, link.Back.Fault) = (LinkFault.Hold, LinkFault.Hold);
-
-        await Assert.ThrowsAsync<ReplicationOutcomeUnknownException>(() => write.WaitAsync(TimeSpan.FromSeconds(30), Cancelled));
+    [Theory]
+    [InlineData(false, (int)FailureKind.SessionEnded, null)]
+    [InlineData(false, (int)FailureKind.Repeatable, null)]
+    [InlineData(true, (int)FailureKind.Unavailable, null)]
+    [InlineData(true, (int)FailureKind.SessionEnded, typeof(ReplicationOutcomeUnknownException))]
+    [InlineData(true, (int)FailureKind.DiskFull, typeof(ReplicationOutcomeUnknownException))]
+    [InlineData(true, (int)FailureKind.Rejected, typeof(OperationRejectedException))]
+    public async Task A_write_in_doubt_keeps_its_number_and_is_never_reported_as_not_written(bool isLostFirst, int kind, Type? expected)
+    {
+        var numbers = new List<ulong>();
+        await using var fake = await FakeMember.StartAsync(async (request, stream, cancellationToken) =>
+        {
+            numbers.Add(request.Propose.Number.Sequence);
+            var turn = numbers.Count - (isLostFirst ? 1 : 0);
+            if (turn == 0)
+                stream.Reset();
+            else if (turn == 1)
+                await FakeMember.SendAsync(stream, new() { Failure = new() { Kind = (FailureKind)kind } }, cancellationToken);
+            else
+                await FakeMember.SendAsync(stream, new() { Propose = new() }, cancellationToken);
+        });
+        fake.Session = 7;
+        await using var client = GroupDoor.Connect(null, fake.Address);
+        var error = await Xunit.Record.ExceptionAsync(async () => await client.ProposeAsync("default", new ProposeRequest(), Cancelled));
+        Assert.Equal(expected, error?.GetType());
+        Assert.Equal(!isLostFirst && kind == (int)FailureKind.SessionEnded ? 2 : 1, numbers.Distinct().Count());
     }
 
     [Theory]
@@ -191,6 +244,22 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
             await foreach (var _ in state.WatchAsync(0, Cancelled))
                 continue;
         });
+    }
+
+    private FaultProxy Link() => FaultProxy.Start(Multiaddr.Parse(cluster.Silos.Peer(0)).WithoutPeerId()!);
+
+    /// <summary>The state of a client that has made one write through a link to the first silo.</summary>
+    private async Task<IReplicatedState<Basket>> StateBehindAsync(FaultProxy link, TimeSpan? silence = null)
+    {
+        var services = await cluster.ConnectAsync(options =>
+        {
+            options.Seeds = [link.Address.WithPeerId(Multiaddr.Parse(cluster.Silos.Peer(0)).PeerId!.Value).ToString()];
+            options.RequestTimeout = TimeSpan.FromMinutes(5);
+            options.SilenceTimeout = silence ?? TimeSpan.FromMilliseconds(500);
+        });
+        var state = services.GetRequiredService<IReplicationGroup>().GetState(_a);
+        Assert.Equal(1, await state.ApplyAsync(new Add(1), Cancelled));
+        return state;
     }
 
     private async Task<IReplicatedState<Basket>> StateAsync(FakeMember fake, bool withSilo = false, TimeSpan? timeout = null)

@@ -45,6 +45,13 @@ public sealed class HealthCheckTests
     }
 
     [Fact]
+    public async Task A_replica_that_is_being_replaced_is_live_but_not_ready()
+    {
+        var status = Status(RaftRole.Stopped, null) with { Fault = "Its state differs from a majority.", IsRecovering = true };
+        Assert.Equal((HealthStatus.Healthy, HealthStatus.Unhealthy), await CheckAsync(new StatusManager(() => [status])));
+    }
+
+    [Fact]
     public async Task A_silo_that_has_not_started_is_live_but_not_ready() =>
         Assert.Equal((HealthStatus.Healthy, HealthStatus.Unhealthy), await CheckAsync(new StatusManager(() => throw new ReplicationUnavailableException("not started"))));
 
@@ -74,6 +81,7 @@ public sealed class HealthCheckTests
     [InlineData("equal")]
     [InlineData("clocks")]
     [InlineData("shards")]
+    [InlineData("progress")]
     public async Task A_silo_or_client_without_a_replica_is_healthy(string tag) => Assert.Equal(HealthStatus.Healthy, await CheckAsync(null, tag));
 
     private static RaftGroupStatus Status(RaftRole role, string? leader) => new()

@@ -61,12 +61,12 @@ public sealed class RaftReplicationOptionsTests
             ("Orleans:Replication:Limits:MaxPendingHandshakesPerAddress", "3"),
             ("Orleans:Replication:KeepAliveInterval", "00:00:01"),
             ("Orleans:Replication:KeepAliveTimeout", "00:00:02"),
-            ("Orleans:Replication:MaxElectionTimeout", "00:00:03"));
+            ("Orleans:Replication:MaxElectionTimeout", "00:00:15"));
         Validate(host);
         var settings = HostSettings.Create(Options(host));
         Assert.Equal((1000, 3), (settings.Limits.MaxConnections, settings.Limits.MaxPendingHandshakesPerAddress));
         Assert.Equal((TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(2)), (settings.Yamux.KeepAliveInterval, settings.Yamux.KeepAliveTimeout));
-        Assert.Equal(TimeSpan.FromSeconds(3), settings.KeptPeerTimeout);
+        Assert.Equal(TimeSpan.FromMinutes(1), settings.KeptPeerTimeout);
     }
 
     [Theory]
@@ -89,6 +89,7 @@ public sealed class RaftReplicationOptionsTests
     public void Invalid_connection_limits_are_refused()
     {
         Refused("RaftReplicationOptions.KeepAliveInterval is 00:00:00. Write 00:00:00.1000000 or more.", options => options.KeepAliveInterval = TimeSpan.Zero);
+        Refused("RaftReplicationOptions.DiskStallTimeout is 00:00:00. Write 1 second to 1 day.", options => options.DiskStallTimeout = TimeSpan.Zero);
         Refused("RaftReplicationOptions.KeepAliveTimeout is 00:00:00. Write 00:00:00.1000000 or more.", options => options.KeepAliveTimeout = TimeSpan.Zero);
         Refused("RaftReplicationOptions.Limits: Libp2pLimits.MaxConnections is 0, but must be 1 or more.", options => options.Limits.MaxConnections = 0);
         Refused("RaftReplicationOptions.Limits: Libp2pLimits.MaxConnectionsPerAddress is 0, but must be 1 or more.", options => options.Limits.MaxConnectionsPerAddress = 0);

@@ -6,6 +6,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Transport;
 
 namespace Orleans.Replication.Clustering.Connections;
 
@@ -18,7 +19,6 @@ namespace Orleans.Replication.Clustering.Connections;
 internal sealed partial class ClusterHandshake(IOptions<ClusterOptions> cluster, Func<IGroupClient> group, TimeProvider time, ILogger<ClusterHandshake> logger)
 {
     private const int HashBytes = 16;
-    private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
     private static readonly byte[] Magic = "ORLC"u8.ToArray();
 
     private string? _lastRefused;
@@ -38,7 +38,7 @@ internal sealed partial class ClusterHandshake(IOptions<ClusterOptions> cluster,
 
     private async Task GreetAsync(ConnectionContext connection)
     {
-        using var deadline = new CancellationTokenSource(Timeout, time);
+        using var deadline = new CancellationTokenSource(HostSettings.MaxSilence, time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, connection.ConnectionClosed);
         var own = Describe() ?? throw new ConnectionAbortedException("This silo does not know yet which cluster it belongs to.");
         await connection.Transport.Output.WriteAsync(own, either.Token).ConfigureAwait(false);

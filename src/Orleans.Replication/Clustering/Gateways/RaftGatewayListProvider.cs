@@ -73,7 +73,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
     public async Task<IList<Uri>> GetGatewaysAsync(CancellationToken cancellationToken = default)
     {
         var failures = new ConcurrentQueue<string>();
-        var transport = Libp2pTransport.CreateClient(_options.RequestTimeout, silenceTimeout: null, maxMessageBytes: 0, _loggers);
+        var transport = Libp2pTransport.CreateClient(_options.RequestTimeout, _options.RequestTimeout, maxMessageBytes: 0, _loggers);
         await using (transport.ConfigureAwait(false))
         {
             if (await AskAsync(transport, failures, cancellationToken).ConfigureAwait(false) is { } list)
