@@ -281,6 +281,9 @@ internal sealed partial class SiloDiscovery(
     {
         using var content = new MemoryStream();
         founders.WriteDelimitedTo(content);
+
+        // Only the libp2p transport has created the data folder by now.
+        Directory.CreateDirectory(Path.GetDirectoryName(Path.GetFullPath(file))!);
         DurableFile.Write(file, content.ToArray());
     }
 
