@@ -91,7 +91,16 @@ public sealed class LogDamageTests
         var folder = Directory.CreateTempSubdirectory("raft-log-damaged-").FullName;
         for (var i = 0; i < files.Count; i++)
             await File.WriteAllBytesAsync(Path.Combine(folder, $"{i + 1:D10}"), files[i]);
-        await using var log = await TestLog.OpenAsync(folder);
-        return (string.Join(", ", log.Terms()), string.Concat("ab".Where(id => log.State.IsVotedFor(MemberIds.Of($"{id}")))));
+        try
+        {
+            await using var log = await TestLog.OpenAsync(folder);
+            return (string.Join(", ", log.Terms()), string.Concat("ab".Where(id => log.State.IsVotedFor(MemberIds.Of($"{id}")))));
+        }
+        finally
+        {
+            // A log deletes its folder when it is disposed, but a damaged log does not open.
+            if (Directory.Exists(folder))
+                Directory.Delete(folder, recursive: true);
+        }
     }
 }
