@@ -1,0 +1,40 @@
+namespace Orleans.Replication.Raft.Tests.Architecture;
+
+/// <summary>Holds the layers of the Raft package (docs/architecture.md). An exception that is no longer needed fails too.</summary>
+public sealed class RaftLayerTests
+{
+    private static readonly PackageLayers Layers = new(
+        typeof(RaftNode).Assembly,
+        "Messages", "Model", "Time", "Diagnostics", "Rules", "Storage", "Log", "Wire", "StateMachine", "Snapshots", "Engine",
+        "Membership", "Reads", "Proposals", "Versions", "Upkeep", "Format1", "Backups", "Migration", "Adapter", "Replica", "Serving",
+        PackageLayers.Root, "Consensus", "Compatibility");
+
+    [Fact]
+    public void Each_folder_is_a_layer() => AssertOnly(Layers.FoldersWithoutLayer());
+
+    [Fact]
+    public void Code_uses_no_higher_layer() => AssertOnly(
+        Layers.UpwardReferences(),
+        "RaftGroup -> MemberVersions"); // A method of the first release. It is a part of RaftGroup, in the folder Compatibility.
+
+    [Fact]
+    public void Using_lines_name_no_higher_layer() => AssertOnly(Layers.UpwardUsings());
+
+    [Fact]
+    public void Internal_types_have_the_namespace_of_their_folder() => AssertOnly(
+        Layers.FilesInWrongNamespace(),
+        "Storage/DiskFlush.cs"); // The Libp2p package compiles this file too.
+
+    [Fact]
+    public void Only_the_adapter_and_the_log_use_the_consensus_of_DotNext() => AssertOnly(
+        Layers.UsersOf("DotNext.Net", outside: "Adapter").Union(Layers.UsersOf("DotNext.IO", outside: "Adapter")),
+        // DotNext reads and writes the log through its own interfaces, which these types implement.
+        "GroupLog", "PersistentState", "ReceivedEntry", "NoEntries", "InstalledSnapshot");
+
+    private static void AssertOnly(IEnumerable<string> found, params string[] exceptions)
+    {
+        var violations = found.ToList();
+        Assert.True(!violations.Except(exceptions).Any(), $"Not allowed:\n{string.Join('\n', violations.Except(exceptions))}");
+        Assert.Empty(exceptions.Except(violations));
+    }
+}
