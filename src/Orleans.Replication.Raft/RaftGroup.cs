@@ -2,6 +2,7 @@ using System.ComponentModel;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Adapter;
 using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Membership;
 using Orleans.Replication.Raft.Messages;
@@ -45,6 +46,9 @@ public sealed partial class RaftGroup
         _stopping = _stopped.Token;
         _tables = options.Tables.ToDictionary(table => table.Name, table => StateKeys.Table(table.Name));
     }
+
+    /// <summary>The background loops that all groups of the node depend on.</summary>
+    internal Loops? NodeLoops { get; init; }
 
     /// <summary>Raised when this replica learns of a new leader, when it loses the leader, and when the leader is ready to serve. Handlers must not block.</summary>
     public event Action<RaftGroup>? LeaderChanged;
@@ -112,6 +116,7 @@ public sealed partial class RaftGroup
             Quarantine = replica?.QuarantineReason,
             Divergence = replica?.Divergence,
             Clock = replica?.Clocks.Alarm,
+            FailedTasks = Loops.Join(replica?.Health.Loops.Problem, NodeLoops?.Problem),
             Incarnation = replica?.Incarnation,
             ClusterVersion = replica?.Versions.Table.Current ?? 0,
             DiskAlarm = replica?.DiskAlarm ?? _diskFault,

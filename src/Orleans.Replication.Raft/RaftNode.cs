@@ -1,6 +1,7 @@
 using System.Collections.Frozen;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Adapter;
+using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Replica;
@@ -25,6 +26,7 @@ public sealed class RaftNode : IAsyncDisposable
     private readonly LogHolder _logs;
     private readonly PeerConnections _connections;
     private readonly SharedHeartbeats _heartbeats;
+    private readonly Loops _loops;
     private readonly ILoggerFactory _loggers;
     private readonly TimeProvider _time;
 
@@ -59,8 +61,9 @@ public sealed class RaftNode : IAsyncDisposable
         _logs = new LogHolder(options.DataDirectory, hosted.Select(group => group.LogSegmentBytes).DefaultIfEmpty().Max());
         _connections = new PeerConnections(options, _time);
         _heartbeats = new SharedHeartbeats(_connections, () => Groups.Count, _time);
-        _groups = hosted.ToFrozenDictionary(group => group.Name, Create);
         _logger = loggerFactory.CreateLogger<RaftNode>();
+        _loops = new Loops("this member", _logger, _time);
+        _groups = hosted.ToFrozenDictionary(group => group.Name, Create);
         var channels = new ChannelServer(options.ClusterId, FindReplica, IsMember, new RefusalLog(_logger), _time);
         _raftServer = new ConnectionServer(options.RaftListener, options.IdentifyPeer, channels.ServeAsync, _logger, MaxConnections);
         _groupServer = new ConnectionServer(options.GroupListener, options.IdentifyPeer, channels.ServeAsync, _logger, MaxConnections);
@@ -89,8 +92,8 @@ public sealed class RaftNode : IAsyncDisposable
             GroupFolder.DeleteRemoved(_options.DataDirectory);
             foreach (var group in _groups.Values)
                 await group.StartAsync(cancellationToken).ConfigureAwait(false);
-            _raftServer.Start();
-            _groupServer.Start();
+            _raftServer.Start(_loops, "accepting Raft connections");
+            _groupServer.Start(_loops, "accepting group connections");
             _started = true;
         }
         finally
@@ -227,7 +230,8 @@ public sealed class RaftNode : IAsyncDisposable
             throw new InvalidOperationException("Groups can be added and removed only while the node runs.");
     }
 
-    private RaftGroup Create(RaftGroupOptions group) => new(_options, group, _logs, _connections, _heartbeats, _loggers, _time, _stopping.Token);
+    private RaftGroup Create(RaftGroupOptions group) =>
+        new(_options, group, _logs, _connections, _heartbeats, _loggers, _time, _stopping.Token) { NodeLoops = _loops };
 
     private GroupReplica? FindReplica(string group) => _groups.GetValueOrDefault(group)?.Started;
 

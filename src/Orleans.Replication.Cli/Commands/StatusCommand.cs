@@ -31,6 +31,7 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                     WaitsFor = Nothing(group.WaitsFor),
                     Divergence = Nothing(group.Divergence),
                     Clock = Nothing(group.Clock),
+                    FailedTasks = Nothing(group.FailedTasks),
                     DiskAlarm = Nothing(group.DiskAlarm),
                     OperationsVersion = Nothing(group.OperationsVersion),
                     DeclaredOperationsVersion = Nothing(group.OperationsVersion),
@@ -58,6 +59,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                     people.Line($"Group '{low.Name}': {low.DiskAlarm}");
                 foreach (var apart in reply.Groups.Where(group => group.Divergence.Length > 0))
                     people.Line($"Group '{apart.Name}': {apart.Divergence}");
+                foreach (var failed in reply.Groups.Select(group => group.FailedTasks).Where(text => text.Length > 0).Distinct())
+                    people.Line(failed);
                 foreach (var wrong in reply.Groups.Where(group => group.Clock.Length > 0))
                     people.Line($"Group '{wrong.Name}': {wrong.Clock}");
                 if (shardsError is not null)

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Wire;
 
@@ -8,15 +9,23 @@ namespace Orleans.Replication.Raft.Engine;
 /// The health of a replica. The first failure of its log, its state or its applier takes the replica out of service permanently (SAFETY 9, S15). It then acknowledges nothing, does
 /// not vote, and refuses requests with the reason. A new replica may replace it (<see cref="RaftGroup"/>).
 /// </summary>
-internal sealed partial class ReplicaHealth(string group, ILogger logger)
+internal sealed partial class ReplicaHealth
 {
+    private readonly string _group;
+    private readonly ILogger _logger;
     private string? _fault;
+
+    public ReplicaHealth(string group, ILogger logger, TimeProvider time) =>
+        (_group, _logger, Loops) = (group, logger, new Loops($"group '{group}'", logger, time, Fail));
 
     /// <summary>Raised once, when the replica goes out of service.</summary>
     public event Action? Failed;
 
     /// <summary>The reason why the replica is out of service; null while it is healthy.</summary>
     public string? Fault => Volatile.Read(ref _fault);
+
+    /// <summary>Runs the background loops of the replica.</summary>
+    public Loops Loops { get; }
 
     /// <summary>The kind of the failure. It decides how the replica can be repaired.</summary>
     public FaultKind Kind { get; private set; }
@@ -31,7 +40,7 @@ internal sealed partial class ReplicaHealth(string group, ILogger logger)
         if (Interlocked.CompareExchange(ref _fault, fault, null) is not null)
             return;
         Kind = kind;
-        LogOutOfService(exception, group, reason, kind);
+        LogOutOfService(exception, _group, reason, kind);
         Failed?.Invoke();
     }
 

@@ -77,6 +77,12 @@ public sealed record RaftGroupStatus
     /// </summary>
     public string? Clock { get; init; }
 
+    /// <summary>
+    /// Describes the background tasks of this replica that have failed. Null if there are none. A task that was started again
+    /// is listed until it has run for a minute.
+    /// </summary>
+    public string? FailedTasks { get; init; }
+
     /// <summary>The reason why this member's files were moved to quarantine. The member does not vote until its peers have restored the data. Null otherwise.</summary>
     public string? Quarantine { get; init; }
 }

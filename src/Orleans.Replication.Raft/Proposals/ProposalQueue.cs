@@ -37,6 +37,7 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     private readonly CancellationTokenSource _stopping = new();
     private readonly ITimer _announcement;
     private volatile ProposalRounds? _rounds;
+    private Loops? _loops;
     private volatile bool _isInFlight;
     private int _isUnannounced;
 
@@ -61,7 +62,11 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     /// <summary>The number and the size of the waiting commands.</summary>
     public QueueSpace Waiting => _space;
 
-    public void Start() => Begin([], poisoned: null);
+    public void Start(Loops loops)
+    {
+        _loops = loops;
+        Begin([], poisoned: null);
+    }
 
     /// <summary>Adds a proposal. Returns false if the queue is full.</summary>
     public bool TryEnqueue(IProposal proposal)
@@ -130,7 +135,7 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     {
         var rounds = new ProposalRounds(_options, _engine, _createEvaluator, _groupTime, this, _common, _waiting.Reader, _time, _metrics) { Stuck = Replace };
         _rounds = rounds;
-        rounds.Start(taken, poisoned, _stopping.Token);
+        rounds.Start(_loops!, taken, poisoned, _stopping.Token);
     }
 
     /// <summary>Called when a command takes too long. Its thread cannot be stopped. So new rounds reject this command, and continue with the others.</summary>

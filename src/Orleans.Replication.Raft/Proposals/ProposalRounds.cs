@@ -49,10 +49,10 @@ internal sealed class ProposalRounds(
     /// <param name="taken">Commands that were taken from the queue by an earlier loop. They run first.</param>
     /// <param name="poisoned">A command that must be rejected; null if there is none.</param>
     /// <param name="cancellationToken">Stops the loop.</param>
-    public void Start(IReadOnlyList<IProposal> taken, IProposal? poisoned, CancellationToken cancellationToken)
+    public void Start(Loops loops, IReadOnlyList<IProposal> taken, IProposal? poisoned, CancellationToken cancellationToken)
     {
         _watchdog = time.CreateTimer(_ => Watch(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
-        _ = RunAsync(taken, poisoned, cancellationToken);
+        _ = loops.RunOnce("running proposals", token => RunAsync(taken, poisoned, token), cancellationToken);
     }
 
     private async Task RunAsync(IReadOnlyList<IProposal> taken, IProposal? poisoned, CancellationToken cancellationToken)

@@ -68,7 +68,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     /// <summary>True while a command waits that has lost a leader already (<see cref="MaxLostLeaders"/>).</summary>
     public bool HasInterruptedCommand => _pending.Any(one => one.Value.LostLeaders > 0);
 
-    public void Start() => _sending = _router.RunAsync(_space, _stopping.Token);
+    public void Start(Loops loops) => _sending = loops.Run("sending proposals", token => _router.RunAsync(_space, token), _stopping.Token);
 
     /// <inheritdoc cref="RaftGroup.ProposeAsync(Command, CancellationToken)"/>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]

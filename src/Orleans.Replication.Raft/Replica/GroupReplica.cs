@@ -29,22 +29,17 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly SnapshotTaker _snapshotTaker;
-    private readonly DiskWatch _diskWatch;
     private readonly ProposalRouter _router;
     private readonly LeaderTenure _tenure;
     private readonly Admission _admission;
     private readonly Roster _roster;
-    private readonly Autopilot _autopilot;
-    private readonly LeaderPreference _preference;
-    private Task _admitting = Task.CompletedTask;
+    private readonly DivergenceWatch _divergence;
+    private readonly (string Name, Func<CancellationToken, Task> Run)[] _loops;
+    private readonly RemovedMembers _removed = new();
+    private Task _running = Task.CompletedTask;
     private int _isGivenUp;
     private volatile bool _isStarted;
-    private Task _asking = Task.CompletedTask;
-    private Task _steering = Task.CompletedTask;
-    private readonly DivergenceWatch _divergence;
-    private Task _comparing = Task.CompletedTask;
     private string? _knownLeader;
-    private LoggedConfiguration? _committed;
 
     private GroupReplica(
         RaftNodeOptions node, RaftGroupOptions options, GroupFolder folder, LogHolder logs, PeerConnections connections, SharedHeartbeats heartbeats, StateStore state, WaitingPeers waiting, ILoggerFactory loggers, TimeProvider time)
@@ -57,7 +52,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         var (own, settings) = (options, new SettingsTable());
         options = own.Follow(settings) with { Tables = ReloadedTable.WrapWhereNeeded(own, logger) };
         Options = options;
-        Health = new ReplicaHealth(options.Name, logger);
+        Health = new ReplicaHealth(options.Name, logger, time);
         State = state;
         Health.Failed += () => EndWatches($"is out of service: {Health.Fault}");
         State.Failed = e => Health.Fail("Its state failed.", e);
@@ -69,33 +64,15 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         var versions = new VersionTable(options);
         var applier = new EntryApplier(options, settings, versions, State);
         (_nodeLog, _records) = logs.Open(folder.Members.LogId);
-        ReplaceDamagedSnapshots(folder, options, _records.Entries, time);
-        if (Snapshots.Current is { } snapshot && snapshot.Index > State.Position.Index)
-        {
-            snapshot.Verify();
-            applier.Install(snapshot.Folder);
-        }
-
+        RecoverState(applier);
         var machine = new ReplicaStateMachine(applier, Snapshots, _snapshotTaker.OnApplied, e => Health.Fail("A committed log entry could not be applied.", e));
         ConfigurationFormat = new ConfigurationFormat(options.Name, node.FormatEndPoint, node.ParseEndPoint);
-        var configurations = new ConfigurationHistory(folder.Bootstrap, AppliedConfiguration.Decode(State.Get(StateKeys.Configuration), ConfigurationFormat));
         var retention = new LogRetention(options, Snapshots, Disk);
-        var log = new GroupLogOptions(_nodeLog, _records, machine, ConfigurationFormat, configurations)
-        {
-            StateIndex = State.Position.Index,
-            FirstTerm = folder.Members.FirstTerm,
-            Flushed = Metrics.Flushed,
-            Begun = folder.IsLogBegun ? null : folder.BeginLog,
-            VoteBegun = folder.Members.VoteBegun ? null : folder.BeginVote,
-            MaxBytesPerRead = options.MaxBatchBytes,
-            Tail = retention.Decide,
-        };
-
         var leaseClock = LeaseClock.Of(time);
         var channels = new GroupChannels(connections, DescribeChannel, () => versions.Current);
         Peers = new GroupPeers(node.Local.Id, options.Voters, channels);
         Engine = new DotNextEngine(
-            options, node.Local.Id, log, machine, ConfigurationFormat, channels, heartbeats, Snapshots, Health, folder.IsAdmitted,
+            options, node.Local.Id, DescribeLog(machine, retention), machine, ConfigurationFormat, channels, heartbeats, Snapshots, Health, folder.IsAdmitted,
             new EngineLogger(loggers.CreateLogger("Orleans.Replication.Raft.Consensus")), time, leaseClock, new VotePromise(options, leaseClock, Path.Combine(folder.Path, "promise")),
             Disk);
         FollowConfiguration();
@@ -119,9 +96,17 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         _divergence = new DivergenceWatch(options, node.Local.Id, Engine, State, Peers, Health, Metrics, logger, checks) { QuarantinesBefore = folder.CountQuarantines(DivergenceWatch.IsReason) };
         LeaderMembership = new LeaderMembership(options, node.Local.Id, Engine, Peers, node.ParseEndPoint);
         Membership = new MembershipRequests(options, node.Local.Id, Engine, Peers, LeaderMembership, time);
-        _autopilot = new Autopilot(node, options, Engine, LeaderMembership, Membership, waiting, logger, checks);
-        _diskWatch = new DiskWatch(options, Disk, State, _snapshotTaker, retention, Engine, logger, checks);
-        _preference = new LeaderPreference(options, node.Local.Id, () => LeaderPriority, Engine, Peers, logger, checks);
+        _loops =
+        [
+            ("roster", _roster.RunAsync),
+            ("settings", Settings.RunAsync),
+            ("epochs", Epochs.RunAsync),
+            ("clocks", Clocks.RunAsync),
+            ("autopilot", new Autopilot(node, options, Engine, LeaderMembership, Membership, waiting, logger, checks).RunAsync),
+            ("leader priority", new LeaderPreference(options, node.Local.Id, () => LeaderPriority, Engine, Peers, logger, checks).RunAsync),
+            ("disk space", new DiskWatch(options, Disk, State, _snapshotTaker, retention, Engine, logger, checks).RunAsync),
+            ("divergence", _divergence.RunAsync),
+        ];
 
         bool IsNew() => wasEmpty && folder.Members.Genesis is not null && !logs.FolderVersion.IsHeldBack(options.NewestVersion);
 
@@ -276,14 +261,12 @@ internal sealed partial class GroupReplica : IAsyncDisposable
 
         ReplicaGauges.Add(this);
         _snapshotTaker.Start();
-        Queue.Start();
-        Proposer.Start();
-        if (!_folder.IsAdmitted)
-            _admitting = AdmitAsync();
-        _asking = _roster.RunAsync(_stopping.Token);
-        _steering = Task.WhenAll(Settings.RunAsync(_stopping.Token), Epochs.RunAsync(_stopping.Token), Clocks.RunAsync(_stopping.Token), _autopilot.RunAsync(_stopping.Token), _preference.RunAsync(_stopping.Token), _diskWatch.RunAsync(_stopping.Token));
-        _comparing = _divergence.RunAsync(_stopping.Token);
-        Upgrading = Versions.RunAsync(_stopping.Token);
+        Queue.Start(Health.Loops);
+        Proposer.Start(Health.Loops);
+        var admitting = _folder.IsAdmitted ? Task.CompletedTask : Health.Loops.Run("admission", AdmitAsync, Stopping);
+        var upkeep = Task.WhenAll(_loops.Select(loop => Health.Loops.Run(loop.Name, loop.Run, Stopping)));
+        Upgrading = Health.Loops.Run("cluster version", Versions.RunAsync, Stopping);
+        _running = Task.WhenAll(admitting, upkeep, Upgrading);
         _isStarted = true;
     }
 
@@ -309,7 +292,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         ReplicaGauges.Remove(this);
         await _stopping.CancelAsync().ConfigureAwait(false);
         EndWatches("is stopped.");
-        await Task.WhenAll(_admitting, _asking, _steering, _comparing, Upgrading).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _running.ConfigureAwait(false);
         Engine.LeadershipChanged -= _router.OnLeadershipChanged;
         Engine.LeadershipChanged -= _tenure.OnLeadershipChanged;
         Engine.LeadershipChanged -= LogLeader;
@@ -345,6 +328,33 @@ internal sealed partial class GroupReplica : IAsyncDisposable
 
     /// <summary>Returns true to the first caller only. That caller must close this replica.</summary>
     public bool TryGiveUp() => Interlocked.Exchange(ref _isGivenUp, 1) == 0;
+
+    private GroupLogOptions DescribeLog(ReplicaStateMachine machine, LogRetention retention)
+    {
+        var applied = AppliedConfiguration.Decode(State.Get(StateKeys.Configuration), ConfigurationFormat);
+        var configurations = new ConfigurationHistory(_folder.Bootstrap, applied);
+        return new GroupLogOptions(_nodeLog, _records, machine, ConfigurationFormat, configurations)
+        {
+            StateIndex = State.Position.Index,
+            FirstTerm = _folder.Members.FirstTerm,
+            Flushed = Metrics.Flushed,
+            Begun = _folder.IsLogBegun ? null : _folder.BeginLog,
+            VoteBegun = _folder.Members.VoteBegun ? null : _folder.BeginVote,
+            MaxBytesPerRead = Options.MaxBatchBytes,
+            Tail = retention.Decide,
+        };
+    }
+
+    /// <summary>Installs the newest snapshot if the state is older.</summary>
+    private void RecoverState(EntryApplier applier)
+    {
+        ReplaceDamagedSnapshots(_folder, Options, _records.Entries, _time);
+        if (Snapshots.Current is { } snapshot && snapshot.Index > State.Position.Index)
+        {
+            snapshot.Verify();
+            applier.Install(snapshot.Folder);
+        }
+    }
 
     /// <summary>
     /// Moves damaged snapshots to quarantine. If the state is intact and newer than the damaged snapshot, a new snapshot of the state replaces it. This needs no data from other
@@ -389,18 +399,24 @@ internal sealed partial class GroupReplica : IAsyncDisposable
 
     private void FindRemovedMembers()
     {
-        var committed = Engine.CommittedConfiguration;
-        var before = Interlocked.Exchange(ref _committed, committed);
-        if (before is null || ReferenceEquals(before, committed))
-            return;
-        foreach (var removed in before.Configuration.Members.Where(member => committed.Configuration.Find(member.Id) is null))
-            MemberRemoved?.Invoke(removed.Id);
+        foreach (var removed in _removed.Find(Engine.CommittedConfiguration))
+            MemberRemoved?.Invoke(removed);
     }
 
-    private async Task AdmitAsync()
+    private async Task AdmitAsync(CancellationToken cancellationToken)
     {
-        await _admission.RunAsync(_stopping.Token).ConfigureAwait(false);
-        if (await Epochs.AnnounceAsync(_stopping.Token).ConfigureAwait(false) is { } loss)
+        try
+        {
+            await _admission.RunAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception e) when (_folder.IsAdmitted && !cancellationToken.IsCancellationRequested)
+        {
+            // Another attempt would do nothing, although the engine may not know of the admission.
+            Health.Fail("Its admission to the group could not be completed.", e);
+            return;
+        }
+
+        if (await Epochs.AnnounceAsync(cancellationToken).ConfigureAwait(false) is { } loss)
             Health.Fail(loss, FaultKind.Damage);
     }
 

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Replication.Raft.Wire;
 
 namespace Orleans.Replication.Raft.Serving;
@@ -16,7 +17,7 @@ internal sealed partial class ConnectionServer(
     private readonly CancellationTokenSource _stopping = new();
     private Task _accepting = Task.CompletedTask;
 
-    public void Start() => _accepting = AcceptAsync();
+    public void Start(Loops loops, string name) => _accepting = loops.Run(name, token => AcceptAsync(loops.Time, token), _stopping.Token);
 
     public async ValueTask DisposeAsync()
     {
@@ -30,25 +31,18 @@ internal sealed partial class ConnectionServer(
         _stopping.Dispose();
     }
 
-    private async Task AcceptAsync()
+    private async Task AcceptAsync(TimeProvider time, CancellationToken cancellationToken)
     {
-        try
+        while (await listener.AcceptAsync(cancellationToken).ConfigureAwait(false) is { } connection)
         {
-            while (await listener.AcceptAsync(_stopping.Token).ConfigureAwait(false) is { } connection)
-            {
-                var started = new TaskCompletionSource();
-                _connections[connection] = ServeAsync(connection, started.Task);
-                started.SetResult();
-            }
+            var started = new TaskCompletionSource();
+            _connections[connection] = ServeAsync(connection, started.Task);
+            started.SetResult();
         }
-        catch (OperationCanceledException) when (_stopping.IsCancellationRequested)
-        {
-            // The server is stopping.
-        }
-        catch (Exception e)
-        {
-            LogListenerFailed(e);
-        }
+
+        // A transport may stop shortly before this server does.
+        await Task.Delay(TimeSpan.FromSeconds(5), time, cancellationToken).ConfigureAwait(false);
+        throw new IOException("The transport has closed the listener.");
     }
 
     private async Task ServeAsync(ConnectionContext connection, Task registered)
@@ -95,9 +89,6 @@ internal sealed partial class ConnectionServer(
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "Connection {ConnectionId} ended.")]
     private partial void LogEnded(Exception exception, string connectionId);
-
-    [LoggerMessage(Level = LogLevel.Critical, Message = "The listener failed. Other members cannot connect to this member any more.")]
-    private partial void LogListenerFailed(Exception exception);
 }
 
 /// <summary>Logs why peers are refused. A refused peer tries again and again, so each reason is logged as a warning only once a minute.</summary>

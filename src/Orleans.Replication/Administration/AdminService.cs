@@ -167,6 +167,7 @@ internal sealed partial class AdminService(
         Divergence = status.Divergence ?? string.Empty,
         OperationsVersion = options.Value.OperationsVersion,
         Clock = status.Clock ?? string.Empty,
+        FailedTasks = status.FailedTasks ?? string.Empty,
         DiskAlarm = status.DiskAlarm ?? string.Empty,
         Members =
         {

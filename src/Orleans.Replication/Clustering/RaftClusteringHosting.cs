@@ -42,6 +42,7 @@ public static partial class RaftReplicationExtensions
             new ProviderGroupValidator("Clustering", provider.GetRequiredService<IOptions<RaftClusteringOptions>>().Value.Group, provider));
         ShutdownLimit.AddTo(services);
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, StatusRetries>();
+        services.TryAddSingleton<LifecycleLoops>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, TableNews>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, StoppingSilos>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, LostProcesses>();

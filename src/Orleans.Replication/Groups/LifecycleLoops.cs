@@ -1,16 +1,23 @@
+using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Groups;
 
 /// <summary>Background loops that run while the silo runs.</summary>
-internal static class LifecycleLoops
+internal sealed class LifecycleLoops(ILogger<LifecycleLoops> logger)
 {
+    private readonly Loops _loops = new("this silo", logger, TimeProvider.System);
+
+    /// <inheritdoc cref="Loops.Problem"/>
+    public string? Problem => _loops.Problem;
+
     /// <summary>Runs a loop from a stage of the silo's start to the same stage of its stop. The stop cancels the loop and waits until it has ended.</summary>
     /// <param name="lifecycle">The silo's lifecycle.</param>
     /// <param name="name">The name of the loop, for Orleans' log.</param>
     /// <param name="stage">The stage of <see cref="ServiceLifecycleStage"/>.</param>
-    /// <param name="loop">Runs until the token is cancelled. Must handle its own errors: an exception ends the loop and is not reported.</param>
-    public static void SubscribeLoop(this ISiloLifecycle lifecycle, string name, int stage, Func<CancellationToken, Task> loop)
+    /// <param name="loop">Runs until the token is cancelled. After an exception, it is started again.</param>
+    public void Subscribe(ISiloLifecycle lifecycle, string name, int stage, Func<CancellationToken, Task> loop)
     {
         var stopping = new CancellationTokenSource();
         var running = Task.CompletedTask;
@@ -19,13 +26,13 @@ internal static class LifecycleLoops
             stage,
             _ =>
             {
-                running = Task.Run(() => loop(stopping.Token), CancellationToken.None);
+                running = Task.Run(() => _loops.Run(name, loop, stopping.Token), CancellationToken.None);
                 return Task.CompletedTask;
             },
             async _ =>
             {
                 await stopping.CancelAsync().ConfigureAwait(false);
-                await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await running.ConfigureAwait(false);
                 stopping.Dispose();
             });
     }

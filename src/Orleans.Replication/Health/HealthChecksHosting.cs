@@ -18,6 +18,7 @@ public static partial class RaftReplicationExtensions
     /// <c>raft-replication-equal</c>, tagged <c>equal</c>, fails while the members of a group have different states and no majority has the same state.
     /// <c>raft-replication-clocks</c>, tagged <c>clocks</c>, is degraded while the clock of this silo, or the time of a group, differs much from the clocks of a majority.
     /// <c>raft-replication-shards</c>, tagged <c>shards</c>, fails while a shard has no leader, and is degraded while a shard has fewer replicas than it should. It asks all silos, and names the shards.
+    /// <c>raft-replication-tasks</c>, tagged <c>tasks</c>, fails while a background task has failed within about a minute.
     /// </summary>
     /// <remarks>
     /// A starting silo waits for a majority, and ASP.NET Core starts the web server after the silo. Call <see cref="StartWebServerFirst"/> too, so that the health
@@ -36,6 +37,7 @@ public static partial class RaftReplicationExtensions
             .AddReplicaCheck("raft-replication-ready", failureStatus, "ready", (manager, services) => ActivatorUtilities.CreateInstance<ReplicasReadyCheck>(services, manager))
             .AddReplicaCheck("raft-replication-equal", failureStatus, "equal", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Divergence))
             .AddReplicaCheck("raft-replication-clocks", HealthStatus.Degraded, "clocks", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Clock))
+            .AddCheck<FailedTasksCheck>("raft-replication-tasks", failureStatus, ["tasks"])
             .AddReplicaCheck("raft-replication-shards", failureStatus, "shards", (_, services) => ActivatorUtilities.CreateInstance<ShardsCheck>(services));
     }
 

@@ -169,6 +169,7 @@ public static partial class RaftReplicationExtensions
             : new LocalGroupClient(provider.GetRequiredService<IReplicationHost>().GetGroup((string)name!)));
         services.AddStates();
         services.TryAddSingleton<IReplicaLocator, ReplicaLocator>();
+        services.TryAddSingleton<LifecycleLoops>();
         services.AddSingleton<GroupActivations>();
         services.AddSingleton<IConfigureGrainContextProvider>(provider => provider.GetRequiredService<GroupActivations>());
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<GroupActivations>());

@@ -29,6 +29,7 @@ internal sealed partial class GroupActivations(
     IClusterManifestProvider manifest,
     ISiloStatusOracle silos,
     TimeProvider time,
+    LifecycleLoops loops,
     ILogger<GroupActivations> logger)
     : IConfigureGrainContextProvider, ILifecycleParticipant<ISiloLifecycle>
 {
@@ -69,7 +70,8 @@ internal sealed partial class GroupActivations(
     public void Participate(ISiloLifecycle observer)
     {
         ArgumentNullException.ThrowIfNull(observer);
-        observer.SubscribeLoop(nameof(GroupActivations), ServiceLifecycleStage.Active, token => Task.WhenAll(RepeatAsync(DeactivateWithoutReplica, token), RepeatAsync(FollowLeadersAsync, token)));
+        loops.Subscribe(observer, nameof(DeactivateWithoutReplica), ServiceLifecycleStage.Active, token => RepeatAsync(DeactivateWithoutReplica, token));
+        loops.Subscribe(observer, "FollowLeaders", ServiceLifecycleStage.Active, token => RepeatAsync(FollowLeadersAsync, token));
     }
 
     /// <summary>Adds an activation, until it ends.</summary>

@@ -25,7 +25,7 @@ public sealed class AnnouncementTests : IAsyncDisposable
         _queue = new ProposalQueue(
             Options, (IConsensusEngine)(object)_engine, () => new CommandEvaluator(Options, new SettingsTable(), new(Options), _state.State),
             _time.GetUtcNow, _common, _time, NullLogger.Instance);
-        _queue.Start();
+        _queue.Start(new Loops("the test", NullLogger.Instance, TimeProvider.System));
     }
 
     public async ValueTask DisposeAsync()

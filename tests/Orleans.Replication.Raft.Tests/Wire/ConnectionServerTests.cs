@@ -94,7 +94,7 @@ public sealed class ConnectionServerTests
         Func<ConnectionContext, string, CancellationToken, Task> serve, Func<ConnectionContext, string?>? identify = null, int maxConnections = 100)
     {
         var server = new ConnectionServer(_network.Listen("server", "test"), identify ?? TestNetwork.Identify, serve, NullLogger.Instance, maxConnections);
-        server.Start();
+        server.Start(new Loops("the test", NullLogger.Instance, TimeProvider.System), "accepting");
         return server;
     }
 

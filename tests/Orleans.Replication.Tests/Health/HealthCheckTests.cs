@@ -76,6 +76,17 @@ public sealed class HealthCheckTests
     }
 
     [Theory]
+    [InlineData(null, HealthStatus.Healthy)]
+    [InlineData("The background task 'clocks' of group 'default' has failed.", HealthStatus.Unhealthy)]
+    public async Task A_failed_background_task_is_unhealthy_but_does_not_fail_liveness(string? failed, HealthStatus tasks)
+    {
+        var manager = new StatusManager(() => [Status(RaftRole.Follower, "leader") with { FailedTasks = failed }]);
+        Assert.Equal((HealthStatus.Healthy, HealthStatus.Healthy), await CheckAsync(manager));
+        Assert.Equal(tasks, await CheckAsync(manager, "tasks"));
+    }
+
+    [Theory]
+    [InlineData("tasks")]
     [InlineData("live")]
     [InlineData("ready")]
     [InlineData("equal")]

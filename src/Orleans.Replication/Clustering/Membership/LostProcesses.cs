@@ -41,6 +41,7 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
     private readonly bool _isOn;
     private readonly TimeProvider _time;
     private readonly ILogger<LostProcesses> _logger;
+    private readonly LifecycleLoops _loops;
     private readonly SemaphoreSlim _lost = new(0, 1);
 
     public LostProcesses(
@@ -50,9 +51,11 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
         IOptions<ClusterMembershipOptions> options,
         IOptions<RaftClusteringOptions> clustering,
         TimeProvider time,
+        LifecycleLoops loops,
         ILogger<LostProcesses> logger,
         KnownSilos? silos = null)
     {
+        _loops = loops;
         (_table, _membership, _silos, _self, _time, _logger) = (table, membership, silos, self, time, logger);
         _options = options.Value;
         _isOn = silos is not null && clustering.Value.VoteAgainstLostProcesses && _options.LivenessEnabled;
@@ -66,7 +69,7 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
         if (!_isOn)
             return;
         observer.Subscribe(nameof(LostProcesses), BeforeConnectionsAreValidated, token => LookAsync(atLeast: 1, token));
-        observer.SubscribeLoop(nameof(LostProcesses), ServiceLifecycleStage.Active, RunAsync);
+        _loops.Subscribe(observer, nameof(LostProcesses), ServiceLifecycleStage.Active, RunAsync);
     }
 
     /// <inheritdoc/>

@@ -16,6 +16,7 @@ internal sealed partial class TableNews(
     IOptions<ClusterOptions> cluster,
     IOptions<RaftClusteringOptions> options,
     TimeProvider time,
+    LifecycleLoops loops,
     ILogger<TableNews> logger,
     IReplicationHost? host = null) : ILifecycleParticipant<ISiloLifecycle>
 {
@@ -31,7 +32,7 @@ internal sealed partial class TableNews(
     {
         ArgumentNullException.ThrowIfNull(observer);
         if (host is not null)
-            observer.SubscribeLoop(nameof(TableNews), TableIsRead, RunAsync);
+            loops.Subscribe(observer, nameof(TableNews), TableIsRead, RunAsync);
     }
 
     [SuppressMessage("Design", "CA1031", Justification = "The runtime also reads the table periodically. A replica that is out of service may recover.")]
