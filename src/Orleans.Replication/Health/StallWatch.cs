@@ -13,7 +13,8 @@ namespace Orleans.Replication.Health;
 
 /// <summary>Watches this silo's disk and the progress of its groups, for the log, the metrics and the health checks.</summary>
 internal sealed partial class StallWatch(
-    IReplicationHost host, ShardReplicas shards, IOptions<RaftReplicationOptions> options, TimeProvider time, ILogger<StallWatch> logger)
+    IReplicationHost host, ShardReplicas shards, IOptions<RaftReplicationOptions> options, TimeProvider time, LifecycleLoops loops,
+    ILogger<StallWatch> logger)
     : ILifecycleParticipant<ISiloLifecycle>
 {
     /// <summary>The time between two checks.</summary>
@@ -32,7 +33,7 @@ internal sealed partial class StallWatch(
     public ProgressStalls Progress { get; } = new(logger);
 
     /// <summary>Starts before the groups, because the disk may hang while they open.</summary>
-    public void Participate(ISiloLifecycle observer) => observer.SubscribeLoop(nameof(StallWatch), ReplicationStages.Host - 1, RunAsync);
+    public void Participate(ISiloLifecycle observer) => loops.Subscribe(observer, nameof(StallWatch), ReplicationStages.Host - 1, RunAsync);
 
     [SuppressMessage("Design", "CA1031", Justification = "The next check must run after any error.")]
     private async Task RunAsync(CancellationToken cancellationToken)
