@@ -66,6 +66,9 @@ internal sealed class Libp2pTransport : ISiloTransport
         _host.Value.AddressBook.Set(Libp2p.PeerId.Parse(peerId), addresses.Select(address => Multiaddr.Parse(address)));
     }
 
+    /// <summary>The current options of a silo's host; null before it is created.</summary>
+    public Libp2pOptions? Settings { get; private set; }
+
     /// <inheritdoc cref="Libp2pHost.SilenceOf"/>
     public TimeSpan SilenceOf(string peerId) => _host.Value.SilenceOf(Libp2p.PeerId.Parse(peerId));
 
@@ -204,7 +207,7 @@ internal sealed class Libp2pTransport : ISiloTransport
 
     private Libp2pHost CreateHost(RaftReplicationOptions options, ILoggerFactory loggers)
     {
-        var settings = HostSettings.Create(options);
+        var settings = Settings = HostSettings.Create(options);
         (settings.Identity, settings.Gater) = (_identity!.Value, new Gater(this, isSearching: options.Discovery.Count > 0));
         if (options.RelaysPeers)
             settings.RelayServer = new RelayServerOptions { AllowPeer = Relayed.Contains };

@@ -1,10 +1,16 @@
 using System.Net;
+using Google.Protobuf;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging.Abstractions;
+using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Access;
+using Orleans.Replication.Access.Wire;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Storage;
 using Orleans.Replication.Tests.Access;
 using Orleans.Replication.Tests.Clustering;
 using Orleans.Replication.Tests.Grains;
@@ -90,6 +96,35 @@ public sealed class ClusterVersionTests
         {
             await client.StopInTimeAsync();
             await client.DisposeInTimeAsync();
+        }
+    }
+
+    [Fact]
+    public async Task The_writes_of_a_client_get_a_number_only_after_the_version_has_risen()
+    {
+        await using var cluster = await SiloCluster.CreateAsync(1, Configure);
+        await UpgradeAsync(cluster);
+        await using var client = new AccessClient(
+            Options.Create(new RaftAccessOptions { Seeds = [cluster.Peer(0)], AccessToken = AccessCluster.Token }),
+            Options.Create(new ClusterOptions()),
+            TimeProvider.System,
+            NullLoggerFactory.Instance);
+        Assert.False(await HasNumberAsync());
+
+        await RaiseAsync(cluster);
+
+        await Wait.UntilAsync("a write has a number", HasNumberAsync);
+
+        async Task<bool> HasNumberAsync()
+        {
+            var write = new ProposeRequest
+            {
+                Table = GrainStorageTable.TableName,
+                Key = ByteString.CopyFrom(GrainStorageTable.Key("p", GrainId.Create("a", "b"), "s")),
+                Payload = UnsafeByteOperations.UnsafeWrap(GrainRecord.Encode(new byte[1])),
+            };
+            Assert.Equal((int)CommandStatus.Ok, (await client.ProposeAsync(ReplicationGroups.Default, write, Cancelled)).Propose.Status);
+            return write.Number is not null;
         }
     }
 
