@@ -37,9 +37,17 @@ internal static class RecordFormat
 
     public static StoredValue Encode(long version, ReadOnlySpan<byte> value)
     {
-        var encoded = GC.AllocateUninitializedArray<byte>(HeadBytes + value.Length);
+        var record = Allocate(version, value.Length, out var destination);
+        value.CopyTo(destination);
+        return record;
+    }
+
+    /// <summary>Creates a record. The caller must fill <paramref name="value"/> completely.</summary>
+    public static StoredValue Allocate(long version, int length, out Span<byte> value)
+    {
+        var encoded = GC.AllocateUninitializedArray<byte>(HeadBytes + length);
         BinaryPrimitives.WriteInt64LittleEndian(encoded, version);
-        value.CopyTo(encoded.AsSpan(HeadBytes));
+        value = encoded.AsSpan(HeadBytes);
         return new(new ReadOnlySequence<byte>(encoded));
     }
 

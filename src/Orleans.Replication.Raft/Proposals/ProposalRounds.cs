@@ -134,7 +134,7 @@ internal sealed class ProposalRounds(
                 _evaluator.Refuse(CommandFormat.Decode(poisoned.Encoded), $"It ran for more than {options.EvaluationTimeout} ({nameof(RaftGroupOptions.EvaluationTimeout)}).");
             }
 
-            while (_evaluator.EntryBytes < options.MaxBatchBytes && TryTake(out var proposal))
+            while (!_evaluator.IsFull && TryTake(out var proposal))
             {
                 if (!TryEvaluate(proposal))
                     return false;

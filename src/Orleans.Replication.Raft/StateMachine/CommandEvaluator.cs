@@ -28,8 +28,10 @@ internal sealed class CommandEvaluator
     private readonly SessionTable _sessions;
     private readonly Dictionary<byte[], (IReplicatedTable Table, TableTransaction State, Dictionary<string, object> Cache)> _tables = new(ByteKeyComparer.Instance);
     private readonly Dictionary<byte[], (IReplicatedTable Table, TableTransaction State, Dictionary<string, object> Cache)>.AlternateLookup<ReadOnlySpan<byte>> _tablesByName;
-    private readonly ArrayBufferWriter<byte> _entry = new();
-    private readonly ArrayBufferWriter<byte> _effect = new();
+    private readonly HeapBudget.Share _buffers = HeapBudget.Buffers.Join();
+    private ArrayBufferWriter<byte> _entry = new();
+    private ArrayBufferWriter<byte> _effect = new();
+    private long _builtBytes;
     private DateTimeOffset _time;
     private long _commands;
 
@@ -46,15 +48,20 @@ internal sealed class CommandEvaluator
             _tables.Add(Encoding.UTF8.GetBytes(table.Name), (table, new TableTransaction(store, _batch, StateKeys.Table(table.Name)), []));
     }
 
-    /// <summary>The size of the entry so far, in bytes.</summary>
-    public int EntryBytes => _entry.WrittenCount;
+    /// <summary>
+    /// The size of the new values at which an entry is full. Every replica builds these values, even if the entry contains
+    /// only small differences.
+    /// </summary>
+    public long MaxBuiltBytes { get; init; } = Math.Min(HeapBudget.HeapBytes / 48, 32 << 20);
 
-    /// <summary>Starts an entry. All earlier entries in the log must be applied.</summary>
+    /// <summary>True if the entry should get no more commands.</summary>
+    public bool IsFull => _entry.WrittenCount >= _options.MaxBatchBytes || _builtBytes >= MaxBuiltBytes;
+
+    /// <summary>Starts an entry. The last one must be ended, and all earlier entries in the log must be applied.</summary>
     public void Begin(DateTimeOffset now)
     {
         var position = _store.Position;
-        _batch.Clear();
-        _sessionRecords.Clear();
+        _builtBytes = 0;
         _entry.ResetWrittenCount();
         _time = now > position.Time ? now : position.Time;
         _commands = position.Commands;
@@ -66,7 +73,18 @@ internal sealed class CommandEvaluator
     public ReadOnlyMemory<byte> End()
     {
         EffectFormat.WriteSessions(_entry, _sessionRecords.Changes);
-        return _entry.WrittenMemory;
+        var entry = _entry.WrittenMemory;
+
+        // Release the memory now, because the group may stay idle.
+        _batch.Clear();
+        _sessionRecords.Clear();
+        _sessions.EndEntry();
+        foreach (var table in _tables.Values)
+            table.State.Begin(_commands);
+        if (_entry.Capacity + (long)_effect.Capacity > _buffers.Limit)
+            (_entry, _effect) = (new(), new());
+        _buffers.Set(_entry.Capacity + (long)_effect.Capacity);
+        return entry;
     }
 
     /// <summary>Runs a command, and adds its effect to the entry.</summary>
@@ -95,8 +113,9 @@ internal sealed class CommandEvaluator
         }
 
         // A repeated command returns the result of its first run, and changes nothing (SAFETY 7).
-        if (session.Results.TryGetValue(command.Sequence, out var known))
+        if (session.Results.Contains(command.Sequence))
         {
+            var known = _sessions.ResultOf(command.Session, command.Sequence);
             EffectFormat.WriteResult(_entry, command.Session, command.Sequence, StoredResult.Encode(known), command.Table.Span, note: default, changes: 0);
             return;
         }
@@ -115,7 +134,7 @@ internal sealed class CommandEvaluator
         _entry.Write(_effect.WrittenSpan);
         _batch.Accept();
         SessionTable.RaiseFloor(command.Session, session, command.Floor, _sessionRecords);
-        SessionTable.Record(command.Session, session, command.Sequence, result, _time, _sessionRecords);
+        _sessions.Record(command.Session, session, command.Sequence, result, _time, _sessionRecords);
         if (result.Status == CommandStatus.Ok && SettingsTable.TimeSetBy(command) is { } corrected)
         {
             _time = corrected;
@@ -180,6 +199,7 @@ internal sealed class CommandEvaluator
         foreach (var (key, before) in changes)
         {
             _batch.TryGet(key, out var after);
+            _builtBytes += after?.Length ?? 0;
             EffectFormat.WriteChange(_effect, key.AsSpan(StateKeys.TablePrefixBytes(command.Table.Length)), before, after);
         }
 

@@ -1,7 +1,9 @@
+using System.Buffers;
 using System.Buffers.Binary;
 using System.Globalization;
 using System.Numerics;
 using System.Text;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Storage;
 using RocksDbSharp;
 
@@ -171,6 +173,44 @@ internal sealed class Database
         catch (RocksDbException e)
         {
             throw Report(Failed("The state cannot be written", e));
+        }
+    }
+
+    /// <summary>Writes changes atomically, without keeping them in memory. Earlier writes reach the disk first.</summary>
+    /// <param name="file">The path for a temporary file.</param>
+    /// <param name="changes">The changes, sorted by key. A null value is a deletion.</param>
+    public void Import(string file, IEnumerable<(byte[] Key, StoredValue? Value)> changes)
+    {
+        Flush();
+        try
+        {
+            using (var writer = new SstFileWriter(new EnvOptions(), new ColumnFamilyOptions()))
+            {
+                writer.Open(file);
+                foreach (var (key, value) in changes)
+                {
+                    if (value is null)
+                        writer.Delete(key);
+                    else
+                        writer.Put(key, value.Bytes.ToArray());
+                }
+
+                writer.Finish();
+            }
+
+            // RocksDB copies the file. Moving it would need a hard link.
+            var options = new IngestExternalFileOptions();
+            _rocks.IngestExternalFiles([file], options);
+            GC.KeepAlive(options);
+        }
+        catch (RocksDbException e)
+        {
+            // A fault in the temporary file does not prove a fault in the state.
+            throw Report(new IOException($"The state cannot be written: {e.Message}", e));
+        }
+        finally
+        {
+            File.Delete(file);
         }
     }
 

@@ -65,14 +65,27 @@ internal sealed class DigestHistory
     }
 
     /// <summary>Adds the changes of a log entry to the hash. Also adds the changes of the stored hashes to the entry's batch.</summary>
-    public void Advance(in AppliedPosition position, StateBatch batch)
+    /// <param name="position">The position of the entry.</param>
+    /// <param name="batch">The changes of the entry.</param>
+    /// <param name="sum">The sum of the hashes of the entry's changes that are not in the batch.</param>
+    public void Advance(in AppliedPosition position, StateBatch batch, UInt128 sum = default)
     {
-        var sum = Sum(batch.Changes);
+        foreach (var (key, value) in batch.Changes)
+            sum += HashOf(key, value);
         lock (_gate)
         {
             Pass(position.Index, batch);
             _current = _current with { Index = position.Index, Hash = Roll(_current.Hash, position, sum) };
         }
+    }
+
+    /// <summary>Returns the hash of the last change of a key in an entry. A null value is a deletion.</summary>
+    public static UInt128 HashOf(byte[] key, StoredValue? value)
+    {
+        // The hash of the key is the seed for the hash of the value. A deletion uses a different seed.
+        var ofKey = XxHash128.HashToUInt128(key);
+        var seed = (long)(ulong)ofKey;
+        return UInt128.RotateLeft(ofKey, 64) ^ (value is null ? XxHash128.HashToUInt128([], ~seed) : Hash(value.Bytes, seed));
     }
 
     private static long EpochOf(long index) => index / Epoch * Epoch;
@@ -96,20 +109,6 @@ internal sealed class DigestHistory
 
         if (EpochOf(index) != EpochOf(_current.Index))
             _current = new StateDigest(EpochOf(index), _current.Index, default);
-    }
-
-    private static UInt128 Sum(Dictionary<byte[], StoredValue?> changes)
-    {
-        var sum = UInt128.Zero;
-        foreach (var (key, value) in changes)
-        {
-            // The hash of the key is the seed for the hash of the value. A deletion uses a different seed.
-            var ofKey = XxHash128.HashToUInt128(key);
-            var seed = (long)(ulong)ofKey;
-            sum += UInt128.RotateLeft(ofKey, 64) ^ (value is null ? XxHash128.HashToUInt128([], ~seed) : Hash(value.Bytes, seed));
-        }
-
-        return sum;
     }
 
     private static UInt128 Hash(in ReadOnlySequence<byte> value, long seed)

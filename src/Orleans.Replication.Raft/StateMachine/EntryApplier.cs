@@ -21,11 +21,16 @@ internal sealed class EntryApplier
     private readonly Dictionary<byte[], IReplicatedTable> _tables = new(ByteKeyComparer.Instance);
     private readonly Dictionary<byte[], IReplicatedTable>.AlternateLookup<ReadOnlySpan<byte>> _tablesByName;
     private readonly List<Done> _done = [];
+    private readonly DeferredRecords _deferred;
+
+    /// <summary>The size of the values that the current entry has built from differences, and that the batch keeps.</summary>
+    private long _builtBytes;
 
     public EntryApplier(RaftGroupOptions options, SettingsTable settings, VersionTable versions, StateStore store)
     {
         _group = Encoding.UTF8.GetBytes(options.Name);
         _store = store;
+        _deferred = new DeferredRecords(store);
         _settings = settings;
         _versions = versions;
         foreach (var table in options.Tables.Append(settings).Append(versions))
@@ -38,6 +43,12 @@ internal sealed class EntryApplier
 
     /// <summary>Receives the results of commands. Entries that are applied before this property is set contain only old commands, from before the start.</summary>
     public IAppliedCommands? Listener { get; set; }
+
+    /// <summary>
+    /// The maximum size of the values that an entry builds in memory from differences. Further values are deferred. Leaders
+    /// normally stay below it (<see cref="CommandEvaluator.MaxBuiltBytes"/>), but older ones have no limit.
+    /// </summary>
+    public long MaxBuiltBytes { get; init; } = Math.Min(HeapBudget.HeapBytes / 16, 128 << 20);
 
     /// <summary>Stores the effects of a committed entry. Skips an entry that the state already contains.</summary>
     /// <exception cref="LogFormatException">The entry cannot be read. Nothing was stored.</exception>
@@ -116,8 +127,7 @@ internal sealed class EntryApplier
         {
             var change = EffectFormat.ReadChange(ref cursor, effect.Kind);
             var key = StateKeys.Record(effect.Table.Span, change.Key.Span);
-            var value = ValueOf(change, key, commandIndex);
-            _batch.Set(key, value);
+            var value = Store(change, key, commandIndex);
             table?.Changed(new RecordChange
             {
                 Key = change.Key.Span,
@@ -132,13 +142,34 @@ internal sealed class EntryApplier
         _batch.Accept();
     }
 
-    private StoredValue? ValueOf(in EffectChange change, byte[] key, long version)
+    /// <summary>Adds a change to the batch, or to the deferred records. A key is never in both.</summary>
+    /// <returns>The new record; null if it was deleted.</returns>
+    private StoredValue? Store(in EffectChange change, byte[] key, long version)
     {
-        if (change.Kind == EffectFormat.Deleted)
-            return null;
         var isLarge = change.Kind == EffectFormat.Difference || change.Bytes.Length >= SharedPieces.MinBytes;
         var before = isLarge && Find(key) is { } found ? RecordFormat.ValueOf(found) : default;
-        return change.Kind == EffectFormat.Difference ? Join(change, before, version) : RecordFormat.Encode(version, change.Bytes.Span, before);
+        var value = change.Kind switch
+        {
+            EffectFormat.Deleted => null,
+            EffectFormat.Difference => Join(change, before, version),
+            _ => RecordFormat.Encode(version, change.Bytes.Span, before),
+        };
+
+        // Only the first difference of a key can need much more memory than its bytes in the entry.
+        if (change.Kind == EffectFormat.Difference && !_batch.TryGet(key, out _))
+        {
+            if (_builtBytes >= MaxBuiltBytes)
+            {
+                _deferred.Add(key, change, (int)before.Length, value!);
+                return value;
+            }
+
+            _builtBytes += value!.Length;
+        }
+
+        _deferred.Remove(key);
+        _batch.Set(key, value);
+        return value;
     }
 
     /// <summary>Builds a value from a difference: the start and the end come from the old value.</summary>
@@ -162,15 +193,21 @@ internal sealed class EntryApplier
         }
     }
 
-    private StoredValue? Find(byte[] key) => _batch.TryGet(key, out var changed) ? changed : _store.Get(key);
+    private StoredValue? Find(byte[] key) => _batch.TryGet(key, out var changed) ? changed : _deferred.Build(key) ?? _store.Get(key);
 
     /// <summary>Stores the changes of an entry. Notifies the tables and the watches after the changes can be read.</summary>
     private void Commit(in AppliedPosition position)
     {
-        _store.Commit(_batch, position);
+        var isDeferred = _deferred.Keys.Count > 0;
+        if (isDeferred)
+            _store.Commit(_batch, _deferred, position);
+        else
+            _store.Commit(_batch, position);
         NotifyTables();
-        _store.Watches.Signal(_batch.Keys);
+        _store.Watches.Signal(isDeferred ? _batch.Keys.Concat(_deferred.Keys) : _batch.Keys);
         _batch.Clear();
+        _deferred.Clear();
+        _builtBytes = 0;
     }
 
     private void ReloadTables()

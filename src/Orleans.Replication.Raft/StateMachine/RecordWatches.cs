@@ -47,7 +47,7 @@ internal sealed class RecordWatches
     /// Signals the watches of these keys, and of tables that contain one of them. Call it after the changes can be read. A caller creates its watch before it reads: it either reads the
     /// changes, or its watch is signaled here.
     /// </summary>
-    public void Signal(Dictionary<byte[], StoredValue?>.KeyCollection keys)
+    public void Signal(IEnumerable<byte[]> keys)
     {
         List<RecordWatch> watching = [];
         lock (_gate)

@@ -11,6 +11,9 @@ internal sealed class SessionTable(StateStore store, SettingsTable settings)
 {
     private readonly Dictionary<ulong, Session> _sessions = [];
 
+    /// <summary>The results in the current entry. Earlier ones are read from the state, because they may not fit into memory.</summary>
+    private readonly Dictionary<(ulong Session, ulong Sequence), CommandResult> _unapplied = [];
+
     public int Count => _sessions.Count;
 
     /// <summary>Loads the sessions from the state.</summary>
@@ -19,8 +22,8 @@ internal sealed class SessionTable(StateStore store, SettingsTable settings)
         _sessions.Clear();
         foreach (var (key, value) in store.Scan(StateKeys.Sessions.ToArray()))
             _sessions[StateKeys.SessionOf(key)] = Session.Decode(value);
-        foreach (var (key, value) in store.Scan(StateKeys.Results.ToArray()))
-            _sessions[StateKeys.SessionOf(key)].Results[StateKeys.SequenceOf(key)] = StoredResult.Decode(value);
+        foreach (var (key, _) in store.Scan(StateKeys.Results.ToArray()))
+            _sessions[StateKeys.SessionOf(key)].Results.Add(StateKeys.SequenceOf(key));
     }
 
     /// <summary>Opens a session, and ends all expired sessions.</summary>
@@ -28,7 +31,7 @@ internal sealed class SessionTable(StateStore store, SettingsTable settings)
     {
         foreach (var (expired, session) in _sessions.Where(s => now - s.Value.LastActive > settings.Current?.SessionTimeout).ToList())
         {
-            foreach (var sequence in session.Results.Keys)
+            foreach (var sequence in session.Results)
                 batch.Set(StateKeys.Result(expired, sequence), null);
             batch.Set(StateKeys.Session(expired), null);
             _sessions.Remove(expired);
@@ -54,6 +57,15 @@ internal sealed class SessionTable(StateStore store, SettingsTable settings)
     /// <summary>Finds a session; null if it does not exist or has ended.</summary>
     public Session? Find(ulong id) => _sessions.GetValueOrDefault(id);
 
+    /// <summary>Returns a result that is listed in <see cref="Session.Results"/>.</summary>
+    public CommandResult ResultOf(ulong id, ulong sequence) => _unapplied.TryGetValue((id, sequence), out var result)
+        ? result
+        : StoredResult.Decode(store.Get(StateKeys.Result(id, sequence))?.Whole()
+            ?? throw new InvalidOperationException($"The state does not contain result {sequence} of session {id}."));
+
+    /// <summary>Called when an entry is complete. The entry must be applied before the next command runs.</summary>
+    public void EndEntry() => _unapplied.Clear();
+
     /// <summary>Deletes the results of commands that the proposer has finished.</summary>
     public static void RaiseFloor(ulong id, Session session, ulong floor, StateBatch batch)
     {
@@ -69,10 +81,11 @@ internal sealed class SessionTable(StateStore store, SettingsTable settings)
     }
 
     /// <summary>Stores a result, so that a retry of the command returns it. The result's record is written together with the command's effect.</summary>
-    public static void Record(ulong id, Session session, ulong sequence, in CommandResult result, DateTimeOffset now, StateBatch batch)
+    public void Record(ulong id, Session session, ulong sequence, in CommandResult result, DateTimeOffset now, StateBatch batch)
     {
         session.LastActive = now;
-        session.Results[sequence] = result;
+        session.Results.Add(sequence);
+        _unapplied[(id, sequence)] = result;
         batch.Set(StateKeys.Session(id), session.Encode());
     }
 }
@@ -88,8 +101,8 @@ internal sealed class Session
     /// <summary>All commands with a lower sequence number are finished. If such a command arrives again, it is not applied. This value never decreases.</summary>
     public ulong Floor { get; set; }
 
-    /// <summary>The results of applied commands with a sequence number at or above the floor.</summary>
-    public Dictionary<ulong, CommandResult> Results { get; } = [];
+    /// <summary>The sequence numbers at or above the floor that have a stored result.</summary>
+    public HashSet<ulong> Results { get; } = [];
 
     /// <summary>
     /// Returns the sequence numbers below a new floor whose results are still stored. Usually, few numbers lie between the old and the new floor. So the method checks these
@@ -98,11 +111,11 @@ internal sealed class Session
     public IEnumerable<ulong> FinishedBelow(ulong floor)
     {
         if (floor - Floor > (ulong)Results.Count)
-            return [.. Results.Keys.Where(sequence => sequence < floor).Order()];
+            return [.. Results.Where(sequence => sequence < floor).Order()];
         var finished = new List<ulong>();
         for (var sequence = Floor; sequence < floor; sequence++)
         {
-            if (Results.ContainsKey(sequence))
+            if (Results.Contains(sequence))
                 finished.Add(sequence);
         }
 

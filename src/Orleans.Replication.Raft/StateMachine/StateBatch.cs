@@ -83,6 +83,7 @@ internal sealed class PendingChanges
 
     private readonly ConcurrentDictionary<byte[], StoredValue?> _values = new(ByteKeyComparer.Instance);
     private readonly ConcurrentDictionary<byte[], StoredValue?>.AlternateLookup<ReadOnlySpan<byte>> _bySpan;
+    private readonly HeapBudget.Share _share = HeapBudget.Buffers.Join();
     private int _entries;
     private long _bytes;
 
@@ -92,7 +93,7 @@ internal sealed class PendingChanges
     public bool Any => _entries > 0;
 
     /// <summary>True if the changes should be written now.</summary>
-    public bool IsFull => _entries >= MaxEntries || _bytes > MaxBytes;
+    public bool IsFull => _entries >= MaxEntries || _bytes > Math.Min(MaxBytes, _share.Limit);
 
     /// <summary>Finds the new value of a key. Returns false if the key was not changed. A null value is a deletion.</summary>
     public bool TryGet(ReadOnlySpan<byte> key, out StoredValue? value) => _bySpan.TryGetValue(key, out value);
@@ -110,6 +111,8 @@ internal sealed class PendingChanges
             _bytes += value?.Length ?? 0;
             _values[key] = value;
         }
+
+        _share.Set(_bytes);
     }
 
     /// <summary>Copies all changes into a batch of the database. The changes can still be read here until <see cref="Clear"/>.</summary>
@@ -131,6 +134,7 @@ internal sealed class PendingChanges
         foreach (var (key, _) in _values)
             _values.TryRemove(key, out _);
         (_entries, _bytes) = (0, 0);
+        _share.Set(0);
     }
 
     private static void Put(WriteBatch batch, byte[] key, in ReadOnlySequence<byte> value)

@@ -18,6 +18,9 @@ internal sealed class StateStore : IDisposable
 {
     private const string PointerName = "current";
 
+    /// <summary>The temporary file for the changes of an entry that do not fit into memory.</summary>
+    private const string ImportName = "entry.tmp";
+
     /// <summary>The space for the small files of a copy, in addition to the state.</summary>
     private const long CheckpointBytes = 1 << 20;
 
@@ -87,6 +90,7 @@ internal sealed class StateStore : IDisposable
         }
 
         DeleteOtherGenerations(folder, generation);
+        File.Delete(Path.Combine(folder, ImportName));
         return new StateStore(folder, generation);
     }
 
@@ -131,6 +135,26 @@ internal sealed class StateStore : IDisposable
             Position = position;
             if (_pending.IsFull)
                 Give();
+        }
+    }
+
+    /// <summary>
+    /// Stores an entry whose changes do not fit into memory. They are written to a file, one by one, with their hash and the
+    /// entry's position. The database then takes the whole file atomically (SAFETY 5).
+    /// </summary>
+    public void Commit(StateBatch batch, DeferredRecords deferred, in AppliedPosition position)
+    {
+        lock (_giving)
+        {
+            GiveAll();
+            Digests.Advance(position, batch, deferred.Hash);
+            var encoded = new byte[AppliedPosition.EncodedBytes];
+            position.Encode(encoded);
+            batch.Set(StateKeys.Position.ToArray(), encoded);
+            batch.Set(StateKeys.Digest.ToArray(), Digests.Current.Encode());
+            var keys = batch.Keys.Concat(deferred.Keys).Order(ByteKeyComparer.Instance);
+            _database.Import(Path.Combine(_folder, ImportName), keys.Select(key => (key, deferred.Build(key) ?? batch.Changes[key])));
+            Position = position;
         }
     }
 

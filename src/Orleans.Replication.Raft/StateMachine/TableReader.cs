@@ -114,14 +114,21 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
 {
     private readonly Dictionary<byte[], StoredValue?> _before = new(ByteKeyComparer.Instance);
     private long _commandIndex;
+    private long _heldBytes;
 
-    /// <summary>The records that the current command has changed: their full keys, with the values before the command.</summary>
+    /// <summary>The maximum size of the old and the new values that one command writes. All of them are in memory together.</summary>
+    public long MaxHeldBytes { get; init; } = HeapBudget.HeapBytes / 2;
+
+    /// <summary>
+    /// The records that the current command has changed: their full keys, with the values before the command. If the first
+    /// change was a deletion, only the version is kept.
+    /// </summary>
     public IReadOnlyCollection<KeyValuePair<byte[], StoredValue?>> Changes => _before;
 
     /// <summary>Starts a command. Its index becomes the version of the records that it writes.</summary>
     public void Begin(long commandIndex)
     {
-        _commandIndex = commandIndex;
+        (_commandIndex, _heldBytes) = (commandIndex, 0);
         _before.Clear();
     }
 
@@ -151,6 +158,14 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
     {
         byte[] full = [.. prefix, .. key];
         var current = FindFull(full);
+        _heldBytes += value.Length + (_before.ContainsKey(full) ? 0 : current?.Length ?? 0);
+        if (_heldBytes > MaxHeldBytes)
+        {
+            throw new InvalidOperationException(
+                $"The old and the new records of the command need more than {MaxHeldBytes >> 20} MiB, half of the leader's heap. "
+                + "Change fewer large records at once.");
+        }
+
         _before.TryAdd(full, current);
         batch.Set(full, current is null ? RecordFormat.Encode(_commandIndex, value) : RecordFormat.Encode(_commandIndex, value, RecordFormat.ValueOf(current)));
     }
@@ -160,7 +175,7 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
         byte[] full = [.. prefix, .. key];
         if (FindFull(full) is not { } current)
             return;
-        if (!_before.TryAdd(full, current) && _before[full] is null)
+        if (!_before.TryAdd(full, RecordFormat.Encode(RecordFormat.VersionOf(current), [])) && _before[full] is null)
             _before.Remove(full); // The same command has created and deleted this record.
         batch.Set(full, null);
     }
@@ -179,7 +194,7 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
     private IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> Merge(
         IEnumerable<KeyValuePair<byte[], byte[]>> stored, IEnumerable<KeyValuePair<byte[], StoredValue?>> changed)
     {
-        var rows = new SortedDictionary<byte[], ReadOnlyMemory<byte>>(Comparer<byte[]>.Create((a, b) => a.AsSpan().SequenceCompareTo(b)));
+        var rows = new SortedDictionary<byte[], ReadOnlyMemory<byte>>(ByteKeyComparer.Instance);
         foreach (var (key, value) in stored)
             rows[key] = value;
         foreach (var (key, value) in changed)

@@ -169,6 +169,10 @@ internal sealed class LargeStates
     private const int MinStateBytes = 16 << 10;
     private const long MaxBytes = 64 << 20;
 
+    /// <summary>Counts the size of the records. The objects need several times as much.</summary>
+    private static readonly HeapBudget AllGroups = new(() => HeapBudget.HeapBytes / 32);
+
+    private readonly HeapBudget.Share _share = AllGroups.Join();
     private readonly Dictionary<byte[], (long Version, object State, int Bytes)> _states = new(ByteKeyComparer.Instance);
     private long _bytes;
 
@@ -197,13 +201,19 @@ internal sealed class LargeStates
     {
         if (state is null || bytes < MinStateBytes)
             return;
-        if (_bytes + bytes > MaxBytes)
+        var limit = Math.Min(MaxBytes, _share.Limit);
+        if (_bytes + bytes > limit)
         {
             _states.Clear();
             _bytes = 0;
         }
 
-        _states[key.ToArray()] = (version, state, bytes);
-        _bytes += bytes;
+        if (bytes <= limit)
+        {
+            _states[key.ToArray()] = (version, state, bytes);
+            _bytes += bytes;
+        }
+
+        _share.Set(_bytes);
     }
 }

@@ -18,12 +18,21 @@ internal sealed class StateHistory
     /// <summary>Default maximum number of changes.</summary>
     public const int DefaultMaxChanges = 10_000;
 
-    /// <summary>Default maximum bytes of states. The last change is always kept, whatever its size.</summary>
+    /// <summary>Default maximum bytes of states. The last change may exceed it.</summary>
     public const long DefaultMaxBytes = 64 << 20;
 
     /// <summary>Maximum number of changes in one view. A view can have a few more, because changes with the same version are never separated.</summary>
     public const int MaxChangesInView = 256;
 
+    /// <summary>The size of the states at which a view ends. A slow watcher keeps its view in memory.</summary>
+    public const int MaxBytesInView = 4 << 20;
+
+    /// <summary>Approximate memory for a change, without its state.</summary>
+    private const int OverheadBytes = 400;
+
+    private static readonly HeapBudget AllGroups = new(() => HeapBudget.HeapBytes / 8);
+
+    private readonly HeapBudget.Share _share;
     private readonly int _maxChanges;
     private readonly long _maxBytes;
     private readonly Lock _gate = new();
@@ -34,8 +43,12 @@ internal sealed class StateHistory
     private long _floor = long.MaxValue;
     private long _published;
 
-    public StateHistory(int maxChanges = DefaultMaxChanges, long maxBytes = DefaultMaxBytes)
+    /// <summary>The last change that was dropped before it was published. Watchers have not missed it until then.</summary>
+    private long _unpublishedFloor;
+
+    public StateHistory(int maxChanges = DefaultMaxChanges, long maxBytes = DefaultMaxBytes, HeapBudget? budget = null)
     {
+        _share = (budget ?? AllGroups).Join();
         _maxChanges = maxChanges;
         _maxBytes = maxBytes;
         _bySpan = _byState.GetAlternateLookup<ReadOnlySpan<byte>>();
@@ -51,6 +64,8 @@ internal sealed class StateHistory
         }
     }
 
+    private long HeldBytes => _keptBytes + ((long)_all.Count * OverheadBytes);
+
     /// <summary>Adds a change. It is visible after <see cref="Publish"/>. Called by the thread that applies commands.</summary>
     public void Add(in RecordChange change)
     {
@@ -63,6 +78,9 @@ internal sealed class StateHistory
             changes.Add(added);
             _all.Add(added);
             _keptBytes += state.Length;
+
+            // Do not wait for the end of the log entry, because its states may not fit into memory together.
+            Trim(maxChanges: int.MaxValue);
         }
     }
 
@@ -72,10 +90,10 @@ internal sealed class StateHistory
         lock (_gate)
         {
             // At the first call after a start, earlier changes are unknown.
-            _floor = Math.Min(_floor, version);
-            _published = version;
-            while (_all.Count > 1 && (_all.Count > _maxChanges || _keptBytes > _maxBytes))
-                DropOldest();
+            _floor = Math.Max(Math.Min(_floor, version), _unpublishedFloor);
+            (_published, _unpublishedFloor) = (version, 0);
+            Trim(_maxChanges);
+            _share.Set(HeldBytes);
         }
     }
 
@@ -87,7 +105,7 @@ internal sealed class StateHistory
             _all.Clear();
             _byState.Clear();
             _keptBytes = 0;
-            _floor = long.MaxValue;
+            (_floor, _unpublishedFloor) = (long.MaxValue, 0);
         }
     }
 
@@ -116,8 +134,15 @@ internal sealed class StateHistory
         lock (_gate)
         {
             var (last, next) = _bySpan.TryGetValue(key, out var changes) ? changes.Around(version) : default;
-            return new PastView(last, next, _floor, _published);
+            return new PastView(last, next, Math.Max(_floor, _unpublishedFloor), _published);
         }
+    }
+
+    private void Trim(int maxChanges)
+    {
+        var allowed = _share.Limit;
+        while (HeldBytes > allowed || (_all.Count > 1 && (_all.Count > maxChanges || _keptBytes > _maxBytes)))
+            DropOldest();
     }
 
     private void DropOldest()
@@ -128,7 +153,10 @@ internal sealed class StateHistory
         if (changes.IsEmpty)
             _byState.Remove(key!);
         _keptBytes -= oldest.State.Length;
-        _floor = Math.Max(_floor, oldest.Version);
+        if (oldest.Version > _published)
+            _unpublishedFloor = oldest.Version;
+        else
+            _floor = Math.Max(_floor, oldest.Version);
     }
 }
 
@@ -194,7 +222,7 @@ internal sealed class ChangeList
         return removed;
     }
 
-    /// <summary>Returns the first changes in a range of versions.</summary>
+    /// <summary>Returns the first changes in a range of versions, up to <see cref="StateHistory.MaxBytesInView"/>.</summary>
     /// <param name="after">The start of the range, exclusive.</param>
     /// <param name="upTo">The end of the range, inclusive.</param>
     /// <param name="max">Maximum number of changes. Further changes with the same version as the last one are added.</param>
@@ -204,7 +232,10 @@ internal sealed class ChangeList
         var count = Math.Min(FirstAfter(upTo) - from, max);
         if (count <= 0)
             return [];
-        return [.. _items.GetRange(from, FirstAfter(_items[from + count - 1].Version) - from)];
+        var last = from;
+        for (var bytes = _items[last].State.Length; last + 1 < from + count && bytes < StateHistory.MaxBytesInView;)
+            bytes += _items[++last].State.Length;
+        return [.. _items.GetRange(from, FirstAfter(_items[last].Version) - from)];
     }
 
     /// <summary>Returns the last change up to a version, and the first change after it.</summary>

@@ -134,14 +134,19 @@ internal sealed class GroupFeed(RaftGroup group, StateHistory history, long afte
     {
         var reader = group.GetReader(StatesTable.TableName);
         var changes = new List<RecordedChange>();
-        while (_compacted.TryPeek(out var next) && (changes.Count < StateHistory.MaxChangesInView || next.Version == Position))
+        var bytes = 0L;
+        while (_compacted.TryPeek(out var next)
+            && ((changes.Count < StateHistory.MaxChangesInView && bytes < StateHistory.MaxBytesInView) || next.Version == Position))
         {
             _compacted.Dequeue();
             Position = next.Version;
 
             // If the state has changed again, the newer change is returned later, from the history.
             if (reader.TryGet(next.Key, out var record) && record.Version == next.Version)
+            {
                 changes.Add(new RecordedChange(next.Version, StateChangeKind.Compacted, 0, default, record.Pieces) { Key = next.Key });
+                bytes += record.Pieces.Length;
+            }
         }
 
         if (_compacted.Count == 0)
