@@ -391,6 +391,9 @@ internal sealed class LogHolder(string dataDirectory, int segmentBytes) : IDispo
     /// <summary>The common rounds of all groups that use the log.</summary>
     public CommonRounds Rounds { get; } = new(TimeProvider.System);
 
+    /// <summary>Paces the refusals of all groups that use the log.</summary>
+    public RefusalPace Refusals { get; } = new(TimeProvider.System, refusalsPerSecond: 500 * Environment.ProcessorCount);
+
     /// <summary>Creates the disk functions for a folder.</summary>
     public Func<string, ILogDisk> OpenDisk { get; set; } = folder => new LogDisk(folder);
 

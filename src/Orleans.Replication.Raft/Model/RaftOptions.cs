@@ -14,6 +14,9 @@ public abstract record RaftOptions
     /// <summary>The maximum of <see cref="MaxBatchBytes"/>.</summary>
     internal const int LargestBatchBytes = 16 << 20;
 
+    private const int DefaultQueuedProposals = 16_384;
+    private const long DefaultQueuedBytes = 64 << 20;
+
     /// <summary>The settings of the group that these options belong to. They replace the options' own values. Null outside a running replica.</summary>
     /// <summary>The maximum of <see cref="LeaderPriority"/>.</summary>
     internal const int HighestLeaderPriority = 100;
@@ -110,11 +113,15 @@ public abstract record RaftOptions
     /// <summary>Maximum bytes of commands in one log entry. Default: 1 MiB; 4 KiB to 16 MiB. A larger command gets an entry of its own.</summary>
     public int MaxBatchBytes { get; set; } = 1 << 20;
 
-    /// <summary>Maximum number of waiting writes on this member, for each group. Further writes fail with <see cref="GroupBusyException"/>. Default: 16,384; up to 1,048,576.</summary>
-    public int MaxQueuedProposals { get; set; } = 16_384;
+    /// <summary>
+    /// Maximum number of waiting writes on this member, for each group. Further writes fail with <see cref="GroupBusyException"/>.
+    /// Default: 16,384; up to 1,048,576. Fewer are accepted while the group cannot finish them in time. Unless this option or
+    /// <see cref="MaxQueuedBytes"/> is above its default, the writes of all groups are also limited by the size of the heap.
+    /// </summary>
+    public int MaxQueuedProposals { get; set; } = DefaultQueuedProposals;
 
     /// <summary>Maximum bytes of waiting writes on this member, for each group. Default: 64 MiB; at least <see cref="MaxCommandBytes"/>.</summary>
-    public long MaxQueuedBytes { get; set; } = 64 << 20;
+    public long MaxQueuedBytes { get; set; } = DefaultQueuedBytes;
 
     /// <summary>
     /// The size of a log file in bytes. Default: 4 MiB; 64 KiB to 64 MiB. The groups of a member share one log. If their values differ, the largest value applies. Files are
@@ -184,6 +191,9 @@ public abstract record RaftOptions
 
     /// <summary>The newest cluster version that this member speaks. Tests change it to act as another release.</summary>
     internal int NewestVersion { get; set; } = ClusterVersions.Newest;
+
+    /// <summary>True if the user has asked for a longer queue. Then the size of the heap does not limit it.</summary>
+    internal bool HasRaisedQueueLimits => MaxQueuedProposals > DefaultQueuedProposals || MaxQueuedBytes > DefaultQueuedBytes;
 
     /// <summary>Returns only the name of the type, because the options of a silo contain secrets.</summary>
     public sealed override string ToString() => GetType().Name;

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.StateMachine;
 
 namespace Orleans.Replication.Raft.Proposals;
 
@@ -23,6 +24,7 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
     private int _place;
     private int _inDoubt;
     private int _lostLeaders;
+    private long _awaitedIndex;
     private long _lastLostTerm = -1;
 
     /// <summary>The number of users of this command: its caller, and the queues that contain it.</summary>
@@ -57,6 +59,19 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
 
     /// <summary>The number that the log gets in place of this member's session and <see cref="Sequence"/>; null for none.</summary>
     public CallerNumber? Caller { get; init; }
+
+    /// <summary>The state of the member's queue when the command entered it.</summary>
+    public QueuePace.Place Place { get; init; }
+
+    /// <summary>
+    /// The last attempt can still bring a result until this member has applied this log index. <see cref="long.MaxValue"/> while
+    /// the leader works on the command; 0 if the attempt has ended without a committed entry.
+    /// </summary>
+    public long AwaitedIndex
+    {
+        get => Volatile.Read(ref _awaitedIndex);
+        set => Volatile.Write(ref _awaitedIndex, value);
+    }
 
     /// <summary>The command's number in the session. For a request to open a session, a nonce.</summary>
     public required ulong Sequence { get; init; }
@@ -119,6 +134,7 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
 
         LastSent = now;
         LastEpoch = epoch;
+        AwaitedIndex = long.MaxValue;
         return true;
     }
 
@@ -135,6 +151,9 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
         if (Interlocked.Exchange(ref _lastLostTerm, term) != term)
             Interlocked.Increment(ref _lostLeaders);
     }
+
+    /// <summary>True if the time limit ends before this time, and no attempt may have written the command.</summary>
+    public bool IsTooLateFor(long resultAt) => Deadline < resultAt && InDoubt == 0;
 
     /// <summary>Called when the command was removed from its queue without being sent.</summary>
     public void Park() => TryMove(Queued, Parked);
@@ -162,8 +181,17 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
 }
 
 /// <summary>Counts the waiting commands of a group against its limits. When a limit is reached, new commands are refused.</summary>
-internal sealed class QueueSpace(long maxCommands, long maxBytes)
+/// <param name="maxCommands">The maximum number of commands.</param>
+/// <param name="maxBytes">The maximum size of the commands, in bytes.</param>
+/// <param name="heap">A further limit, together with other groups; null for none.</param>
+internal sealed class QueueSpace(long maxCommands, long maxBytes, HeapBudget.Share? heap = null)
 {
+    /// <summary>
+    /// The minimum share of the heap for a command. A waiting command keeps many small objects alive, in its caller too. The
+    /// garbage collector copies them while all threads are paused.
+    /// </summary>
+    private const int MinHeapBytes = 8 << 10;
+
     private long _commands;
     private long _bytes;
 
@@ -176,11 +204,12 @@ internal sealed class QueueSpace(long maxCommands, long maxBytes)
     /// <summary>Adds a command. Returns false if a limit is reached.</summary>
     public bool TryTake(long bytes)
     {
+        var fitsHeap = heap is null || heap.Add(Math.Max(bytes, MinHeapBytes)) <= heap.Limit;
         var commandsAfter = Interlocked.Increment(ref _commands);
         var bytesAfter = Interlocked.Add(ref _bytes, bytes);
 
         // The first command always fits, because the group may allow larger commands than this member's options.
-        if (commandsAfter == 1 || (commandsAfter <= maxCommands && bytesAfter <= maxBytes))
+        if (commandsAfter == 1 || (commandsAfter <= maxCommands && bytesAfter <= maxBytes && fitsHeap))
             return true;
         Free(bytes);
         return false;
@@ -189,6 +218,7 @@ internal sealed class QueueSpace(long maxCommands, long maxBytes)
     /// <summary>Removes a command.</summary>
     public void Free(long bytes)
     {
+        heap?.Add(-Math.Max(bytes, MinHeapBytes));
         Interlocked.Decrement(ref _commands);
         Interlocked.Add(ref _bytes, -bytes);
     }

@@ -54,8 +54,8 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
         _logger = logger;
         _metrics = metrics;
 
-        // Members count only keys and payloads. Here, commands are encoded and larger, so allow more bytes.
-        _space = new QueueSpace(options.MaxQueuedProposals, options.MaxQueuedBytes + WireVersion.OverheadBytes);
+        // The leader's own commands must leave space for those of the other members.
+        _space = new QueueSpace(2L * options.MaxQueuedProposals, (2 * Math.Min(options.MaxQueuedBytes, 1L << 60)) + WireVersion.OverheadBytes);
         _announcement = time.CreateTimer(_ => AnnounceCommits(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
@@ -67,6 +67,9 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
         _loops = loops;
         Begin([], poisoned: null);
     }
+
+    /// <summary>Returns the end of a time limit that starts now, in ticks of the clock.</summary>
+    public long DeadlineIn(long milliseconds) => _time.GetTimestamp() + (long)(milliseconds / 1000.0 * _time.TimestampFrequency);
 
     /// <summary>Adds a proposal. Returns false if the queue is full.</summary>
     public bool TryEnqueue(IProposal proposal)
@@ -159,8 +162,9 @@ internal interface IProposal
     /// <summary>The command in the format of <see cref="CommandFormat"/>. It must be valid.</summary>
     ReadOnlyMemory<byte> Encoded { get; }
 
-    /// <summary>Takes the command for the next entry. Returns false if its caller has stopped waiting.</summary>
-    bool TryTake();
+    /// <summary>Takes the command for the next entry. Returns false if its caller has stopped waiting, or would stop before the result.</summary>
+    /// <param name="resultAt">The expected time of the result, in ticks of the clock; <see cref="long.MinValue"/> to take any command.</param>
+    bool TryTake(long resultAt);
 
     /// <summary>Called when the command is in the leader's log.</summary>
     void Accept();

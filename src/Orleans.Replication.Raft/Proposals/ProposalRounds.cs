@@ -21,6 +21,9 @@ internal sealed class ProposalRounds(
     private const long Idle = 0;
     private const long GivenUp = -1;
 
+    /// <summary>An entry gets no more commands after this time, unless writing the last entry took much longer.</summary>
+    private static readonly TimeSpan MaxGatherTime = TimeSpan.FromMilliseconds(100);
+
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private List<IProposal> _batch = [];
 
@@ -29,6 +32,15 @@ internal sealed class ProposalRounds(
     private ITimer? _watchdog;
     private CommandEvaluator? _evaluator;
     private CancellationToken _leadership;
+
+    /// <summary>True if the last entry had no space for all waiting commands.</summary>
+    private bool _hasBacklog;
+
+    /// <summary>How long the commands of the last entry ran, in ticks of the clock.</summary>
+    private long _gatherTicks;
+
+    /// <summary>How long the last entry took from its append until it was applied, in ticks of the clock.</summary>
+    private long _appendTicks;
 
     /// <inheritdoc cref="CommonRounds.Leave"/>
     private bool _isSlow;
@@ -113,7 +125,7 @@ internal sealed class ProposalRounds(
         {
             foreach (var proposal in poisoned is null ? taken : [.. taken, poisoned])
                 proposal.Refuse();
-            while (TryTake(out var proposal))
+            while (TryTake(long.MinValue, out var proposal))
                 proposal.Refuse();
             return true;
         }
@@ -134,11 +146,8 @@ internal sealed class ProposalRounds(
                 _evaluator.Refuse(CommandFormat.Decode(poisoned.Encoded), $"It ran for more than {options.EvaluationTimeout} ({nameof(RaftGroupOptions.EvaluationTimeout)}).");
             }
 
-            while (!_evaluator.IsFull && TryTake(out var proposal))
-            {
-                if (!TryEvaluate(proposal))
-                    return false;
-            }
+            if (!TryFill())
+                return false;
         }
         catch (Exception)
         {
@@ -153,12 +162,38 @@ internal sealed class ProposalRounds(
         return true;
     }
 
-    private bool TryTake(out IProposal proposal)
+    /// <summary>Runs waiting commands until the entry is full, or until they have taken too much time.</summary>
+    /// <returns>False if this loop was replaced.</returns>
+    private bool TryFill()
+    {
+        var now = time.GetTimestamp();
+        var maxTicks = Math.Max(Ticks(MaxGatherTime), Math.Min(4 * _appendTicks, Ticks(options.ProposalTimeout / 10)));
+
+        // Skip commands whose result would come too late: their outcome would be unknown, and they would delay the others. Without
+        // a backlog, take every command. So an estimate that is too high cannot stop the group.
+        var reserve = Math.Max(_appendTicks / 2, Ticks(options.ProposalTimeout / 10));
+        var resultAt = _hasBacklog ? now + _gatherTicks + _appendTicks + reserve : long.MinValue;
+        _hasBacklog = false;
+        while (!_hasBacklog && TryTake(resultAt, out var proposal))
+        {
+            if (!TryEvaluate(proposal))
+                return false;
+            _gatherTicks = time.GetTimestamp() - now;
+            _hasBacklog = _evaluator!.IsFull || _gatherTicks > maxTicks;
+        }
+
+        _hasBacklog &= waiting.TryPeek(out _);
+        return true;
+    }
+
+    private long Ticks(TimeSpan span) => (long)(span.TotalSeconds * time.TimestampFrequency);
+
+    private bool TryTake(long resultAt, out IProposal proposal)
     {
         while (waiting.TryRead(out proposal!))
         {
             queue.Waiting.Free(proposal.Encoded.Length);
-            if (proposal.TryTake())
+            if (proposal.TryTake(resultAt))
                 return true;
         }
 
@@ -211,7 +246,7 @@ internal sealed class ProposalRounds(
     private async ValueTask AppendAsync(CancellationToken cancellationToken)
     {
         queue.BeginEntry();
-        var began = Stopwatch.GetTimestamp();
+        var (began, appendedAt) = (Stopwatch.GetTimestamp(), time.GetTimestamp());
         try
         {
             var entry = _evaluator!.End();
@@ -236,6 +271,7 @@ internal sealed class ProposalRounds(
             // If the entry was not applied here, its result is unknown. The next evaluator starts after it.
             if (!await TryWaitForApplyAsync(index, _leadership, cancellationToken).ConfigureAwait(false))
                 _evaluator = null;
+            _appendTicks = time.GetTimestamp() - appendedAt;
             metrics?.RoundEnded(began);
         }
         finally

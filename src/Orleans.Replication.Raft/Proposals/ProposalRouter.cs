@@ -1,6 +1,5 @@
 using System.Threading.Channels;
 using Google.Protobuf;
-using Google.Protobuf.Collections;
 using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Membership;
@@ -29,6 +28,10 @@ internal sealed class ProposalRouter(
     private readonly SemaphoreSlim _largeInFlight = new(MaxLargeMessagesInFlight, MaxLargeMessagesInFlight);
     private readonly SemaphoreSlim _wake = new(0, 1);
     private long _epoch;
+    private Action<PendingCommand> _tooLate = null!;
+
+    /// <summary>How long the current leader took for its last answer, in ticks of the clock.</summary>
+    private long _answerTicks;
 
     /// <summary>The number of leadership changes. Commands that were sent in an earlier epoch may have been lost with their leader.</summary>
     public long Epoch => Volatile.Read(ref _epoch);
@@ -36,12 +39,16 @@ internal sealed class ProposalRouter(
     /// <summary>True if this member was removed from the group, so that it cannot send commands any more.</summary>
     public bool IsRemoved => engine.Role == RaftRole.Removed;
 
+    /// <summary>The last log entry that this member has applied.</summary>
+    public long AppliedIndex => engine.AppliedIndex;
+
     private long Now => time.GetTimestamp();
 
     /// <summary>Called when there is a new leader, or none.</summary>
     public void OnLeadershipChanged()
     {
         Interlocked.Increment(ref _epoch);
+        Volatile.Write(ref _answerTicks, 0);
         Wake();
     }
 
@@ -78,9 +85,11 @@ internal sealed class ProposalRouter(
     /// again later.
     /// </summary>
     /// <param name="waiting">Counts the commands of this member that have no result yet.</param>
+    /// <param name="tooLate">Ends a command that was not written, and that has waited too long to get its result in time.</param>
     /// <param name="cancellationToken">Stops sending.</param>
-    public async Task RunAsync(QueueSpace waiting, CancellationToken cancellationToken)
+    public async Task RunAsync(QueueSpace waiting, Action<PendingCommand> tooLate, CancellationToken cancellationToken)
     {
+        _tooLate = tooLate;
         var batch = new List<PendingCommand>();
         while (await _outbox.Reader.WaitToReadAsync(cancellationToken).ConfigureAwait(false))
         {
@@ -148,23 +157,30 @@ internal sealed class ProposalRouter(
     /// <summary>Sends a batch to another member, and records the result for every command. Never throws. Always releases its place, because <see cref="DisposeAsync"/> waits for it.</summary>
     private async Task ForwardAsync(IReadOnlyList<PendingCommand> batch, GroupChannel channel, SemaphoreSlim places, CancellationToken present, CancellationToken cancellationToken)
     {
-        // If the leader changes, cancel the request. A leader that hangs must not block requests to the next leader.
-        using var either = new Deadline(Timeout.InfiniteTimeSpan, time, present, cancellationToken);
-        var request = new GroupRequest { Propose = new Propose() };
-        var now = time.GetTimestamp();
-        var epoch = Epoch;
-        var term = engine.Term;
-        var sent = batch.Where(pending => pending.TryBeginSend(now, epoch)).ToList();
-        foreach (var pending in sent)
-            Tracing.Sent(pending.Activity, channel.PeerId);
-        request.Propose.Commands.AddRange(sent.Select(pending => UnsafeByteOperations.UnsafeWrap(pending.Encoded)));
+        var (now, epoch, term) = (Now, Epoch, engine.Term);
+        var sent = BeginSend(batch, now, epoch);
+        var committed = 0L;
         try
         {
-            var response = await channel.CallAsync(request, options.AppendTimeout, either.Token).ConfigureAwait(false);
-            if (response.Answer != Answer.Ok)
-                sent.ForEach(pending => pending.Refused());
-            else
-                engine.LearnCommit(new EntryId(response.Index, response.Term));
+            if (sent.Count == 0)
+                return;
+
+            // If the leader changes, cancel the request. A leader that hangs must not block requests to the next leader. A large
+            // request must not use the connection after its callers have stopped waiting.
+            var limit = places == _largeInFlight ? TimeLeft(now, sent.Max(pending => pending.Deadline)) : Timeout.InfiniteTimeSpan;
+            using var either = new Deadline(limit, time, present, cancellationToken);
+            var request = new Propose { TimeLeftMs = (long)TimeLeft(now, sent.Min(pending => pending.Deadline)).TotalMilliseconds };
+            foreach (var pending in sent)
+            {
+                Tracing.Sent(pending.Activity, channel.PeerId);
+                request.Commands.Add(UnsafeByteOperations.UnsafeWrap(pending.Encoded));
+            }
+
+            var response = await channel.CallAsync(new GroupRequest { Propose = request }, options.AppendTimeout, either.Token).ConfigureAwait(false);
+            if (epoch == Epoch)
+                Volatile.Write(ref _answerTicks, Now - now);
+            committed = response.Index;
+            Answered(sent, response);
         }
         catch (PeerUnavailableException e) when (e.NothingSent)
         {
@@ -178,16 +194,59 @@ internal sealed class ProposalRouter(
         }
         finally
         {
+            foreach (var pending in sent)
+                pending.AwaitedIndex = committed;
             places.Release();
         }
     }
+
+    /// <summary>Returns the commands of a batch that are worth sending, and marks them as sent.</summary>
+    private List<PendingCommand> BeginSend(IReadOnlyList<PendingCommand> batch, long now, long epoch)
+    {
+        // The estimate is limited, so that a new command is always sent.
+        var maxTicks = (long)(options.ProposalTimeout.TotalSeconds / 2 * time.TimestampFrequency);
+        var answerTicks = Math.Min(Volatile.Read(ref _answerTicks) * 3 / 2, maxTicks);
+        var sent = new List<PendingCommand>(batch.Count);
+        foreach (var pending in batch)
+        {
+            if (pending.IsTooLateFor(now + answerTicks))
+                _tooLate(pending);
+            else if (pending.TryBeginSend(now, epoch))
+                sent.Add(pending);
+        }
+
+        return sent;
+    }
+
+    private void Answered(List<PendingCommand> sent, GroupResponse response)
+    {
+        var skippedFrom = sent.Count - Math.Clamp(response.Skipped, 0, sent.Count);
+        for (var i = response.Answer == Answer.Ok ? skippedFrom : 0; i < sent.Count; i++)
+        {
+            sent[i].Refused();
+            if (response.TooLate && i >= skippedFrom && sent[i].InDoubt == 0)
+                _tooLate(sent[i]);
+        }
+
+        if (response.Answer == Answer.Ok)
+            engine.LearnCommit(new EntryId(response.Index, response.Term));
+    }
+
+    private TimeSpan TimeLeft(long now, long deadline) =>
+        TimeSpan.FromMilliseconds(Math.Clamp(time.GetElapsedTime(now, deadline).TotalMilliseconds, 1, int.MaxValue));
 
     private sealed class LocalProposal(PendingCommand pending, ProposalRouter router) : IProposal
     {
         public ReadOnlyMemory<byte> Encoded => pending.Encoded;
 
-        public bool TryTake()
+        public bool TryTake(long resultAt)
         {
+            if (pending.IsTooLateFor(resultAt))
+            {
+                router._tooLate(pending);
+                return false;
+            }
+
             if (!pending.TryBeginSend(router.Now, router.Epoch))
                 return false;
             pending.IsAppending = true;
@@ -202,10 +261,8 @@ internal sealed class ProposalRouter(
             pending.Refused();
         }
 
-        public void End(long committed)
-        {
-            // The caller gets the result when this member applies the entry.
-        }
+        // The caller gets the result when this member applies the entry.
+        public void End(long committed) => pending.AwaitedIndex = committed;
     }
 }
 
@@ -216,11 +273,18 @@ internal sealed class ProposalRouter(
 internal sealed class ForwardedProposals
 {
     private readonly TaskCompletionSource<GroupResponse> _answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly long _deadline;
     private int _open;
     private int _accepted;
     private long _committed;
 
-    private ForwardedProposals(int count) => _open = count;
+    /// <summary>The commands that did not fit into the queue. They are the last ones of the request.</summary>
+    private int _unqueued;
+
+    /// <summary>The commands that were skipped because of their time limit. They are the last ones in the queue.</summary>
+    private int _late;
+
+    private ForwardedProposals(int count, long deadline) => (_open, _deadline) = (count, deadline);
 
     /// <summary>Adds commands to the queue.</summary>
     /// <returns>
@@ -228,31 +292,48 @@ internal sealed class ForwardedProposals
     /// committed entry. The sender repeats commands without a result, which is harmless.
     /// </returns>
     /// <exception cref="LogFormatException">One of the commands is invalid. No command was added.</exception>
-    public static async Task<GroupResponse> EnqueueAsync(RepeatedField<ByteString> commands, ProposalQueue queue, CancellationToken cancellationToken)
+    public static async Task<GroupResponse> EnqueueAsync(Propose request, ProposalQueue queue, CancellationToken cancellationToken)
     {
+        var commands = request.Commands;
         foreach (var command in commands)
             CommandFormat.Decode(command.Memory);
-        var all = new ForwardedProposals(commands.Count);
+        var deadline = request.TimeLeftMs is > 0 and <= int.MaxValue ? queue.DeadlineIn(request.TimeLeftMs) : long.MaxValue;
+        var all = new ForwardedProposals(commands.Count, deadline);
         var queued = 0;
         while (queued < commands.Count && queue.TryEnqueue(new Item(all, commands[queued].Memory)))
             queued++;
         if (queued == 0)
             return new GroupResponse { Answer = commands.Count == 0 ? Answer.Ok : Answer.Busy };
-        all.Settle(commands.Count - queued);
+        all.Settle(all._unqueued = commands.Count - queued);
         return await all._answer.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
     private void Settle(int count)
     {
-        if (count > 0 && Interlocked.Add(ref _open, -count) == 0)
-            _answer.TrySetResult(new GroupResponse { Answer = Volatile.Read(ref _accepted) > 0 ? Answer.Ok : Answer.NotLeader, Index = Volatile.Read(ref _committed) });
+        if (count == 0 || Interlocked.Add(ref _open, -count) > 0)
+            return;
+        _answer.TrySetResult(new GroupResponse
+        {
+            Answer = Volatile.Read(ref _accepted) > 0 ? Answer.Ok : _late > 0 ? Answer.Busy : Answer.NotLeader,
+            Index = Volatile.Read(ref _committed),
+            Skipped = _late + _unqueued,
+            TooLate = _late > 0,
+        });
     }
 
     private sealed class Item(ForwardedProposals all, ReadOnlyMemory<byte> encoded) : IProposal
     {
         public ReadOnlyMemory<byte> Encoded => encoded;
 
-        public bool TryTake() => true;
+        public bool TryTake(long resultAt)
+        {
+            // After the first late command, skip all others. The answer can name only the end of the request.
+            if (all._late == 0 && all._deadline >= resultAt)
+                return true;
+            all._late++;
+            all.Settle(1);
+            return false;
+        }
 
         public void Accept() => Interlocked.Increment(ref all._accepted);
 

@@ -28,6 +28,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     private static readonly TimeSpan RepeatAfter = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan SweepInterval = TimeSpan.FromMilliseconds(50);
 
+    private static readonly HeapBudget AllGroups = new(() => HeapBudget.HeapBytes / 6);
+
     private readonly RaftGroupOptions _options;
     private readonly TimeProvider _time;
     private readonly ProposalRouter _router;
@@ -41,6 +43,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     private readonly Lock _numbering = new();
     private readonly SessionOpener _opener;
     private readonly QueueSpace _space;
+    private readonly QueuePace _pace;
+    private readonly RefusalPace _refusals;
     private readonly ITimer _sweep;
     private Task _sending = Task.CompletedTask;
 
@@ -50,14 +54,17 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     private ulong _next = 1;
     private ulong _floor = 1;
 
-    public Proposer(RaftGroupOptions options, ProposalRouter router, ILogger logger, TimeProvider time, GroupMetrics? metrics = null)
+    public Proposer(
+        RaftGroupOptions options, ProposalRouter router, RefusalPace refusals, ILogger logger, TimeProvider time, GroupMetrics? metrics = null)
     {
         _logger = logger;
         _metrics = metrics;
         _options = options;
         _router = router;
         _time = time;
-        _space = new QueueSpace(options.MaxQueuedProposals, options.MaxQueuedBytes);
+        _refusals = refusals;
+        _pace = new QueuePace(options.ProposalTimeout, time);
+        _space = new QueueSpace(options.MaxQueuedProposals, options.MaxQueuedBytes, options.HasRaisedQueueLimits ? null : AllGroups.Join());
         _opener = new SessionOpener(this);
         _sweep = time.CreateTimer(_ => Sweep(), null, Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
@@ -68,13 +75,29 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     /// <summary>True while a command waits that has lost a leader already (<see cref="MaxLostLeaders"/>).</summary>
     public bool HasInterruptedCommand => _pending.Any(one => one.Value.LostLeaders > 0);
 
-    public void Start(Loops loops) => _sending = loops.Run("sending proposals", token => _router.RunAsync(_space, token), _stopping.Token);
+    public void Start(Loops loops) =>
+        _sending = loops.Run("sending proposals", token => _router.RunAsync(_space, RefuseLate, token), _stopping.Token);
 
     /// <inheritdoc cref="RaftGroup.ProposeAsync(Command, CancellationToken)"/>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken, CallerNumber? caller = null)
+    public ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken, CallerNumber? caller = null)
     {
-        cancellationToken.ThrowIfCancellationRequested();
+        if (cancellationToken.IsCancellationRequested)
+            return ValueTask.FromCanceled<CommandResult>(cancellationToken);
+        var bytes = PendingCommand.BytesOf(command);
+        if (_space.Commands < _pace.MaxCommands && _space.TryTake(bytes))
+            return RunAsync(command, caller, cancellationToken);
+
+        var busy = Busy();
+        using (var activity = Tracing.StartProposal(_options.Name, command))
+            Tracing.Fail(activity, busy);
+        _metrics?.Proposed(ProposalOutcome.Busy, TimeSpan.Zero);
+        return _refusals.RefuseAsync<CommandResult>(busy, bytes);
+    }
+
+    /// <summary>Runs a command that has its space in the queue.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<CommandResult> RunAsync(Command command, CallerNumber? caller, CancellationToken cancellationToken)
+    {
         using var activity = Tracing.StartProposal(_options.Name, command);
         var began = _time.GetTimestamp();
         var deadline = NewDeadline();
@@ -83,7 +106,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         {
             while (true)
             {
-                var pending = Register(command, deadline, activity, caller);
+                var pending = Register(command, began, deadline, activity, caller);
                 await using (AbandonWhen(pending, cancellationToken).ConfigureAwait(false))
                 {
                     if (await pending.Task.ConfigureAwait(false) is { } result)
@@ -98,6 +121,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
                 // The group has ended this member's session, and has not applied the command. Try again in a new session.
                 if (caller is not null)
                     throw new CallerSessionEndedException(_options.Name);
+                if (!_space.TryTake(PendingCommand.BytesOf(command)))
+                    throw Busy();
             }
         }
         catch (Exception e)
@@ -147,6 +172,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     {
         if (TryFind(session, sequence) is not { } pending || !TryRemove(pending))
             return;
+        _pace.OnApplied(pending.Place, _router.AppliedIndex);
         if (result.Status == CommandStatus.Failed)
             pending.TrySetException(new CommandFailedException($"The leader of group '{_options.Name}' could not run the command. {Encoding.UTF8.GetString(result.Payload.Span)} Nothing was written."));
         else
@@ -217,20 +243,28 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
             ? pending
             : _ofCallers.GetValueOrDefault((session, sequence));
 
-    private PendingCommand Register(Command command, long deadline, Activity? activity, CallerNumber? caller)
-    {
-        if (!_space.TryTake(PendingCommand.BytesOf(command)))
-        {
-            throw new GroupBusyException(
-                $"Group '{_options.Name}' is busy: {_space.Commands} proposals with {_space.Bytes} bytes are waiting on this member. The limits are {_options.MaxQueuedProposals} proposals and "
-                + $"{_options.MaxQueuedBytes} bytes. Nothing was written. Retry with an increasing delay.");
-        }
+    private GroupBusyException Busy() => new(
+        $"Group '{_options.Name}' is busy: {_space.Commands} proposals with {_space.Bytes} bytes are waiting on this member. "
+        + $"The limits are {_options.MaxQueuedProposals} proposals and {_options.MaxQueuedBytes} bytes, or less if the heap is small or "
+        + "the group is slow. Nothing was written. Retry with an increasing delay.");
 
+    private void RefuseLate(PendingCommand pending)
+    {
+        if (!TryRemove(pending))
+            return;
+
+        // Another attempt may have begun since the caller has checked.
+        pending.TrySetException(pending.InDoubt == 0 ? Busy() : Unknown(pending, "the group is too busy to finish it in time"));
+    }
+
+    private PendingCommand Register(Command command, long began, long deadline, Activity? activity, CallerNumber? caller)
+    {
+        var place = _pace.Enter(_space.Commands, began);
         PendingCommand pending;
         PendingCommand? earlier = null;
         lock (_numbering)
         {
-            pending = new PendingCommand(command, deadline, _space) { Sequence = _next++, Activity = activity, Caller = caller };
+            pending = new PendingCommand(command, deadline, _space) { Sequence = _next++, Activity = activity, Caller = caller, Place = place };
             if (caller is not null)
             {
                 _ofCallers.TryGetValue(caller.Key, out earlier);
@@ -288,13 +322,13 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     private void Sweep()
     {
         var now = _time.GetTimestamp();
-        var epoch = _router.Epoch;
+        var (epoch, applied) = (_router.Epoch, _router.AppliedIndex);
         var isRemoved = _router.IsRemoved;
 
         // A late timer means that this process was paused. The group had no chance to answer, so the pause does not count.
         var paused = _time.GetElapsedTime(_sweepOrderedAt, now) > Deadline.MaxTimerDelay ? now - _sweepOrderedAt : 0;
         GiveUpDangerous();
-        foreach (var pending in _pending.Values)
+        foreach (var pending in _pending.Select(one => one.Value).Where(NeedsWork).OrderBy(pending => pending.Sequence))
         {
             pending.Deadline += paused;
             if (now >= pending.Deadline)
@@ -303,7 +337,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
                 GiveUp(pending, "this member was removed from the group");
             else if (pending.IsWithoutSession)
                 SendFirst(pending);
-            else if (IsWorthRepeating(pending, now, epoch) && pending.TryRequeue())
+            else if (IsWorthRepeating(pending, now, epoch, applied) && pending.TryRequeue())
                 _router.Enqueue(pending);
         }
 
@@ -311,6 +345,9 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         Interlocked.Exchange(ref _isSweeping, 0);
         if (!_pending.IsEmpty)
             StartSweeping();
+
+        bool NeedsWork(PendingCommand pending) =>
+            paused > 0 || now >= pending.Deadline || isRemoved || pending.IsWithoutSession || IsWorthRepeating(pending, now, epoch, applied);
     }
 
     private void StartSweeping()
@@ -322,8 +359,9 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         }
     }
 
-    private bool IsWorthRepeating(PendingCommand pending, long now, long epoch) =>
-        pending.IsParked || (pending.IsSent && (pending.LastEpoch != epoch || _time.GetElapsedTime(pending.LastSent, now) > RepeatAfter));
+    /// <summary>A command that is only slow is not repeated, because the copies would make the group slower still.</summary>
+    private bool IsWorthRepeating(PendingCommand pending, long now, long epoch, long applied) => pending.IsParked || (pending.IsSent
+        && (pending.LastEpoch != epoch || (applied >= pending.AwaitedIndex && _time.GetElapsedTime(pending.LastSent, now) > RepeatAfter)));
 
     /// <summary>Ends commands that were on several leaders when these failed. One of these commands may end every process that runs it, including the next leader's.</summary>
     private void GiveUpDangerous()

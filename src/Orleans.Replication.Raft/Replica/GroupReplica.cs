@@ -83,7 +83,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             options, Engine, () => new CommandEvaluator(options, settings, versions, State), clock.Next, logs.Rounds, time, logger, Metrics);
         _tenure = new LeaderTenure(() => (Engine.Leader, Engine.Term));
         _router = new ProposalRouter(options, node.Local.Id, Engine, _tenure, Queue, Peers, time);
-        Proposer = new Proposer(options, _router, logger, time, Metrics);
+        Proposer = new Proposer(options, _router, logs.Refusals, logger, time, Metrics);
         applier.Listener = Proposer;
         Settings = new GroupSettingsKeeper(own, settings, State, Engine, Proposer, logger, time);
         var wasEmpty = State.Position.Index == 0 && !folder.IsLogBegun;

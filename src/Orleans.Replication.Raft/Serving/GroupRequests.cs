@@ -33,7 +33,7 @@ internal static class GroupRequests
             switch (request.KindCase)
             {
                 case GroupRequest.KindOneofCase.Propose:
-                    return await ForwardedProposals.EnqueueAsync(request.Propose.Commands, group.Queue, cancellationToken).ConfigureAwait(false);
+                    return await ForwardedProposals.EnqueueAsync(request.Propose, group.Queue, cancellationToken).ConfigureAwait(false);
                 case GroupRequest.KindOneofCase.ReadIndex:
                     if (request.ReadIndex.ByLease && group.Engine.TryGetLeaseIndex(out var index))
                     {

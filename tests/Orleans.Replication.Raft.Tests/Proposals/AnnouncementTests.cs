@@ -38,7 +38,8 @@ public sealed class AnnouncementTests : IAsyncDisposable
     [Fact]
     public async Task A_member_gets_the_committed_entry_as_the_answer_to_its_commands()
     {
-        var answer = await ForwardedProposals.EnqueueAsync([UnsafeByteOperations.UnsafeWrap(CommandFormat.EncodeOpenSession(1))], _queue, CancellationToken.None);
+        var request = new Propose { Commands = { UnsafeByteOperations.UnsafeWrap(CommandFormat.EncodeOpenSession(1)) } };
+        var answer = await ForwardedProposals.EnqueueAsync(request, _queue, CancellationToken.None);
         Assert.Equal((Answer.Ok, 1), (answer.Answer, answer.Index));
         Assert.Equal(0, _engine.Rounds);
     }
@@ -92,7 +93,7 @@ public sealed class AnnouncementTests : IAsyncDisposable
     {
         public ReadOnlyMemory<byte> Encoded { get; } = CommandFormat.EncodeOpenSession(1);
 
-        public bool TryTake() => true;
+        public bool TryTake(long resultAt) => true;
 
         public void Accept()
         {
