@@ -111,6 +111,7 @@ public abstract record RaftOptions
     public int MaxCommandBytes { get => _group?.Current?.MaxCommandBytes ?? field; set; } = 8 << 20;
 
     /// <summary>Maximum bytes of commands in one log entry. Default: 1 MiB; 4 KiB to 16 MiB. A larger command gets an entry of its own.</summary>
+    /// <remarks>An entry also ends when its commands have written 32 MiB of records, or less in a small heap.</remarks>
     public int MaxBatchBytes { get; set; } = 1 << 20;
 
     /// <summary>

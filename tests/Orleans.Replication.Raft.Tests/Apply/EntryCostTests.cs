@@ -81,7 +81,7 @@ public sealed class EntryCostTests : IDisposable
         _small.Table.Values.Clear();
         _small.Apply(entry);
         Assert.InRange(alive, 1, 3);
-        await watch.WaitAsync().AsTask().WaitAsync(TimeSpan.FromSeconds(30));
+        await watch.WaitAsync(CancellationToken.None).AsTask().WaitAsync(TimeSpan.FromSeconds(30));
     }
 
     [Fact]
