@@ -18,6 +18,7 @@ internal sealed class ProposalRouter(
     private const int MaxMessagesInFlight = 64;
     private const int MaxLargeMessagesInFlight = 4;
     private const int LargeBytes = 64 << 10;
+    private const int ManyCommands = 256;
 
     /// <summary>The maximum overhead for each command in a message, in bytes.</summary>
     private const int WireBytesPerCommand = 8;
@@ -28,6 +29,7 @@ internal sealed class ProposalRouter(
     private readonly SemaphoreSlim _largeInFlight = new(MaxLargeMessagesInFlight, MaxLargeMessagesInFlight);
     private readonly SemaphoreSlim _wake = new(0, 1);
     private long _epoch;
+    private QueueSpace _waiting = null!;
     private Action<PendingCommand> _tooLate = null!;
 
     /// <summary>How long the current leader took for its last answer, in ticks of the clock.</summary>
@@ -89,7 +91,7 @@ internal sealed class ProposalRouter(
     /// <param name="cancellationToken">Stops sending.</param>
     public async Task RunAsync(QueueSpace waiting, Action<PendingCommand> tooLate, CancellationToken cancellationToken)
     {
-        _tooLate = tooLate;
+        (_waiting, _tooLate) = (waiting, tooLate);
         var batch = new List<PendingCommand>();
         while (await _outbox.Reader.WaitToReadAsync(cancellationToken).ConfigureAwait(false))
         {
@@ -176,7 +178,11 @@ internal sealed class ProposalRouter(
                 request.Commands.Add(UnsafeByteOperations.UnsafeWrap(pending.Encoded));
             }
 
-            var response = await channel.CallAsync(new GroupRequest { Propose = request }, options.AppendTimeout, either.Token).ConfigureAwait(false);
+            // Behind many commands, a late answer is normal. Repeating the request would only make the leader's queue longer.
+            var patience = _waiting.Commands > ManyCommands && options.ProposalTimeout > options.AppendTimeout
+                ? options.ProposalTimeout
+                : options.AppendTimeout;
+            var response = await channel.CallAsync(new GroupRequest { Propose = request }, patience, either.Token).ConfigureAwait(false);
             if (epoch == Epoch)
                 Volatile.Write(ref _answerTicks, Now - now);
             committed = response.Index;
