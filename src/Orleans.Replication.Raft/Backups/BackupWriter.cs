@@ -4,6 +4,7 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.Snapshots;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Raft.Storage;
@@ -24,8 +25,7 @@ internal sealed class GroupBackup(
         try
         {
             // RocksDB blocks until its memory table is on disk, so use a separate thread.
-            var position = await Task.Factory.StartNew(
-                () => state.Checkpoint(checkpoint), cancellationToken, TaskCreationOptions.LongRunning, TaskScheduler.Default).ConfigureAwait(false);
+            var position = await Platform.Current.RunBlockingAsync(() => state.Checkpoint(checkpoint)).ConfigureAwait(false);
             var members = folder.Members;
             var info = new RaftBackupInfo
             {

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Orleans.Replication.Raft.Runtime;
 
 namespace Orleans.Replication.Raft.Log;
 

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Globalization;
 using System.IO.Hashing;
 using Microsoft.Win32.SafeHandles;
+using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Raft.Log;
@@ -112,37 +113,6 @@ internal sealed class LogSegment(ILogFile file, long number, long salt)
         isWhole = length <= records.Length && XxHash3.HashToUInt64(records[..(int)length], salt) == BinaryPrimitives.ReadUInt64LittleEndian(header[8..]);
         return (int)length;
     }
-}
-
-/// <summary>The disk functions that the log uses. A test can replace them by a disk that loses all data that was not flushed.</summary>
-internal interface ILogDisk
-{
-    /// <summary>The numbers of the log's files, in ascending order.</summary>
-    IReadOnlyList<long> List();
-
-    ILogFile Open(long number);
-
-    /// <summary>Creates a file filled with zeros. When this returns, the file's content and name are on disk. So later writes do not change metadata.</summary>
-    ILogFile Create(long number, int bytes);
-
-    /// <summary>Renames a file. When this returns, the new name is on disk.</summary>
-    void Rename(long from, long to);
-
-    /// <summary>Deletes a file. When this returns, the deletion is on disk.</summary>
-    void Delete(long number);
-}
-
-/// <summary>A file of the log. Written data is on disk only after <see cref="Flush"/>.</summary>
-internal interface ILogFile : IDisposable
-{
-    long Length { get; }
-
-    /// <returns>The number of bytes read. It is lower than requested only at the end of the file.</returns>
-    int Read(Span<byte> destination, long offset);
-
-    void Write(ReadOnlySpan<byte> source, long offset);
-
-    void Flush();
 }
 
 /// <summary>The log's folder. It contains one file for each segment, named by the segment's number.</summary>

@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using System.Diagnostics;
-using System.Security.Cryptography;
+using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.Storage;
 using Orleans.Replication.Raft.Time;
 
@@ -19,7 +19,7 @@ namespace Orleans.Replication.Raft.Log;
 /// <item>There is always an empty segment after the current one. So if a file is lost, there is a gap in the numbers.</item>
 /// </list>
 /// </summary>
-internal sealed class NodeLog : IDisposable
+internal sealed class NodeLog : IBatchWriter, IDisposable
 {
     private const int MaxCachedBytes = 32 << 20;
     private const int MaxBufferBytes = 1 << 20;
@@ -32,13 +32,14 @@ internal sealed class NodeLog : IDisposable
     private readonly Dictionary<long, GroupRecords> _groups;
     private readonly Queue<LogRecord> _cached = [];
     private readonly List<(LogRecord Record, int Offset)> _batch = [];
-    private readonly AutoResetEvent _wake = new(false);
-    private readonly Thread? _writer;
+    private readonly IWriterThread? _writer;
     private byte[] _buffer = new byte[64 << 10];
     private int _used = LogSegment.BatchHeaderBytes;
     private List<LogRecord> _waiting = [];
     private List<LogRecord> _writing = [];
     private TaskCompletionSource _flush = NewFlush();
+    private TaskCompletionSource _flushing = NewFlush();
+    private long _waitingBytes;
     private long _cachedBytes;
     private int _idleSegments;
     private int _idleSegmentsSoon;
@@ -61,11 +62,7 @@ internal sealed class NodeLog : IDisposable
             _segments.Add(spare);
         for (var isLastEmpty = found.Spare is not null; _segments.Count < 2 || !isLastEmpty; isLastEmpty = true)
             _segments.Add(Create(_segments.Count == 0 ? 1 : _segments[^1].Number + 1));
-        if (hasWriter)
-        {
-            _writer = new Thread(Run) { IsBackground = true, Name = "raft-log" };
-            _writer.Start();
-        }
+        _writer = hasWriter ? Platform.Current.StartWriter("raft-log", this) : null;
     }
 
     /// <summary>Guards the records of all groups, and their order in the log. Not held during I/O.</summary>
@@ -131,8 +128,9 @@ internal sealed class NodeLog : IDisposable
         _waiting.Add(record);
         _cached.Enqueue(record);
         _cachedBytes += record.Size;
+        _waitingBytes += record.Size;
         if (_waiting.Count == 1)
-            _wake.Set();
+            _writer?.Wake();
     }
 
     /// <summary>Reads an entry's payload.</summary>
@@ -167,20 +165,31 @@ internal sealed class NodeLog : IDisposable
 
     /// <summary>Writes all waiting records, and flushes them.</summary>
     /// <returns>False if no record was waiting, or if the log accepts no more writes.</returns>
-    public bool WriteWaiting()
+    public bool WriteWaiting() => TakeBatch() > 0 && WriteBatch();
+
+    /// <inheritdoc/>
+    public long TakeBatch()
     {
-        TaskCompletionSource flush;
+        long bytes;
         lock (Gate)
         {
             if (_waiting.Count == 0 || Failure is not null)
-                return false;
+                return 0;
             (_waiting, _writing) = (_writing, _waiting);
-            (flush, _flush) = (_flush, NewFlush());
+            (_flushing, _flush) = (_flush, NewFlush());
+            (bytes, _waitingBytes) = (_waitingBytes, 0);
             AddWhatKeepsTheFirstSegment();
             _idleSegmentsSoon = _segments.Take(_segments.Count - 2).TakeWhile(segment => segment.LiveBytes == 0).Count();
         }
 
         Interlocked.Exchange(ref _writingSince, Stopwatch.GetTimestamp());
+        return bytes;
+    }
+
+    /// <inheritdoc/>
+    public bool WriteBatch()
+    {
+        var flush = _flushing;
         try
         {
             foreach (var record in _writing)
@@ -210,34 +219,15 @@ internal sealed class NodeLog : IDisposable
             return;
         lock (Gate)
             _isStopping = true;
-        _wake.Set();
         if (_writer is null)
             WriteWaiting();
         else
-            _writer.Join();
+            _writer.Dispose();
         foreach (var segment in _segments)
             segment.File.Dispose();
-        _wake.Dispose();
     }
 
     private static TaskCompletionSource NewFlush() => new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-    private void Run()
-    {
-        while (!_isStopping)
-        {
-            _wake.WaitOne();
-
-            // Let other threads run first, if there are any. They may add records that can be written together with this one.
-            Thread.Yield();
-            while (WriteWaiting())
-            {
-                // Continue, because more records may be waiting now.
-            }
-        }
-
-        WriteWaiting();
-    }
 
     private void End(Exception exception, TaskCompletionSource flush)
     {
@@ -366,7 +356,7 @@ internal sealed class NodeLog : IDisposable
         }
     }
 
-    private static long NewSalt() => BinaryPrimitives.ReadInt64LittleEndian(RandomNumberGenerator.GetBytes(sizeof(long)));
+    private static long NewSalt() => BinaryPrimitives.ReadInt64LittleEndian(Platform.Current.RandomBytes(sizeof(long)));
 }
 
 /// <summary>Holds the node's log, in the folder <c>log/</c> of the data folder. Opens the log with the first group, and opens it again after a failure (SAFETY 9).</summary>
@@ -395,7 +385,7 @@ internal sealed class LogHolder(string dataDirectory, int segmentBytes) : IDispo
     public RefusalPace Refusals { get; } = new(TimeProvider.System, refusalsPerSecond: 500 * Environment.ProcessorCount);
 
     /// <summary>Creates the disk functions for a folder.</summary>
-    public Func<string, ILogDisk> OpenDisk { get; set; } = folder => new LogDisk(folder);
+    public Func<string, ILogDisk> OpenDisk { get; set; } = folder => Platform.Current.UseLogDisk(new LogDisk(folder));
 
     /// <summary>Returns the path of a node's log.</summary>
     public static string PathOf(string dataDirectory) => Path.Combine(dataDirectory, "log");

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json.Serialization;
+using Orleans.Replication.Raft.Runtime;
 
 namespace Orleans.Replication.Raft.Model;
 
@@ -26,7 +27,7 @@ internal sealed record Genesis(IReadOnlyList<Founder> Founders, string Restored 
         : Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', Founders.Select(founder => $"{founder.Member} {founder.Folder}")))).AsSpan(0, IncarnationBytes));
 
     /// <summary>Creates a random id for a folder.</summary>
-    public static string NewFolderId() => Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(IncarnationBytes));
+    public static string NewFolderId() => Convert.ToHexStringLower(Platform.Current.RandomBytes(IncarnationBytes));
 
     /// <summary>True when this folder of this member is one of the founders.</summary>
     public bool Includes(Founder founder) => Founders.Contains(founder);
@@ -49,7 +50,7 @@ internal static class Incarnation
     private const int MaxChars = 64;
 
     /// <summary>Creates a new random incarnation.</summary>
-    public static string New() => Convert.ToHexStringLower(RandomNumberGenerator.GetBytes(8));
+    public static string New() => Convert.ToHexStringLower(Platform.Current.RandomBytes(8));
 
     /// <summary>Calculates an incarnation from a backup and the voters. So all members that restore the same backup for the same voters get the same incarnation.</summary>
     public static string Of(byte[] backupDigest, IEnumerable<string> voters)

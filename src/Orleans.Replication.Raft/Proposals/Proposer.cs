@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Runtime.CompilerServices;
-using System.Security.Cryptography;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Raft.Time;
 
@@ -470,5 +470,5 @@ internal sealed class SessionOpener(Proposer proposer) : IAsyncDisposable
     }
 
     /// <summary>Creates a nonce. Its highest bit is set. Sequence numbers stay below 2^62, so a nonce is never equal to a sequence number.</summary>
-    public static ulong NewNonce() => BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))) | (1UL << 63);
+    public static ulong NewNonce() => BitConverter.ToUInt64(Platform.Current.RandomBytes(sizeof(ulong))) | (1UL << 63);
 }

@@ -48,6 +48,13 @@ internal static class ReplicaGauges
             _replicas = [.. _replicas.Where(other => other != replica)];
     }
 
+    /// <summary>Stops reporting all replicas. For the simulator, whose killed processes close nothing.</summary>
+    public static void RemoveAll()
+    {
+        lock (Gate)
+            _replicas = [];
+    }
+
     private static void Gauge(
         string name, string unit, string description, Func<GroupReplica, long> read, Func<IEnumerable<long>, long>? combine = null) =>
         Observe(name, unit, description, replica => [replica.Metrics.Plain(read(replica))], combine);

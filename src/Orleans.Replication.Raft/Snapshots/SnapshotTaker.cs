@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Raft.Storage;
 
@@ -27,7 +28,7 @@ internal sealed partial class SnapshotTaker(
     public void Start()
     {
         snapshots.Damaged += Order;
-        _taking = Task.Factory.StartNew(TakeAll, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        _taking = TakeAllAsync();
         if (options.SnapshotInterval > TimeSpan.Zero)
             _interval = time.CreateTimer(_ => OrderIfBehind(), null, options.SnapshotInterval, options.SnapshotInterval);
     }
@@ -74,10 +75,9 @@ internal sealed partial class SnapshotTaker(
         await _taking.ConfigureAwait(false);
     }
 
-    private void TakeAll()
+    private async Task TakeAllAsync()
     {
-        // Block this thread: RocksDB flushes and links files synchronously, and the thread has no other work.
-        while (_orders.Reader.WaitToReadAsync().AsTask().GetAwaiter().GetResult())
+        while (await _orders.Reader.WaitToReadAsync().ConfigureAwait(false))
         {
             while (_orders.Reader.TryRead(out var order))
             {
@@ -85,7 +85,8 @@ internal sealed partial class SnapshotTaker(
                 var began = Stopwatch.GetTimestamp();
                 try
                 {
-                    var index = Take();
+                    // RocksDB flushes and links files synchronously.
+                    var index = await Platform.Current.RunBlockingAsync(Take).ConfigureAwait(false);
                     _failure = null;
                     LogTaken(options.Name, index);
                     metrics?.SnapshotTaken(began, ok: true);

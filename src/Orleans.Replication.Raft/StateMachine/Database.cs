@@ -4,6 +4,7 @@ using System.Globalization;
 using System.Numerics;
 using System.Text;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.Storage;
 using RocksDbSharp;
 
@@ -64,7 +65,8 @@ internal sealed class Database
         // Do not allocate space in advance. RocksDB releases such space when it closes on a full disk. The disk would then seem to have free space, and be full again after the database is opened.
         Native.Instance.rocksdb_options_set_allow_fallocate(options.Handle, 0);
         Native.Instance.rocksdb_options_set_write_buffer_manager(options.Handle, WriteBuffers);
-        return Guard(folder, () => new Database(RocksDb.Open(options, folder), folder, failed));
+        Platform.Current.BeforeDiskAccess(DiskAccess.Flush);
+        return Guard(folder, () => new Database(Platform.Current.OpenDatabase(options, folder), folder, failed));
     }
 
     /// <summary>Reads the applied position from a checkpoint, without changing the checkpoint.</summary>
@@ -165,7 +167,7 @@ internal sealed class Database
 
     public void Write(WriteBatch batch)
     {
-        RequireOpen();
+        BeginWrite(DiskAccess.Write);
         try
         {
             _rocks.Write(batch, Unlogged);
@@ -250,7 +252,7 @@ internal sealed class Database
     /// <exception cref="IOException">The disk is full, or cannot be written.</exception>
     public void Flush()
     {
-        RequireOpen();
+        BeginWrite(DiskAccess.Flush);
         try
         {
             var options = new FlushOptions().SetWaitForFlush(true);
@@ -279,6 +281,7 @@ internal sealed class Database
     /// <exception cref="IOException">The disk cannot be written. The state itself did not change.</exception>
     public void Checkpoint(string folder)
     {
+        Platform.Current.BeforeDiskAccess(DiskAccess.Flush);
         try
         {
             using var checkpoint = _rocks.Checkpoint();
@@ -348,10 +351,18 @@ internal sealed class Database
         }
     }
 
-    private void RequireOpen()
+    private void BeginWrite(DiskAccess access)
     {
         if (Volatile.Read(ref _users) <= 0)
             throw new IOException("The state cannot be written: its database is closed.");
+        try
+        {
+            Platform.Current.BeforeDiskAccess(access);
+        }
+        catch (IOException e)
+        {
+            throw Report(e);
+        }
     }
 
     private long ReadNumber(string property) => long.TryParse(_rocks.GetProperty(property), NumberStyles.None, CultureInfo.InvariantCulture, out var value) ? value : 0;

@@ -1,3 +1,5 @@
+using Orleans.Replication.Raft.Runtime;
+
 namespace Orleans.Replication.Raft.Storage;
 
 /// <summary>
@@ -74,10 +76,10 @@ internal sealed class DiskSpace
     public static long DefaultReserve(long diskBytes) => Math.Min(Math.Clamp(diskBytes / 100, MinReserveBytes, MaxReserveBytes), diskBytes / 4);
 
     /// <summary>Returns the size of the disk with this folder, in bytes; <see cref="long.MaxValue"/> if the system does not report it.</summary>
-    public static long SizeOf(string folder) => Find(folder)?.TotalSize ?? long.MaxValue;
+    public static long SizeOf(string folder) => Platform.Current.MeasureDisk(folder)?.Size ?? long.MaxValue;
 
     /// <summary>Returns the free space of the disk with this folder, in bytes; null if the system does not report it.</summary>
-    public static long? FreeIn(string folder) => Find(folder)?.AvailableFreeSpace;
+    public static long? FreeIn(string folder) => Platform.Current.MeasureDisk(folder)?.Free;
 
     private void Measure()
     {
@@ -95,20 +97,6 @@ internal sealed class DiskSpace
         free -= _unwritten();
         Volatile.Write(ref _free, free);
         _isLow = free < (_isLow ? ReserveBytes + (ReserveBytes / 8) : ReserveBytes);
-    }
-
-    private static DriveInfo? Find(string folder)
-    {
-        try
-        {
-            var drive = new DriveInfo(Path.GetFullPath(folder));
-            return drive.TotalSize > 0 ? drive : null;
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or ArgumentException)
-        {
-            // For example, the folder is on a network path of Windows.
-            return null;
-        }
     }
 }
 

@@ -1,3 +1,5 @@
+using Orleans.Replication.Raft.Runtime;
+
 namespace Orleans.Replication.Raft.Storage;
 
 /// <summary>
@@ -42,6 +44,7 @@ internal sealed class DiskWork : IDisposable
     /// <inheritdoc cref="DiskFlush.File"/>
     public static void Flush(FileStream file)
     {
+        Platform.Current.BeforeDiskAccess(DiskAccess.Flush);
         using (Begin(file.Name, file.Length))
             DiskFlush.File(file);
     }

@@ -1,5 +1,6 @@
 using System.Runtime.InteropServices;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Runtime;
 
 namespace Orleans.Replication.Raft.Storage;
 
@@ -67,6 +68,7 @@ internal static class DurableFile
     /// <summary>Flushes the names in a folder. Does nothing on Windows, which has no such function and does not need it.</summary>
     public static void SyncFolder(string path)
     {
+        Platform.Current.BeforeDiskAccess(DiskAccess.Flush);
         using (DiskWork.Begin(path, bytes: 0))
             DiskFlush.Folder(path);
     }

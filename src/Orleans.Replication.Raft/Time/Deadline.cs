@@ -13,6 +13,7 @@ internal readonly struct Deadline : IDisposable
     private static readonly ConcurrentBag<CancellationTokenSource> Unused = [];
 
     private readonly CancellationTokenSource _source;
+    private readonly bool _isReusable;
     private readonly CancellationTokenRegistration _first;
     private readonly CancellationTokenRegistration _second;
 
@@ -23,7 +24,8 @@ internal readonly struct Deadline : IDisposable
     public Deadline(TimeSpan timeout, TimeProvider time, CancellationToken first, CancellationToken second)
     {
         // A source always uses the clock that it was created with, so only sources with the system clock are reused.
-        if (time == TimeProvider.System && Unused.TryTake(out var unused))
+        _isReusable = time == TimeProvider.System;
+        if (_isReusable && Unused.TryTake(out var unused))
             (_source = unused).CancelAfter(timeout);
         else
             _source = new CancellationTokenSource(timeout, time);
@@ -38,7 +40,7 @@ internal readonly struct Deadline : IDisposable
     {
         _first.Dispose();
         _second.Dispose();
-        if (_source.TryReset())
+        if (_isReusable && _source.TryReset())
             Unused.Add(_source);
         else
             _source.Dispose();

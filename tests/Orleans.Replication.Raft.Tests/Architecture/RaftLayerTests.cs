@@ -5,7 +5,8 @@ public sealed class RaftLayerTests
 {
     private static readonly PackageLayers Layers = new(
         typeof(RaftNode).Assembly,
-        "Messages", "Model", "Time", "Diagnostics", "Rules", "Storage", "Log", "Wire", "StateMachine", "Snapshots", "Engine",
+        "Messages", "Runtime", "Model", "Time", "Diagnostics", "Rules", "Storage", "Log", "Wire", "StateMachine", "Snapshots",
+        "Engine",
         "Membership", "Reads", "Proposals", "Versions", "Upkeep", "Format1", "Backups", "Migration", "Adapter", "Replica", "Serving",
         PackageLayers.Root, "Consensus", "Compatibility");
 
