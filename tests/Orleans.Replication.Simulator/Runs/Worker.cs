@@ -1,0 +1,80 @@
+using System.Reflection;
+using System.Text.Json;
+using Microsoft.Extensions.Logging;
+
+namespace Orleans.Replication.Simulator;
+
+/// <summary>A seed of a world or a scenario.</summary>
+/// <param name="Name">The world or the scenario; null lets the seed choose a world.</param>
+/// <param name="Log">Prints the whole history, with the product's log from this level on.</param>
+internal sealed record Job(int Seed, string? Name = null, LogLevel? Log = null);
+
+/// <summary>The result of a <see cref="Job"/>.</summary>
+internal sealed record Outcome(
+    Job Job, string World, double VirtualSeconds, long Steps, string Trace, SortedDictionary<string, long> Counts, Violation? Violation)
+{
+    /// <summary>The seed, the violated rule and a short history.</summary>
+    public string Report() => string.Join(
+        Environment.NewLine,
+        [
+            $"Seed {Job.Seed} of {World}",
+            .. Violation!.History.Select(line => "  " + (line.Length > 240 ? line[..240] + "..." : line)),
+            $"VIOLATED: {Violation.Rule}",
+            Violation.Text,
+            $"Repeat it: build/simulate.sh --seed {Job.Seed}{(Job.Name is null ? "" : $" --only {Job.Name}")} --log Information",
+        ]);
+}
+
+/// <summary>The worlds and the scenarios of this program.</summary>
+internal static class Catalog
+{
+    private static readonly MethodInfo[] Methods =
+    [
+        .. typeof(Catalog).Assembly.GetTypes().OrderBy(type => type.Name, StringComparer.Ordinal)
+            .SelectMany(type => type.GetMethods(BindingFlags.Public | BindingFlags.Static | BindingFlags.DeclaredOnly)),
+    ];
+
+    private static readonly (WorldAttribute World, MethodInfo Method)[] Worlds =
+        [.. Methods.SelectMany(method => method.GetCustomAttributes<WorldAttribute>().Select(world => (world, method)))];
+
+    public static IEnumerable<string> WorldNames => Worlds.Select(one => one.World.Name);
+
+    public static IEnumerable<string> ScenarioNames => Methods.Where(method => method.IsDefined(typeof(ScenarioAttribute))).Select(NameOf);
+
+    public static (string Name, Func<Simulation, Task> Main) Find(Job job)
+    {
+        var shares = Worlds.SelectMany(one => Enumerable.Repeat(one.World.Name, one.World.Share)).ToList();
+        var name = job.Name ?? shares[job.Seed % shares.Count];
+        var method = Array.Find(Worlds, one => one.World.Name == name).Method ?? Methods.Single(one => NameOf(one) == name);
+        return (name, method.CreateDelegate<Func<Simulation, Task>>());
+    }
+
+    private static string NameOf(MethodInfo method) => $"{method.DeclaringType!.Name}.{method.Name}";
+}
+
+/// <summary>The process that simulates. It reads one job from each line of its input, and answers with one line.</summary>
+internal static class Worker
+{
+    public static int Run(string folder)
+    {
+        RuntimeHooks.Install();
+        while (Console.ReadLine() is { } line)
+            Console.WriteLine(JsonSerializer.Serialize(Run(JsonSerializer.Deserialize<Job>(line)!, Path.Combine(folder, "seed"))));
+        return 0;
+    }
+
+    private static Outcome Run(Job job, string folder)
+    {
+        var (name, main) = Catalog.Find(job);
+        Directory.CreateDirectory(folder);
+        var sim = new Simulation(job.Seed, folder)
+        {
+            LogLevel = job.Log ?? LogLevel.Information,
+            Echo = job.Log is null ? null : Console.Error.WriteLine,
+        };
+        sim.Run(main);
+        Directory.Delete(folder, recursive: true);
+        var world = sim.Description.Length == 0 ? name : $"{name} ({sim.Description})";
+        return new(job, world, sim.Now.TotalSeconds, sim.Scheduler.Steps, $"{sim.Scheduler.Trace:x16}", sim.Counts, sim.Violation);
+    }
+}

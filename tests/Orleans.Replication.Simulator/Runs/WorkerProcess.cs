@@ -1,0 +1,93 @@
+using System.ComponentModel;
+using System.Diagnostics;
+using System.Text.Json;
+
+namespace Orleans.Replication.Simulator;
+
+/// <summary>Starts a <see cref="Worker"/> with the shim, and gives it jobs. Replaces a worker that has crashed or hangs.</summary>
+internal sealed class WorkerProcess(string shim) : IDisposable
+{
+    /// <summary>In real time. A seed takes about a second, so only a blocked thread reaches this.</summary>
+    private static readonly TimeSpan JobTimeout = TimeSpan.FromMinutes(5);
+
+    /// <summary>The data folders are in memory where the system offers that. They need some hundred MB at most.</summary>
+    private readonly string _folder = Path.Combine(
+        Directory.Exists("/dev/shm") && new DriveInfo("/dev/shm").AvailableFreeSpace > 2L << 30 ? "/dev/shm" : Path.GetTempPath(),
+        $"orleans-replication-simulator-{Guid.NewGuid():N}");
+
+    private Process? _process;
+
+    /// <summary>Compiles the shim into a folder.</summary>
+    /// <exception cref="PlatformNotSupportedException">The simulator cannot run on this machine.</exception>
+    public static string CompileShim(string folder)
+    {
+        if (!OperatingSystem.IsLinux())
+            throw new PlatformNotSupportedException("it needs Linux");
+        var (source, shim) = (Path.Combine(AppContext.BaseDirectory, "Runtime", "shim.c"), Path.Combine(folder, "shim.so"));
+        try
+        {
+            using var compiler = Process.Start("cc", ["-O2", "-U_FORTIFY_SOURCE", "-shared", "-fPIC", "-o", shim, source, "-ldl"]);
+            compiler.WaitForExit();
+            return compiler.ExitCode == 0 ? shim : throw new PlatformNotSupportedException("the C compiler has failed");
+        }
+        catch (Win32Exception)
+        {
+            throw new PlatformNotSupportedException("it needs a C compiler (cc)");
+        }
+    }
+
+    public async Task<Outcome> RunAsync(Job job)
+    {
+        var process = _process ??= Start();
+        try
+        {
+            await process.StandardInput.WriteLineAsync(JsonSerializer.Serialize(job));
+            if (await process.StandardOutput.ReadLineAsync().WaitAsync(JobTimeout) is { } line)
+                return JsonSerializer.Deserialize<Outcome>(line)!;
+            return Lose("The simulator's process has ended.");
+        }
+        catch (Exception e) when (e is TimeoutException or IOException)
+        {
+            return Lose($"The simulator's process does not answer: {e.Message}");
+        }
+
+        Outcome Lose(string text)
+        {
+            Dispose();
+            return new(job, job.Name ?? "a world", 0, 0, string.Empty, [], new(Rules.NoSurprise, text, []));
+        }
+    }
+
+    public void Dispose()
+    {
+        if (Interlocked.Exchange(ref _process, null) is not { } process)
+            return;
+        process.Kill();
+        process.WaitForExit();
+        process.Dispose();
+        Directory.Delete(_folder, recursive: true);
+    }
+
+    private Process Start()
+    {
+        Directory.CreateDirectory(_folder);
+        var host = Environment.ProcessPath!;
+        string[] program = Path.GetFileNameWithoutExtension(host) == "dotnet" ? [typeof(Worker).Assembly.Location] : [];
+        return Process.Start(new ProcessStartInfo(host, [.. program, "worker", _folder])
+        {
+            RedirectStandardInput = true,
+            RedirectStandardOutput = true,
+            Environment =
+            {
+                ["LD_PRELOAD"] = shim,
+                ["TMPDIR"] = _folder,
+
+                // One processor gives the runtime one queue of timers. The other settings only save time.
+                ["DOTNET_PROCESSOR_COUNT"] = "1",
+                ["DOTNET_EnableWriteXorExecute"] = "0",
+                ["DOTNET_EnableDiagnostics"] = "0",
+                ["DOTNET_GCgen0size"] = "2000000",
+            },
+        })!;
+    }
+}

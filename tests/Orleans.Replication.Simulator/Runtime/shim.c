@@ -1,0 +1,93 @@
+// Preloaded into the simulator's workers. Gives managed code on the main thread virtual clocks and seeded entropy.
+// RocksDB and all other threads keep the real clocks.
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <link.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+// RuntimeHooks.ShimState has the same layout.
+static struct { int64_t monotonic, wall; uint64_t entropy; } state;
+static __thread int simulated __attribute__((tls_model("initial-exec")));
+static uintptr_t runtime_begin, runtime_end;
+static char is_entropy[1024];
+
+static int find_runtime(struct dl_phdr_info *library, size_t size, void *unused) {
+  if (!strstr(library->dlpi_name, "libSystem.Native")) return 0;
+  for (int i = 0; i < library->dlpi_phnum; i++) {
+    const ElfW(Phdr) *segment = &library->dlpi_phdr[i];
+    if (segment->p_type == PT_LOAD && (segment->p_flags & PF_X)) {
+      runtime_begin = library->dlpi_addr + segment->p_vaddr;
+      runtime_end = runtime_begin + segment->p_memsz;
+    }
+  }
+  return 1;
+}
+
+static int is_runtime(void *caller) { return (uintptr_t)caller >= runtime_begin && (uintptr_t)caller < runtime_end; }
+
+void *simulator_start(void) {
+  dl_iterate_phdr(find_runtime, 0);
+  simulated = 1;
+  return &state;
+}
+
+int clock_gettime(clockid_t id, struct timespec *time) {
+  static int (*real)(clockid_t, struct timespec *);
+  if (simulated && is_runtime(__builtin_return_address(0))) {
+    int64_t now = id == CLOCK_REALTIME ? state.wall : state.monotonic;
+    time->tv_sec = now / 1000000000;
+    time->tv_nsec = now % 1000000000;
+    return 0;
+  }
+  if (!real) real = dlsym(RTLD_NEXT, "clock_gettime");
+  return real(id, time);
+}
+
+// The runtime reads /dev/urandom for Guid.NewGuid, new Random() and the seeds of hash codes.
+int open64(const char *path, int flags, ...) {
+  static int (*real)(const char *, int, ...);
+  va_list rest;
+  va_start(rest, flags);
+  int mode = va_arg(rest, int);
+  va_end(rest);
+  if (!real) real = dlsym(RTLD_NEXT, "open");
+  int file = real(path, flags, mode);
+  if (file >= 0 && file < (int)sizeof is_entropy) is_entropy[file] = !strcmp(path, "/dev/urandom");
+  return file;
+}
+
+int open(const char *path, int flags, ...) __attribute__((alias("open64")));
+
+int close(int file) {
+  static int (*real)(int);
+  if (file >= 0 && file < (int)sizeof is_entropy) is_entropy[file] = 0;
+  if (!real) real = dlsym(RTLD_NEXT, "close");
+  return real(file);
+}
+
+ssize_t read(int file, void *buffer, size_t count) {
+  static ssize_t (*real)(int, void *, size_t);
+  if (file >= 0 && file < (int)sizeof is_entropy && is_entropy[file]) {
+    // Hash codes are seeded before the simulation starts. They must be the same in every process.
+    uint64_t fixed = 1, *source = simulated && is_runtime(__builtin_return_address(0)) ? &state.entropy : &fixed;
+    for (size_t i = 0; i < count; i++) {
+      *source = *source * 6364136223846793005u + 1442695040888963407u;
+      ((unsigned char *)buffer)[i] = *source >> 56;
+    }
+    return count;
+  }
+  if (!real) real = dlsym(RTLD_NEXT, "read");
+  return real(file, buffer, count);
+}
+
+// The runtime mixes this into its entropy.
+long lrand48(void) { return 0; }
+
+// The simulated disk decides what survives a power loss, and how long a flush takes.
+int fsync(int file) { return 0; }
+int fdatasync(int file) { return 0; }

@@ -1,0 +1,133 @@
+namespace Orleans.Replication.Simulator;
+
+/// <summary>The program on a machine, as its supervisor sees it.</summary>
+internal interface IHost
+{
+    Machine Machine { get; }
+
+    /// <summary>True while the program stops in good order.</summary>
+    bool IsStopping { get; }
+
+    /// <summary>Starts a new process. Completes when the program has started, has failed to start, or was killed.</summary>
+    Task StartAsync();
+
+    /// <summary>Stops the program in good order, and then ends its process.</summary>
+    Task StopAsync();
+}
+
+/// <summary>
+/// Breaks machines, disks and links at random. Each seed uses only some kinds of faults. With all kinds at once, most
+/// runs would look the same: nothing would work for long enough to reach a rare state.
+/// </summary>
+internal sealed class Faults
+{
+    private readonly Simulation _sim;
+    private readonly IReadOnlyList<IHost> _hosts;
+    private readonly (string Name, Action<IHost> Inject)[] _kinds;
+
+    /// <summary>Counts the calls of <see cref="Heal"/>, so that a short fault does not end a later one.</summary>
+    private int _healings;
+
+    public Faults(Simulation sim, IReadOnlyList<IHost> hosts)
+    {
+        (_sim, _hosts) = (sim, hosts);
+        (string, Action<IHost>)[] all =
+        [
+            ("kill", host => host.Machine.Kill()),
+            ("kill and start", host => sim.Spawn(host.StartAsync)),
+            ("stop", host => sim.Spawn(host.StopAsync)),
+            ("power loss", host => host.Machine.LosePower()),
+            ("power loss everywhere", _ => LosePowerEverywhere()),
+            ("pause", host => host.Machine.Process?.Pause()),
+            ("short pause", host => PauseShortly(host.Machine.Process)),
+            ("isolation", host => Break(sim.Network.LinksOf(host.Machine), LinkFault.Cut)),
+            ("stall", host => Stall(sim.Network.LinksOf(host.Machine).ToList())),
+            ("cut", host => Break(LinksBetween(host.Machine, sim.Pick(hosts).Machine), LinkFault.Cut)),
+            ("one-way cut", host => Break(OneDirectionOf(host.Machine), LinkFault.Cut)),
+            ("only small messages", host => Break(sim.Network.LinksOf(host.Machine), LinkFault.DropsLarge)),
+            ("other flush time", host => host.Machine.Disk.FlushTime = Conditions.DrawFlushTime(sim)),
+            ("hanging disk", host => host.Machine.Disk.Fault = DiskFault.Hangs),
+            ("disk errors", host => host.Machine.Disk.Fault = DiskFault.Errors),
+            ("full disk", host => host.Machine.Disk.Fault = sim.Pick(DiskFault.NearlyFull, DiskFault.Full)),
+            ("clock jump", host => host.Machine.Clock.WallError = Seconds(sim.Pick(-1, 1) * sim.Between(0.1, 1000))),
+        ];
+        sim.Dice.Shuffle(all);
+        _kinds = all[..sim.Pick(2, 3, 5, 8, all.Length)];
+    }
+
+    public void Inject(IHost host)
+    {
+        var (name, inject) = _sim.Pick(_kinds);
+        _sim.Note($"{name}: {host.Machine}");
+        _sim.Count("faults");
+        inject(host);
+    }
+
+    /// <summary>Ends the faults of these hosts, and of the links between them. Slow disks stay slow.</summary>
+    public void Heal(IReadOnlyCollection<IHost> hosts)
+    {
+        _sim.Note($"healed: {string.Join(' ', hosts.Select(host => host.Machine))}");
+        _healings++;
+        foreach (var host in hosts)
+        {
+            var machine = host.Machine;
+            (machine.Disk.Fault, machine.Clock.WallError) = (DiskFault.None, TimeSpan.Zero);
+            machine.Process?.Resume();
+            Break(hosts.Select(other => _sim.Network[machine, other.Machine]), LinkFault.None);
+            if (machine.Process is null || host.IsStopping)
+                _sim.Spawn(host.StartAsync);
+        }
+    }
+
+    /// <summary>Ends the faults of one host, and of all its links.</summary>
+    public void HealOne(IHost host)
+    {
+        Heal([host]);
+        Break(_sim.Network.LinksOf(host.Machine), LinkFault.None);
+    }
+
+    private static void Break(IEnumerable<Link> links, LinkFault fault)
+    {
+        foreach (var link in links.Where(link => link.Fault != fault))
+            link.Fault = fault;
+    }
+
+    private Link[] LinksBetween(Machine one, Machine other) => one == other ? [] : [_sim.Network[one, other], _sim.Network[other, one]];
+
+    private List<Link> OneDirectionOf(Machine machine)
+    {
+        var isOutgoing = _sim.Chance(0.5);
+        var links = _sim.Network.LinksOf(machine).Where(link => link.From == machine == isOutgoing).ToList();
+        return _sim.Chance(0.5) || links.Count == 0 ? links : [_sim.Pick(links)];
+    }
+
+    private void LosePowerEverywhere()
+    {
+        foreach (var host in _hosts)
+            host.Machine.LosePower();
+        foreach (var host in _hosts.Where(_ => _sim.Chance(0.8)))
+            _sim.Spawn(host.StartAsync);
+    }
+
+    private void PauseShortly(SimProcess? process)
+    {
+        process?.Pause();
+        EndLater(() => process?.Resume());
+    }
+
+    private void Stall(List<Link> links)
+    {
+        Break(links, LinkFault.Cut);
+        EndLater(() => Break(links, LinkFault.None));
+    }
+
+    private void EndLater(Action end)
+    {
+        var healings = _healings;
+        _sim.Scheduler.After(Seconds(_sim.Between(0.2, 5)), _sim.Scheduler.Outside, () =>
+        {
+            if (healings == _healings)
+                end();
+        });
+    }
+}
