@@ -64,7 +64,10 @@ public sealed class RaftNode : IAsyncDisposable
         _logger = loggerFactory.CreateLogger<RaftNode>();
         _loops = new Loops("this member", _logger, _time);
         _groups = hosted.ToFrozenDictionary(group => group.Name, Create);
-        var channels = new ChannelServer(options.ClusterId, FindReplica, IsMember, new RefusalLog(_logger), _time);
+        var channels = new ChannelServer(options.ClusterId, FindReplica, IsMember, new RefusalLog(_logger), _time)
+        {
+            LongestSilence = () => _groups.Values.Max(group => group.Started?.Options.AppendTimeout) ?? TimeSpan.Zero,
+        };
         _raftServer = new ConnectionServer(options.RaftListener, options.IdentifyPeer, channels.ServeAsync, _logger, MaxConnections);
         _groupServer = new ConnectionServer(options.GroupListener, options.IdentifyPeer, channels.ServeAsync, _logger, MaxConnections);
     }

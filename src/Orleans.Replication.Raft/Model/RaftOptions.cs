@@ -82,7 +82,10 @@ public abstract record RaftOptions
     /// <summary>Time limit for a vote. Default: 200 ms; less than <see cref="MinElectionTimeout"/> (SAFETY S8).</summary>
     public TimeSpan VoteTimeout { get => _group?.Current is { } group && field >= group.MinElectionTimeout ? group.MinElectionTimeout * 2 / 3 : field; set; } = TimeSpan.FromMilliseconds(200);
 
-    /// <summary>Time limit for one message with log entries. Default: 2 s; at least <see cref="MinElectionTimeout"/>.</summary>
+    /// <summary>
+    /// How long a message with log entries or commands may be without progress. Arriving bytes and a flush of the receiver are progress,
+    /// so the limit need not grow with the size of the entries. Default: 2 s; at least <see cref="MinElectionTimeout"/>.
+    /// </summary>
     public TimeSpan AppendTimeout { get => InGroup(field, atLeast: MinElectionTimeout); set; } = TimeSpan.FromSeconds(2);
 
     /// <summary>Time limit for a write, retries included. Default: 10 s. In a silo, keep it below Orleans' response timeout, so that callers get the real error.</summary>
@@ -155,8 +158,8 @@ public abstract record RaftOptions
     public long SnapshotBytesPerSecond { get; set; }
 
     /// <summary>
-    /// Time limit for sending one part of a snapshot (256 KiB at most) to another member. Default: 10 s; 100 ms to 10 minutes. There is no time limit for the whole snapshot,
-    /// because log entries and heartbeats do not wait for it.
+    /// How long one part of a snapshot (256 KiB at most) may be without progress. Default: 10 s; 100 ms to 10 minutes. There is no
+    /// time limit for the whole snapshot, because log entries and heartbeats do not wait for it.
     /// </summary>
     public TimeSpan SnapshotPartTimeout { get; set; } = TimeSpan.FromSeconds(10);
 

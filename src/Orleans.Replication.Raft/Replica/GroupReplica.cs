@@ -152,6 +152,9 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     /// <summary>Detects a group folder that was replaced by an older copy, on this member or on a peer.</summary>
     public EpochExchange Epochs { get; }
 
+    /// <inheritdoc cref="NodeLog.WriteTime"/>
+    public TimeSpan LogWriteTime => _nodeLog.WriteTime;
+
     /// <summary>The number of bytes that this group needs in the node's log.</summary>
     public long LogBytes
     {

@@ -21,6 +21,11 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
 
     public CurrentChannels Current { get; } = new();
 
+    public ArrivingBodies Bodies { get; } = new(time);
+
+    /// <summary>Returns the longest silence that a group of this member tolerates. A member may take as long to send its Hello.</summary>
+    public Func<TimeSpan> LongestSilence { get; init; } = () => TimeSpan.Zero;
+
     public RefusalLog Refusals => refusals;
 
     public TimeProvider Time => time;
@@ -32,18 +37,21 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
     public async Task ServeAsync(ConnectionContext connection, string peer, CancellationToken cancellationToken)
     {
         using var closed = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, connection.ConnectionClosed);
-        if (await AcceptAsync(connection, peer, closed.Token).ConfigureAwait(false) is (true, var first))
-            await new ServedConnection(this, peer).RunAsync(connection, first, closed).ConfigureAwait(false);
+        if (await AcceptAsync(connection, peer, closed.Token).ConfigureAwait(false) is ({ } hello, var first))
+            await new ServedConnection(this, peer, hello.WantsNotices).RunAsync(connection, first, closed).ConfigureAwait(false);
     }
 
     /// <summary>Reads the Hello. A peer that belongs to no group can send only small requests, for a short time. They are all refused, so that a removed member learns of its removal.</summary>
-    /// <returns>Whether the connection is accepted, and its first request if that was read already.</returns>
-    private async Task<(bool IsAccepted, ChannelRequest? First)> AcceptAsync(ConnectionContext connection, string peer, CancellationToken cancellationToken)
+    /// <returns>The Hello if the connection is accepted, and its first request if that was read already.</returns>
+    private async Task<(Hello? Accepted, ChannelRequest? First)> AcceptAsync(
+        ConnectionContext connection, string peer, CancellationToken cancellationToken)
     {
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        deadline.CancelAfter(HelloTimeout);
+        var timeout = isMember(peer) && LongestSilence() is var longest && longest > HelloTimeout ? longest : HelloTimeout;
+        using var timer = new CancellationTokenSource(timeout, time);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, timer.Token);
         var messages = new MessageStream(connection.Transport, WireVersion.OverheadBytes);
-        if (Handshake.CheckConnection(await messages.ReadAsync(Hello.Parser, deadline.Token).ConfigureAwait(false), peer, clusterId) is { } refusal)
+        var hello = await messages.ReadAsync(Hello.Parser, deadline.Token).ConfigureAwait(false);
+        if (Handshake.CheckConnection(hello, peer, clusterId) is { } refusal)
         {
             await RefuseAsync(refusal, id: 0, isNormal: false).ConfigureAwait(false);
             return default;
@@ -58,7 +66,7 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
                 return default;
         }
 
-        return (true, request);
+        return (hello, request);
 
         ValueTask RefuseAsync(ChannelResponse response, ulong id, bool isNormal)
         {
@@ -77,6 +85,7 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
 
         private readonly ChannelServer _server;
         private readonly string _peer;
+        private readonly bool _sendsNotices;
         private readonly ConcurrentDictionary<ulong, ServedChannel> _channels = new();
         private readonly Outbox<ChannelResponse> _outbox;
         private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -85,12 +94,18 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
         /// <summary>The number of requests that are being processed, plus one while requests are received.</summary>
         private int _running = 1;
 
-        public ServedConnection(ChannelServer server, string peer) =>
-            (_server, _peer, _outbox) = (server, peer, new(() => Volatile.Read(ref _unanswered) > 1, _ => Interlocked.Decrement(ref _unanswered) >= 0));
+        public ServedConnection(ChannelServer server, string peer, bool sendsNotices)
+        {
+            (_server, _peer, _sendsNotices) = (server, peer, sendsNotices);
+            _outbox = new(() => Volatile.Read(ref _unanswered) > 1, _ => Interlocked.Decrement(ref _unanswered) >= 0);
+        }
 
         public async Task RunAsync(ConnectionContext connection, ChannelRequest? first, CancellationTokenSource closed)
         {
-            var messages = new MessageStream(connection.Transport, WireVersion.MaxMessageBytes);
+            var messages = new MessageStream(connection.Transport, WireVersion.MaxMessageBytes)
+            {
+                Arriving = _sendsNotices ? (SendNotice, _server.Time) : null,
+            };
             Task[] loops = [_outbox.RunAsync(messages, closed.Token), ReceiveAsync(messages, first, closed.Token)];
             var ended = await Task.WhenAny(loops).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
             connection.Abort();
@@ -112,9 +127,24 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
                     channel?.Close();
                 else if (Interlocked.Increment(ref _unanswered) > MaxUnanswered)
                     throw new ProtocolViolationException($"The peer has more than {MaxUnanswered} requests without an answer.");
+                else if (request.Piece is { } piece)
+                    _outbox.Add(new() { Id = request.Id, Received = _server.Bodies.Add(_peer, piece) });
+                else if (request.HasAsk)
+                    _outbox.Add(new() { Id = request.Id, Working = _channels.GetValueOrDefault(request.Ask)?.IsWorking == true });
+                else if ((request.Body == 0 ? request : _server.Bodies.Complete(_peer, request)) is { } whole)
+                    _ = AnswerAsync(channel ?? Open(request.Channel, request.Open), whole);
                 else
-                    _ = AnswerAsync(channel ?? Open(request.Channel, request.Open), request);
+                    _outbox.Add(new() { Id = request.Id, Refused = "pieces of the request are missing" });
             }
+        }
+
+        /// <summary>The sender cannot see that its bytes arrive, because the buffers between the members may hold a whole message.</summary>
+        private void SendNotice()
+        {
+            if (Volatile.Read(ref _unanswered) >= MaxUnanswered / 2)
+                return;
+            Interlocked.Increment(ref _unanswered);
+            _outbox.Add(new() { Arriving = true });
         }
 
         private ServedChannel? Open(ulong number, OpenChannel? open)
@@ -131,6 +161,8 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
         {
             Interlocked.Increment(ref _running);
             var response = channel is null ? Handshake.Refuse(ServedChannel.IsClosed) : await channel.AnswerAsync(request).ConfigureAwait(false);
+            if (request.Body != 0 && response is { Raft.Result: not 0 } or { Group.Answer: Answer.Ok })
+                _server.Bodies.Remove(_peer, request.Body);
             response.Id = request.Id;
             _outbox.Add(response);
             EndOne();

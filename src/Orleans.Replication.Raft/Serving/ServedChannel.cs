@@ -19,6 +19,9 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
 
     private const int MaxGroupRequests = 256;
 
+    /// <summary>A write of the log that takes this long hangs. A slow one may need several flushes of some seconds each.</summary>
+    private static readonly TimeSpan HangingWrite = TimeSpan.FromSeconds(20);
+
     private readonly Lock _gate = new();
     private readonly CancellationTokenSource _closing = new();
     private readonly GroupReplica? _replica = server.FindGroup(open.Group);
@@ -28,6 +31,9 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
     private SnapshotReceiver? _snapshots;
     private HeartbeatReceiver? _heartbeats;
     private int _requests;
+
+    /// <summary>True if a request is being processed, and does not wait for a disk that hangs.</summary>
+    public bool IsWorking => Volatile.Read(ref _requests) > 0 && _replica?.LogWriteTime < HangingWrite;
 
     /// <summary>Starts to check the channel. The check may wait for the disk, so it does not run on the thread that receives the messages of all groups.</summary>
     public void Start() => _refusal = Task.Run(Check);

@@ -10,6 +10,11 @@ internal sealed class MessageStream(IDuplexPipe pipe, int maxMessageBytes)
 {
     private const int MaxVarintBytes = 5;
 
+    private static readonly TimeSpan ReportInterval = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>Called again and again while the bytes of one message keep arriving. Not called for a message that arrives quickly.</summary>
+    public (Action Report, TimeProvider Time)? Arriving { get; init; }
+
     /// <summary>Writes a message to the output buffer. <see cref="FlushAsync"/> sends it.</summary>
     /// <returns>The size of the message, in bytes.</returns>
     public int Write(IMessage message)
@@ -39,6 +44,7 @@ internal sealed class MessageStream(IDuplexPipe pipe, int maxMessageBytes)
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<T?> ReadAsync<T>(MessageParser<T> parser, CancellationToken cancellationToken) where T : class, IMessage<T>
     {
+        long? reportedAt = null;
         while (true)
         {
             var result = await pipe.Input.ReadAsync(cancellationToken).ConfigureAwait(false);
@@ -63,9 +69,13 @@ internal sealed class MessageStream(IDuplexPipe pipe, int maxMessageBytes)
 
             var pending = buffer.Length;
             pipe.Input.AdvanceTo(buffer.Start, buffer.End);
-            if (!result.IsCompleted)
-                continue;
-            return pending == 0 ? null : throw new ProtocolViolationException($"The stream ended within a message, after {pending} bytes.");
+            if (result.IsCompleted)
+                return pending == 0 ? null : throw new ProtocolViolationException($"The stream ended within a message, after {pending} bytes.");
+            if (Arriving is var (report, time) && time.GetElapsedTime(reportedAt ??= time.GetTimestamp()) >= ReportInterval)
+            {
+                reportedAt = time.GetTimestamp();
+                report();
+            }
         }
     }
 

@@ -11,6 +11,9 @@ namespace Orleans.Replication.Raft.Wire;
 internal sealed class PeerChannel(
     PeerLink link, Purpose purpose, Func<OpenChannel> describe, Func<int>? version, Func<Task> release, TimeProvider time) : IAsyncDisposable
 {
+    /// <summary>Larger requests follow the <see cref="LinkPace"/>, and smaller ones overtake them.</summary>
+    private const int LargeBytes = 16 << 10;
+
     /// <summary>
     /// The numbers of channels increase within a process, and from one process to the next. So the receiver can ignore messages of an old channel (SAFETY S14). If the clock was set back between
     /// two processes, messages of the previous process may be accepted.
@@ -19,52 +22,40 @@ internal sealed class PeerChannel(
 
     private readonly Lock _gate = new();
     private volatile Opening? _current;
+
+    /// <summary>Cancelled by <see cref="Reset"/>. Created for requests that are sent in pieces.</summary>
+    private CancellationTokenSource? _resetting;
     private bool _isDisposed;
 
     public string PeerId => link.PeerId;
 
+    /// <summary>True if the peer may be of a release that knows neither pieces nor notices.</summary>
+    private bool MayBeOld => version?.Invoke() < PieceSender.SinceVersion;
+
     /// <summary>Sends a request, and waits for the answer.</summary>
+    /// <param name="request">The request.</param>
+    /// <param name="timeout">The longest time without progress (<see cref="ConnectionProgress"/>). The whole call may take longer.</param>
+    /// <param name="cancellationToken">Stops waiting.</param>
     /// <returns>An answer of the same kind as the request.</returns>
     /// <exception cref="PeerUnavailableException">There was no such answer in time.</exception>
-    /// <exception cref="OperationCanceledException">The caller cancelled. The exception contains the caller's token, because the engine reports any other one as an error.</exception>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<ChannelResponse> CallAsync(ChannelRequest request, TimeSpan timeout, CancellationToken cancellationToken)
-    {
-        var began = time.GetTimestamp();
-        for (var (isFirst, left) = (true, timeout); ; (isFirst, request) = (false, request.Clone()))
-        {
-            cancellationToken.ThrowIfCancellationRequested();
-            var opening = Open();
-            var hasWorked = opening.Connection.HasAnswered;
-            var pending = Send(request, opening);
-            do
-            {
-                pending.HasAdvanced = false;
-                await ((Task)pending.Task).WaitAsync(left, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            }
-            while (pending.HasAdvanced && !pending.Task.IsCompleted && !cancellationToken.IsCancellationRequested);
+    /// <exception cref="OperationCanceledException">
+    /// The caller cancelled. The exception contains the caller's token, because the engine reports any other one as an error.
+    /// </exception>
+    public ValueTask<ChannelResponse> CallAsync(ChannelRequest request, TimeSpan timeout, CancellationToken cancellationToken) =>
+        request.Raft?.Heartbeats is null && request.CalculateSize() is > LargeBytes and var bytes
+            ? CallLargeAsync(request, bytes, timeout, cancellationToken)
+            : ExchangeAsync(request, largeBytes: 0, timeout, cancellationToken);
 
-            var response = pending.Task.IsCompleted ? await pending.Task.ConfigureAwait(false) : null;
-            if (response is null)
-                opening.Connection.Withdraw(pending);
-            else
-                Accept(opening, request, response);
-            if (response is not null && (request.Raft is null ? response.Group is not null : response.Raft is not null))
-                return response;
-            cancellationToken.ThrowIfCancellationRequested();
-
-            // The peer may have closed the channel, and an unused connection may have broken without notice. Neither means that the peer is unavailable: a new leader that assumed this would
-            // step down at once. So try once more. A refused request had no effect, and Raft requests can always be repeated.
-            var isOutdated = response is null ? hasWorked && request.Raft is not null && pending.Failure is IOException : response.Refused.Length > 0 && request.Open is null;
-            left = timeout - time.GetElapsedTime(began);
-            if (!isFirst || !isOutdated || left <= TimeSpan.Zero)
-                throw Unavailable(pending, response, timeout);
-        }
-    }
+    /// <summary>
+    /// True if, within this time, the peer has received new bytes of a large message on this channel's connection, or has reported
+    /// that it works on a request. Answers to small requests do not count: they also pass a link that loses all large packets.
+    /// </summary>
+    public bool HasProgressedWithin(TimeSpan span) => link.Pace.HasProgressedWithin(span) || _current?.Connection.MayBeMoving == true;
 
     /// <summary>Closes the channel on both sides. Its requests fail. The next request opens it again, with a higher number.</summary>
     public void Reset()
     {
+        _ = Interlocked.Exchange(ref _resetting, null)?.CancelAsync();
         if (Interlocked.Exchange(ref _current, null) is { } opening)
             opening.Connection.CloseChannel(opening.Number);
     }
@@ -82,6 +73,113 @@ internal sealed class PeerChannel(
         Reset();
         await release().ConfigureAwait(false);
     }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<ChannelResponse> ExchangeAsync(
+        ChannelRequest request, int largeBytes, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        for (var (isFirst, left) = (true, timeout); ; (isFirst, request) = (false, request.Clone()))
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            var opening = Open();
+            var hasWorked = opening.Connection.HasAnswered;
+            var pending = Send(request, largeBytes, opening);
+            for (var wait = pending.MayTakeLong ? left / 2 : left; wait > TimeSpan.Zero; wait = NextWait(pending, opening, left, cancellationToken))
+                await ((Task)pending.Task).WaitAsync(wait, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+            var response = pending.Task.IsCompleted ? await pending.Task.ConfigureAwait(false) : null;
+            if (response is null)
+                opening.Connection.Withdraw(pending, timeout);
+            else
+                Accept(opening, request, response);
+            if (response is not null && (request.Raft is null ? response.Group is not null : response.Raft is not null))
+                return response;
+            cancellationToken.ThrowIfCancellationRequested();
+
+            // The peer may have closed the channel, and an unused connection may have broken without notice. Neither means that the peer
+            // is unavailable: a new leader that assumed this would step down at once. So try once more. A refused request had no effect,
+            // and Raft requests can always be repeated.
+            var isOutdated = response is null
+                ? hasWorked && request.Raft is not null && pending.Failure is IOException
+                : response.Refused.Length > 0 && request.Open is null;
+            left = timeout - time.GetElapsedTime(pending.ProgressedAt);
+            if (!isFirst || !isOutdated || left <= TimeSpan.Zero)
+                throw Unavailable(pending, response, timeout);
+        }
+    }
+
+    /// <summary>Sends a large request whole if the link can take it now, and otherwise in pieces.</summary>
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<ChannelResponse> CallLargeAsync(ChannelRequest request, int bytes, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        if (!link.Pace.TryBeginWhole(bytes, force: version is null || MayBeOld)
+            && await SendPiecesAsync(request, bytes, timeout, cancellationToken).ConfigureAwait(false) is { } head)
+        {
+            return await ExchangeAsync(head, largeBytes: 0, timeout, cancellationToken).ConfigureAwait(false);
+        }
+
+        ChannelResponse? response = null;
+        try
+        {
+            return response = await ExchangeAsync(request, bytes, timeout, cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            link.Pace.EndWhole(bytes, isAnswered: response is not null);
+        }
+    }
+
+    /// <returns>The request to send instead; null if the link has become fast enough to send the whole request.</returns>
+    private async Task<ChannelRequest?> SendPiecesAsync(ChannelRequest request, int bytes, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        var reset = LazyInitializer.EnsureInitialized(ref _resetting, () => new()).Token;
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(reset, cancellationToken);
+
+        // The caller may be the thread that receives the messages of all groups. It must not copy megabytes.
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        var turn = link.Pace.TurnOf(bytes);
+        try
+        {
+            // This wait needs no limit, because the requests before this one have limits.
+            await turn.WaitAsync(either.Token).ConfigureAwait(false);
+            try
+            {
+                var opening = Open();
+                return link.Pace.TryBeginWhole(bytes, force: false)
+                    ? null
+                    : await new PieceSender(link.Pace, piece => SendPieceAsync(piece, opening, timeout, either.Token))
+                        .SendAsync(request).ConfigureAwait(false);
+            }
+            finally
+            {
+                turn.Release();
+            }
+        }
+        catch (OperationCanceledException e)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            throw new PeerUnavailableException($"The channel to peer {PeerId} was closed.", e) { NothingSent = true };
+        }
+    }
+
+    private async Task<uint> SendPieceAsync(Piece piece, Opening opening, TimeSpan timeout, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+        var pending = Send(new ChannelRequest { Piece = piece }, piece.Content.Length, opening);
+        for (var wait = timeout; wait > TimeSpan.Zero; wait = NextWait(pending, opening, timeout, cancellationToken))
+            await ((Task)pending.Task).WaitAsync(wait, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var response = pending.Task.IsCompleted ? await pending.Task.ConfigureAwait(false) : null;
+        if (response is { HasReceived: true })
+            return response.Received;
+        opening.Connection.Withdraw(pending, timeout);
+        cancellationToken.ThrowIfCancellationRequested();
+
+        // Pieces alone have no effect.
+        throw new PeerUnavailableException(Unavailable(pending, response, timeout).Message, pending.Failure) { NothingSent = true };
+    }
+
+    private static TimeSpan NextWait(PendingRequest pending, Opening opening, TimeSpan timeout, CancellationToken cancellationToken) =>
+        pending.Task.IsCompleted || cancellationToken.IsCancellationRequested ? TimeSpan.Zero : opening.Connection.Watch(pending, timeout);
 
     /// <summary>Records whether the peer has accepted the channel.</summary>
     /// <exception cref="PeerUnavailableException">
@@ -107,11 +205,11 @@ internal sealed class PeerChannel(
         }
     }
 
-    private PendingRequest Send(ChannelRequest request, Opening opening)
+    private PendingRequest Send(ChannelRequest request, int largeBytes, Opening opening)
     {
-        (request.Channel, request.Open) = (opening.Number, opening.IsAccepted ? null : describe());
+        (request.Channel, request.Open) = (opening.Number, opening.IsAccepted || request.Piece is not null ? null : describe());
         request.Open?.Purpose = purpose;
-        var pending = new PendingRequest(request);
+        var pending = new PendingRequest(request) { IsLarge = largeBytes > 0, UnreportedBytes = largeBytes > 0 && MayBeOld ? largeBytes : 0 };
         opening.Connection.Send(pending);
 
         // Another thread may have closed the channel just before the request was added.
@@ -124,7 +222,7 @@ internal sealed class PeerChannel(
     {
         ({ Refused.Length: > 0 }, _) => new($"Peer {PeerId} refuses: {response.Refused}") { NothingSent = true },
         ({ }, _) => new($"Peer {PeerId} could not answer: {response.Failed}"),
-        (_, null) => new($"Peer {PeerId} did not answer within {timeout}.") { NothingSent = !pending.IsSent },
+        (_, null) => new($"Peer {PeerId} did not answer within {timeout} after the last progress.") { NothingSent = !pending.IsSent },
         (_, var failure) => new($"Peer {PeerId} cannot be reached: {failure.Message}", failure) { NothingSent = !pending.IsSent, ConnectionLost = pending.IsSent && failure is IOException },
     };
 
@@ -175,6 +273,9 @@ internal sealed class RaftChannel(PeerChannel channel) : IAsyncDisposable
                 await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         }
     }
+
+    /// <inheritdoc cref="PeerChannel.HasProgressedWithin"/>
+    public bool HasProgressedWithin(TimeSpan span) => channel.HasProgressedWithin(span);
 
     /// <summary>Cancels the current request, if there is one.</summary>
     public void Abort() => channel.Reset();

@@ -31,7 +31,7 @@ internal sealed class PeerConnections(RaftNodeOptions node, TimeProvider time)
         lock (_gate)
         {
             var (link, channels) = _links.GetValueOrDefault(key);
-            var hello = new Hello { Version = WireVersion.Current, Cluster = node.ClusterId, Sender = node.Local.Id };
+            var hello = new Hello { Version = WireVersion.Current, Cluster = node.ClusterId, Sender = node.Local.Id, WantsNotices = true };
             link ??= new PeerLink(purpose == Purpose.Group ? node.GroupConnections : node.RaftConnections, peer, hello, time);
             _links[key] = (link, channels + 1);
             return new PeerChannel(link, purpose, describe, version, () => ReleaseAsync(key), time);
@@ -68,6 +68,9 @@ internal sealed class PeerLink(IConnectionFactory connections, RaftPeer peer, He
 
     public string PeerId => peer.Id;
 
+    /// <summary>The pace of large messages. It outlives the connections.</summary>
+    public LinkPace Pace { get; } = new(time);
+
     /// <summary>Returns the connection. It may still be connecting. Do not call this after <see cref="CloseAsync"/>.</summary>
     public SharedConnection Connect()
     {
@@ -75,7 +78,7 @@ internal sealed class PeerLink(IConnectionFactory connections, RaftPeer peer, He
         {
             if (_current is { IsOpen: true })
                 return _current;
-            _current = new SharedConnection(time);
+            _current = new SharedConnection(Pace, time);
             _running.RemoveAll(task => task.IsCompleted);
 
             // The connection outlives the call that has opened it, so it must not keep that call's trace.

@@ -8,12 +8,21 @@ namespace Orleans.Replication.Raft.Wire;
 /// The sending side of one connection to a peer. It carries the channels of many groups. Many requests can wait at the same time, and answers are matched to them by id. So a late answer is
 /// never used for another request. A connection that has ended stays closed: <see cref="PeerLink"/> opens a new one.
 /// </summary>
-internal sealed class SharedConnection(TimeProvider time)
+internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
 {
-    /// <summary>How long the peer has to answer a probe. Without an answer, the connection is replaced, because not every transport detects a broken connection.</summary>
+    /// <summary>
+    /// The least time that the peer has to answer a probe. Without an answer, the connection is replaced, because not every transport
+    /// detects a broken connection.
+    /// </summary>
     public static readonly TimeSpan ProbeTimeout = TimeSpan.FromSeconds(2);
 
+    private static readonly TimeSpan MaxProbeTimeout = TimeSpan.FromMinutes(1);
+
+    /// <summary>Ends a request that the peer works on without end, after about 30 times its limit.</summary>
+    private const int MaxQuestions = 60;
+
     private readonly Lock _gate = new();
+    private readonly ConnectionProgress _progress = new(time);
     private readonly Dictionary<ulong, PendingRequest> _pending = [];
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Outbox<ChannelRequest> _outbox = null!;
@@ -29,6 +38,16 @@ internal sealed class SharedConnection(TimeProvider time)
 
     /// <summary>True if the peer has answered a request on this connection.</summary>
     public bool HasAnswered => _answeredAt is not null;
+
+    /// <inheritdoc cref="ConnectionProgress.MayBeMoving"/>
+    public bool MayBeMoving
+    {
+        get
+        {
+            lock (_gate)
+                return IsOpen && _progress.MayBeMoving;
+        }
+    }
 
     /// <summary>Connects, and runs until the connection has ended and is released. Never throws. Requests can be sent as soon as this method has returned its task.</summary>
     public async Task RunAsync(IConnectionFactory connections, EndPoint peer, Hello hello)
@@ -47,11 +66,9 @@ internal sealed class SharedConnection(TimeProvider time)
         Exception? failure;
         lock (_gate)
         {
+            pending.ProgressedAt = pending.AddedAt = time.GetTimestamp();
             if ((failure = _failure) is null)
-            {
                 _pending.Add(pending.Request.Id = ++_lastId, pending);
-                pending.AddedAt = time.GetTimestamp();
-            }
         }
 
         if (failure is null)
@@ -60,8 +77,36 @@ internal sealed class SharedConnection(TimeProvider time)
             pending.Fail(failure);
     }
 
+    /// <summary>
+    /// Returns how long to wait for an answer before calling this again; zero if the request has had no progress for its limit. After
+    /// half of the limit, asks the peer whether it still works on a request that may take long.
+    /// </summary>
+    public TimeSpan Watch(PendingRequest pending, TimeSpan limit)
+    {
+        TimeSpan left;
+        var asks = false;
+        lock (_gate)
+        {
+            left = _progress.TimeLeft(pending, limit);
+            if (left <= TimeSpan.Zero)
+                return TimeSpan.Zero;
+            if (pending.MayTakeLong && left > limit / 2)
+                left -= limit / 2;
+            else if (pending is { MayTakeLong: true, IsSent: true, IsAskedFor: false } && pending.Questions++ < MaxQuestions)
+                asks = pending.IsAskedFor = true;
+        }
+
+        if (asks)
+            Send(new PendingRequest(new() { Ask = pending.Request.Channel }) { Subject = pending });
+
+        // Timers count whole milliseconds.
+        return TimeSpan.FromMilliseconds(Math.Ceiling(left.TotalMilliseconds));
+    }
+
     /// <summary>Stops waiting for an answer. A request that was not sent yet is dropped, so <see cref="PendingRequest.IsSent"/> does not change after this call.</summary>
-    public void Withdraw(PendingRequest pending)
+    /// <param name="pending">The request.</param>
+    /// <param name="limit">Its time limit, which follows the settings of its group. A probe of the connection gets the same.</param>
+    public void Withdraw(PendingRequest pending, TimeSpan limit)
     {
         lock (_gate)
         {
@@ -70,7 +115,7 @@ internal sealed class SharedConnection(TimeProvider time)
             _isProbing = true;
         }
 
-        _ = ProbeAsync();
+        _ = ProbeAsync(TimeSpan.FromTicks(Math.Clamp(limit.Ticks, ProbeTimeout.Ticks, MaxProbeTimeout.Ticks)));
     }
 
     /// <summary>Closes a channel on both sides. Its requests fail.</summary>
@@ -98,7 +143,9 @@ internal sealed class SharedConnection(TimeProvider time)
         try
         {
             using var aborting = cancellationToken.Register(connection.Abort);
-            var messages = new MessageStream(connection.Transport, WireVersion.MaxMessageBytes);
+            var messages = new MessageStream(connection.Transport, WireVersion.MaxMessageBytes) { Arriving = (OnPartOfAnswer, time) };
+            lock (_gate)
+                _progress.OnConnected();
             messages.Write(hello);
             await Task.WhenAll(WatchAsync(_outbox.RunAsync(messages, cancellationToken)), WatchAsync(ReceiveAsync(messages, cancellationToken))).ConfigureAwait(false);
         }
@@ -113,42 +160,64 @@ internal sealed class SharedConnection(TimeProvider time)
     {
         while (await messages.ReadAsync(ChannelResponse.Parser, cancellationToken).ConfigureAwait(false) is { } response)
         {
-            if (response.Id == 0)
+            if (response.Arriving)
+                OnNotice();
+            else if (response.Id == 0)
                 throw new ProtocolViolationException($"It refuses the connection: {response.Refused}");
-            PendingRequest? pending;
-            lock (_gate)
-            {
-                _pending.Remove(response.Id, out pending);
-                _answeredAt = time.GetTimestamp();
-                if (pending is { IsLarge: true })
-                {
-                    foreach (var (id, other) in _pending)
-                        other.HasAdvanced |= id > response.Id && !(other.SentAt < pending.SentAt);
-                }
-            }
-
-            pending?.TrySetResult(response);
+            else
+                OnAnswer(response)?.TrySetResult(response);
         }
 
         throw new EndOfStreamException("The connection was closed.");
     }
 
+    private PendingRequest? OnAnswer(ChannelResponse response)
+    {
+        PendingRequest? pending;
+        lock (_gate)
+        {
+            var now = time.GetTimestamp();
+            _pending.Remove(response.Id, out pending);
+            _answeredAt = now;
+            _progress.OnAnswer(response.Id, pending, now);
+            if (pending?.Subject is not { } subject || !response.Working)
+                return pending;
+            (subject.ProgressedAt, subject.IsAskedFor) = (now, false);
+        }
+
+        pace.OnProgress();
+        return pending;
+    }
+
+    private void OnNotice()
+    {
+        lock (_gate)
+            _progress.OnNotice();
+        pace.OnSlowMessage();
+    }
+
+    private void OnPartOfAnswer()
+    {
+        lock (_gate)
+            _progress.OnPartOfAnswer();
+    }
+
     /// <summary>Finds out whether only one group is slow, or the connection is broken. The probe is a request without a channel, which the peer refuses at once. Ends with the connection.</summary>
-    private async Task ProbeAsync()
+    private async Task ProbeAsync(TimeSpan limit)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         var probe = new PendingRequest(new());
         Send(probe);
-        await ((Task)probe.Task).WaitAsync(ProbeTimeout, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        for (var wait = limit; wait > TimeSpan.Zero && !probe.Task.IsCompleted; wait = Watch(probe, limit))
+            await ((Task)probe.Task).WaitAsync(wait, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         lock (_gate)
         {
-            // The probe may wait behind an earlier, large request on a slow link. That request has its own time limit.
             _isProbing = false;
-            if (!_pending.Remove(probe.Request.Id) || _answeredAt > probe.AddedAt || _pending.Values.Any(other => other.IsLarge && other.SentAt < probe.AddedAt))
+            if (!_pending.Remove(probe.Request.Id) || _answeredAt > probe.AddedAt)
                 return;
         }
 
-        Close(new TimeoutException($"Nothing was received on the connection for {ProbeTimeout}."));
+        Close(new TimeoutException($"Nothing was received on the connection for {limit}."));
     }
 
     /// <summary>Closes the connection if the task fails.</summary>
@@ -170,7 +239,8 @@ internal sealed class SharedConnection(TimeProvider time)
         {
             if (!_pending.TryGetValue(request.Id, out var pending))
                 return request.Close;
-            pending.SentAt = time.GetTimestamp();
+            pending.IsSent = true;
+            _progress.OnWritten(pending);
             return true;
         }
     }
@@ -185,43 +255,5 @@ internal sealed class SharedConnection(TimeProvider time)
         }
 
         affected.ForEach(pending => pending.Fail(reason));
-    }
-}
-
-/// <summary>A request that waits for its answer. The result is null if the request has failed.</summary>
-/// <remarks>The answer arrives on the thread that receives the messages of all groups. Only the senders of entries and heartbeats continue on that thread, because they never block.</remarks>
-internal sealed class PendingRequest(ChannelRequest request)
-    : TaskCompletionSource<ChannelResponse?>(request.Raft is { Append: not null } or { Heartbeats: not null } ? TaskCreationOptions.None : TaskCreationOptions.RunContinuationsAsynchronously)
-{
-    private const int LargeBytes = 16 << 10;
-
-    public ChannelRequest Request => request;
-
-    /// <summary>True if smaller requests may overtake this one.</summary>
-    public bool IsLarge { get; } = request.Raft?.Heartbeats is null && request.CalculateSize() > LargeBytes;
-
-    /// <summary>
-    /// Set when an earlier large request is answered. This request may have waited behind it, here or in the buffers of the transport, so its time limit starts again. Otherwise, many groups on a
-    /// slow link would all reach their time limits, and none would make progress.
-    /// </summary>
-    public bool HasAdvanced { get; set; }
-
-    /// <summary>When the request was added to the connection.</summary>
-    public long AddedAt { get; set; }
-
-    /// <summary>When the request was written; null while it waits for that.</summary>
-    public long? SentAt { get; set; }
-
-    /// <summary>True if the peer may have received the request.</summary>
-    public bool IsSent => SentAt is not null;
-
-    /// <summary>The reason why there is no answer. An <see cref="IOException"/> if the connection has failed.</summary>
-    public Exception? Failure { get; private set; }
-
-    /// <summary>Ends the request without an answer. The waiting caller continues on the thread pool, because the engine closes channels while it holds its lock.</summary>
-    public void Fail(Exception reason)
-    {
-        Failure = reason;
-        ThreadPool.UnsafeQueueUserWorkItem(static pending => pending.TrySetResult(null), this, preferLocal: false);
     }
 }

@@ -3,6 +3,9 @@ namespace Orleans.Replication.Raft.Tests.Cluster;
 /// <summary>A stream that delivers no data to its reader while the gate is closed.</summary>
 internal sealed class GatedStream(Stream inner, Gate gate) : Stream
 {
+    /// <summary>Awaited with the size of each read, before its data is delivered.</summary>
+    public Func<int, Task>? Delivering { get; set; }
+
     public override bool CanRead => true;
 
     public override bool CanSeek => false;
@@ -17,6 +20,8 @@ internal sealed class GatedStream(Stream inner, Gate gate) : Stream
     {
         var count = await inner.ReadAsync(buffer, cancellationToken);
         await gate.WaitAsync(cancellationToken);
+        if (Delivering is { } delivering)
+            await delivering(count);
         return count;
     }
 

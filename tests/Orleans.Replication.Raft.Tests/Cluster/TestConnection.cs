@@ -18,13 +18,15 @@ internal sealed class TestConnection : ConnectionContext
         _socket = socket;
         _ended = ended;
         (Protocol, From, To, Peer) = (protocol, from, to, peer);
-        var stream = new GatedStream(new NetworkStream(socket, ownsSocket: true), Gate);
+        var stream = Stream = new GatedStream(new NetworkStream(socket, ownsSocket: true), Gate);
         Transport = new Duplex(PipeReader.Create(stream), PipeWriter.Create(stream, new StreamPipeWriterOptions(minimumBufferSize: 65536)));
         ConnectionClosed = _closed.Token;
         RemoteEndPoint = new DnsEndPoint(peer, 1);
     }
 
     public Gate Gate { get; } = new();
+
+    public GatedStream Stream { get; }
 
     public string Protocol { get; }
 

@@ -24,6 +24,9 @@ internal sealed class TestNetwork
     /// <summary>The number of open connections. Each is counted at its connecting end.</summary>
     public int Connections => _connections.Keys.Count(connection => connection.Peer == connection.To);
 
+    /// <summary>Awaited before data is delivered, with its connection and its size.</summary>
+    public Func<TestConnection, int, Task>? Delivering { get; set; }
+
     /// <summary>Separates a member from all others. Open connections break, and new ones fail.</summary>
     public void Isolate(string member, IEnumerable<string> all)
     {
@@ -121,6 +124,7 @@ internal sealed class TestNetwork
     private void Register(TestConnection connection)
     {
         _connections[connection] = 0;
+        connection.Stream.Delivering = bytes => Delivering?.Invoke(connection, bytes) ?? Task.CompletedTask;
         if (_hung.ContainsKey(connection.From) || _hung.ContainsKey(connection.To) || _silenced.ContainsKey(connection.From) || AreRoundsHung(connection))
             connection.Gate.Close();
         if (IsCut(connection.From, connection.To, connection.Protocol))

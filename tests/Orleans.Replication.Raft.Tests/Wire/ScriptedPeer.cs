@@ -92,12 +92,17 @@ internal sealed class ScriptedConnection(MessageStream messages, CancellationTok
     /// <summary>Cancelled at the end of the test.</summary>
     public CancellationToken Stopping => stopping;
 
+    /// <summary>Decides whether the peer reports that it works on a request. Otherwise it refuses the question, like older software.</summary>
+    public Func<bool> IsWorking { get; set; } = () => false;
+
     /// <summary>Returns the next request of a channel, and answers probes. Returns null at the end of the connection.</summary>
     public async Task<ChannelRequest?> ReadAsync()
     {
         while (await messages.ReadAsync(ChannelRequest.Parser, stopping) is { } request)
         {
-            if (request.Channel == 0)
+            if (request.HasAsk && IsWorking())
+                await AnswerAsync(request, new() { Working = true });
+            else if (request.Channel == 0)
                 await AnswerAsync(request, Handshake.Refuse(ServedChannel.IsClosed));
             else if (!request.Close)
                 return request;
