@@ -1,3 +1,4 @@
+using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
 
@@ -9,6 +10,9 @@ namespace Orleans.Replication.Raft;
 /// </content>
 public sealed partial class RaftGroup
 {
+    /// <inheritdoc cref="IConsensusEngine.SilenceOf"/>
+    internal TimeSpan SilenceOf(string id) => Started?.Engine.SilenceOf(id) ?? default;
+
     /// <summary>
     /// The maximum number of voters in a group: 7. Use an odd number: an even number of voters does not survive more failures than the odd number below it. Even numbers are for
     /// the time of a change.

@@ -269,7 +269,7 @@ public sealed partial class RaftGroup
             if (replica.Engine.Leader is not { } leader || !replica.Peers.TryGetValue(leader, out var channel))
                 throw new GroupUnavailableException($"Group '{Name}' has no leader.");
             var request = new GroupRequest { Transfer = new Transfer { To = to ?? string.Empty } };
-            var response = await channel.CallAsync(request, _options.AppendTimeout, cancellationToken).ConfigureAwait(false);
+            var response = await channel.CallAsync(request, replica.Engine.RequestTimeout, cancellationToken).ConfigureAwait(false);
             if (response.Answer != Answer.Ok)
                 throw new GroupUnavailableException($"Leader '{leader}' did not transfer leadership: {(response.Reason.Length > 0 ? response.Reason : "it is not the leader any more")}.");
         }

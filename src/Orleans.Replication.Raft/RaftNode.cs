@@ -238,5 +238,6 @@ public sealed class RaftNode : IAsyncDisposable
 
     private GroupReplica? FindReplica(string group) => _groups.GetValueOrDefault(group)?.Started;
 
-    private bool IsMember(string peer) => _groups.Values.Any(group => group.Started?.Peers.Contains(peer) == true);
+    private bool IsMember(string peer) =>
+        _groups.Values.Any(group => group.Started?.Peers is { } peers && (peers.Contains(peer) || peers.Trusts(peer)));
 }

@@ -40,6 +40,10 @@ internal static class EngineTimeouts
         Volatile.Write(ref Fields<PeerMember>.Drawn(engine), timeouts.RandomTimeout(Random.Shared));
     }
 
+    /// <summary>Sets the time that the engine waits for votes. It reads this time once, when it has become a candidate.</summary>
+    public static void WaitForVotes(RaftCluster<PeerMember> engine, TimeSpan time) =>
+        Volatile.Write(ref Fields<PeerMember>.Drawn(engine), (int)time.TotalMilliseconds);
+
     /// <summary>Lets the engine vote, although it has received a message of a leader a short time ago. Without this, a transfer of leadership takes an election timeout.</summary>
     public static void ForgetLeader(RaftCluster<PeerMember> engine) =>
         Timestamp.VolatileWrite(ref Fields<PeerMember>.HeardAt(engine), default);

@@ -75,9 +75,21 @@ internal sealed partial class DotNextEngine
         return LastIndex - stream.Learner.Log.FlushedIndexIn(stream.Term);
     }
 
-    public bool IsCaughtUp(string id) => !Leadership.IsCancellationRequested && _learners.TryGetValue(id, out var stream) && stream.Learner.Log.Delay <= _options.MaxElectionTimeout;
+    public bool IsCaughtUp(string id) => !Leadership.IsCancellationRequested && _learners.TryGetValue(id, out var stream) &&
+        stream.Learner.Log.Delay <= _options.MaxElectionTimeout + stream.Learner.Measure(pace => pace.DiskAllowance);
 
-    public bool HasHeardFrom(string id) => id == _localId || Find(id)?.HasAnsweredWithin(2 * _options.MaxElectionTimeout) == true;
+    public bool HasHeardFrom(string id) => id == _localId || Find(id)?.IsHeardWithin(2 * _options.MaxElectionTimeout) == true;
+
+    public TimeSpan SilenceOf(string id) => Leadership.IsCancellationRequested || HasHeardFrom(id) ? default : _silence.Of(Term, id);
+
+    public TimeSpan RequestTimeout => _options.AppendTimeout + (4 * _log.FlushTime) + (4 * (MajorityRoundTrip + _elections.RoundTrip));
+
+    public bool StaysBack => _elections.StaysBack;
+
+    /// <summary>The time in which a majority of the voters answers this member.</summary>
+    private TimeSpan MajorityRoundTrip => _members.Values.Select(member => member.Measure(pace => pace.RoundTrip)).Order().ToList() is var all
+        ? all.ElementAtOrDefault(all.Count / 2)
+        : default;
 
     public bool IsGroupLow => Leadership.IsCancellationRequested ? _isToldLow : LacksMajorityWithRoom();
 
@@ -119,7 +131,70 @@ internal sealed partial class DotNextEngine
     long ILogOwner.FlushedIndexOf(string voter, long term) =>
         voter == _localId ? long.MaxValue : _members.TryGetValue(voter, out var member) ? member.Log.FlushedIndexIn(term) : 0;
 
-    public bool MayLead => _log.WriteTime < _options.MaxElectionTimeout;
+    public bool MayLead
+    {
+        get
+        {
+            var (term, writing, voters) = (Term, _log.WriteTime, Configuration.Configuration.Voters.Count);
+            if (writing < _options.MaxElectionTimeout && !Array.Exists(_others, member => member.Log.IsStalled(term, TimeSpan.Zero)))
+                return true;
+            var answering = _members.Values.Where(member => member.IsRemote && HasHeardFrom(member.Peer.Id))
+                .Select(member => member.Describe(term)).ToList();
+            var isDisk = GiveWayRule.IsDiskTooSlow(writing, _options.MaxElectionTimeout, voters, answering);
+            if (!isDisk && !GiveWayRule.IsStalled(voters, answering))
+                return true;
+            if (_elections.GiveWay())
+                LogGivingWay(_options.Name, isDisk ? "its disk is far slower than theirs" : "only its heartbeats reach them, not its entries");
+            DrawElectionTimeout();
+            return false;
+        }
+    }
+
+    void IMemberOwner.Describe(Append heartbeat)
+    {
+        heartbeat.RoundTripTicks = Math.Max(heartbeat.RoundTripTicks, MajorityRoundTrip.Ticks);
+        _silence.Report(heartbeat, Configuration.Configuration, HasHeardFrom);
+    }
+
+    VoteRound IMemberOwner.JoinRound(string voter)
+    {
+        // The engine has read its time limit for this round. Its next timer gets a new time. A longer one must not let it
+        // refuse other candidates again, because its leader is lost already.
+        DrawElectionTimeout();
+        EngineTimeouts.ForgetLeader(this);
+        return _elections.Join(voter, Members.Count);
+    }
+
+    void ILogOwner.OnCandidate()
+    {
+        if (_members.Count < 2)
+            return;
+        _elections.OnCandidate(_log.FlushTime);
+
+        // Each request has a shorter limit of its own.
+        var slowest = _members.Values.Max(member => member.Measure(pace => pace.DiskAllowance));
+        EngineTimeouts.WaitForVotes(this, 16 * (RequestTimeout + slowest));
+    }
+
+    void IMemberOwner.OnBallotAnswer(long term, RaftResponse response)
+    {
+        _silence.Lower(response.Silences);
+
+        // The engine ignores the term in the answer to a pre-vote. A voter that is two terms ahead would refuse forever.
+        if (response.Term > term + 1 && response.Term > Term && _recovering.IsCompleted)
+            _recovering = EnterTermAsync(response.Term, _stopping.Token);
+    }
+
+    /// <summary>Raises the term without a vote. The engine has no method for that, but does so for a leader that it does not know.</summary>
+    private async Task EnterTermAsync(long term, CancellationToken cancellationToken)
+    {
+        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        if (term <= Term)
+            return;
+        await AppendEntriesAsync(default, term, new NoEntries(), 0, 0, CommitLater, EngineVersion, cancellationToken).ConfigureAwait(false);
+        _electionTimer.OnRestarted();
+        EngineTimeouts.ForgetLeader(this);
+    }
 
     void IMemberOwner.OnLogFailed(Exception exception)
     {
@@ -343,6 +418,9 @@ internal sealed partial class DotNextEngine
         foreach (var member in _members.Values)
             await member.CloseAsync().ConfigureAwait(false);
     }
+
+    [LoggerMessage(Level = LogLevel.Warning, Message = "The leader of group '{Group}' lets the other voters elect a new one: {Reason}.")]
+    private partial void LogGivingWay(string group, string reason);
 
     [LoggerMessage(Level = LogLevel.Error, Message = "The leader of group '{Group}' could not send its log to a member. It tries again with the next heartbeat.")]
     private partial void LogNotSent(Exception exception, string group);

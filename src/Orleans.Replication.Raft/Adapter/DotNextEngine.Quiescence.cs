@@ -104,6 +104,7 @@ internal sealed partial class DotNextEngine
         Interlocked.MemoryBarrier();
         if (!Follows(leader, term))
             return null;
+        _silence.Learn(null);
         _freshness.Heard(series, heartbeat.CommitIndex, AppliedIndex);
         return promise;
     }
@@ -122,7 +123,8 @@ internal sealed partial class DotNextEngine
     /// True if this member is the leader, and a majority has confirmed that a short time ago. Then no other member may start an election. The engine has the same rule, but does not know of shared
     /// heartbeats.
     /// </summary>
-    private bool IsConfirmed() => IsReadyToLead && LeaseRule.SinceConfirmed(ConfirmedIn(Term)) < _options.MinElectionTimeout;
+    private bool IsConfirmed() =>
+        Leader?.Peer.Id == _localId && LeaseRule.SinceConfirmed(ConfirmedIn(Term)) < _options.MinElectionTimeout + (3 * MajorityRoundTrip);
 
     /// <summary>Called when the group needs its own heartbeats. Ends its quiescence for some time.</summary>
     private void Use()
@@ -141,7 +143,8 @@ internal sealed partial class DotNextEngine
         var term = Term;
         return IsReadyToLead && Volatile.Read(ref _waitingForRound) == 0 && _leaseClock.GetElapsedTime(Volatile.Read(ref _usedAt)) > _options.MaxElectionTimeout
             && MayLead && _engaged == Configuration && !HasLowVoter && !IsGroupLow
-            && _others.All(member => member.HasAnsweredWithin(_options.MinElectionTimeout) && member.Log.IsFlowing(term));
+            && _others.All(member => member.HasAnsweredWithin(_options.MinElectionTimeout) && member.Log.IsFlowing(term)
+                && member.Measure(pace => pace.RoundTrip) < _options.MinElectionTimeout / 2);
     }
 
     /// <summary>A time in which the group only needs shared heartbeats.</summary>

@@ -58,6 +58,7 @@ internal sealed partial class DotNextEngine
                 _ => throw new ProtocolViolationException("The peer sent a kind of request that this version does not support."),
             };
             response.ClockTicks = _time.GetUtcNow().UtcTicks;
+            (response.FlushTicks, response.WritingTicks) = (_log.FlushTime.Ticks, _log.WriteTime.Ticks);
             return response;
         }
         catch (Exception e) when (e is LogFormatException || FaultKinds.Of(e) != FaultKind.Failure)
@@ -72,16 +73,49 @@ internal sealed partial class DotNextEngine
         if (!MayVoteFor(sender))
             return new RaftResponse { Term = Term, Result = Refused };
         SupportSuccessor();
-        var result = await VoteAsync(MemberIds.Of(sender), vote.Term, vote.LastIndex, vote.LastTerm, EngineVersion, cancellationToken).ConfigureAwait(false);
-        return new RaftResponse { Term = result.Term, Result = result.Value && MayVoteFor(sender) ? 1u : Refused };
+        var result = _members.ContainsKey(sender)
+            ? await VoteAsync(MemberIds.Of(sender), vote.Term, vote.LastIndex, vote.LastTerm, EngineVersion, cancellationToken).ConfigureAwait(false)
+            : await VoteForNewVoterAsync(sender, vote, cancellationToken).ConfigureAwait(false);
+        return new RaftResponse { Term = result.Term, Result = result.Value && MayVoteFor(sender) ? 1u : Refused, Silences = _silence.Known };
     }
+
+    /// <summary>
+    /// Votes for a candidate that is not a voter in this member's log. It may have become one in entries that this member has
+    /// missed (Raft thesis §4.1). The engine refuses such a candidate, so the vote is written here, under the engine's lock.
+    /// </summary>
+    private async ValueTask<Result<bool>> VoteForNewVoterAsync(string sender, Vote vote, CancellationToken cancellationToken)
+    {
+        if (!MayBeNewVoter(vote) || IsConfirmed())
+            return new() { Term = Term };
+        await EnterTermAsync(vote.Term, cancellationToken).ConfigureAwait(false);
+        var locked = await ChangeConfigurationAsync(cancellationToken).ConfigureAwait(false);
+        try
+        {
+            var isGranted = Term == vote.Term && MayBeNewVoter(vote) && _log.IsVotedFor(MemberIds.Of(sender));
+            if (isGranted)
+                await _log.UpdateVotedForAsync(MemberIds.Of(sender), cancellationToken).ConfigureAwait(false);
+            return new() { Term = Term, Value = isGranted };
+        }
+        finally
+        {
+            await locked.DisposeAsync().ConfigureAwait(false);
+        }
+    }
+
+    private bool MayBeNewVoter(Vote vote) =>
+        LastIndex is var last && VoteRule.MayBeNewVoter((vote.LastTerm, vote.LastIndex), (_log.GetTerm(last), last));
 
     private async ValueTask<RaftResponse> HandlePreVoteAsync(string sender, Vote vote, CancellationToken cancellationToken)
     {
-        if (!MayVoteFor(sender) || IsConfirmed())
+        // With slow disks, an election takes longer than the election timeout. Another one must not interrupt it.
+        var isElecting = _log.WrittenTerm > Term || _elections.IsAskingForVotes;
+        if (!MayVoteFor(sender) || IsConfirmed() || isElecting || !(_members.ContainsKey(sender) || MayBeNewVoter(vote)))
             return new RaftResponse { Term = Term, Result = (uint)PreVoteResult.RejectedByFollower };
         SupportSuccessor();
-        var result = await PreVoteAsync(MemberIds.Of(sender), vote.Term + 1, vote.LastIndex, vote.LastTerm, EngineVersion, cancellationToken).ConfigureAwait(false);
+
+        // The engine refuses a candidate that it does not know. A pre-vote changes nothing, so any known id gets the same answer.
+        var known = MemberIds.Of(_members.ContainsKey(sender) ? sender : _localId);
+        var result = await PreVoteAsync(known, vote.Term + 1, vote.LastIndex, vote.LastTerm, EngineVersion, cancellationToken).ConfigureAwait(false);
         return new RaftResponse { Term = result.Term, Result = (uint)result.Value };
     }
 
@@ -95,6 +129,16 @@ internal sealed partial class DotNextEngine
         var promise = append.Term >= Term ? _promise.Renew(append.Term) : TimeSpan.Zero;
         var clockOffset = append.ClockTicks > 0 ? new Offset(_time.GetUtcNow().UtcTicks - append.ClockTicks) : _clockOffset;
         var isAccepted = IsFollowing(sender, append.Term) || await AcceptLeaderAsync(sender, append.Term, cancellationToken).ConfigureAwait(false);
+        if (isAccepted && append.ClockTicks > 0)
+        {
+            _silence.Learn(append);
+            if (_elections.OnLeader(ElectionPace.Reported(append.RoundTripTicks)))
+            {
+                DrawElectionTimeout();
+                await RestartElectionTimerAsync(_stopping.Token).ConfigureAwait(false);
+            }
+        }
+
         if (isAccepted && (append.PreviousIndex > 0 || append.Entries.Count > 0))
         {
             var entries = new List<ReceivedEntry>(append.Entries.Count);

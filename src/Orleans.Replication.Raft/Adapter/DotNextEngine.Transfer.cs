@@ -97,7 +97,7 @@ internal sealed partial class DotNextEngine
         _promise.Reserve(term, to);
 
         // Do not wait for members that do not answer. They keep their promises, and cannot disturb the election.
-        await Task.WhenAll(_members.Values.Where(member => member.IsRemote && member != successor && member.HasAnsweredWithin(_options.MinElectionTimeout))
+        await Task.WhenAll(_members.Values.Where(member => member.IsRemote && member != successor && member.IsHeardWithin(_options.MinElectionTimeout))
             .Select(member => TryHoldElectionAsync(member, term, to, hasSteppedDown: false, cancellationToken))).ConfigureAwait(false);
         return successor;
     }
@@ -110,7 +110,7 @@ internal sealed partial class DotNextEngine
     /// </summary>
     private async ValueTask CatchUpAsync(PeerMember successor, long term, CancellationToken cancellationToken)
     {
-        for (var left = _options.MinElectionTimeout; ; left -= CatchUpInterval)
+        for (var left = _options.MinElectionTimeout + successor.Measure(pace => pace.DiskAllowance); ; left -= CatchUpInterval)
         {
             var flushed = successor.Log.FlushedIndexIn(term);
             if (flushed >= CommitIndex && flushed >= _log.PauseAppends(term))
@@ -164,19 +164,17 @@ internal sealed partial class DotNextEngine
         }
     }
 
-    /// <remarks>The engine uses its election timeout also as the time limit for votes. So restore the normal timeout before the votes are requested. <see cref="StartElectionAsync"/> may do so too late.</remarks>
-    void IMemberOwner.OnElection() => RestoreElectionTimeout();
-
     private void RestoreElectionTimeout()
     {
         if (ElectionTimeout < _options.MinElectionTimeout)
-            EngineTimeouts.Set(this, new ClusterTiming(_options, standby: false).ElectionTimeout);
+            DrawElectionTimeout();
     }
 
     /// <summary>Lets the engine vote for the leader's successor at once. The engine has a rule like <see cref="Engine.VotePromise"/>, but does not know that leadership is being transferred.</summary>
     private void SupportSuccessor()
     {
-        if (_promise.ReservedFor is not null)
+        // The long timeout of a member that stays back must delay only its own election.
+        if (_promise.ReservedFor is not null || _elections.StaysBack)
             EngineTimeouts.ForgetLeader(this);
     }
 }

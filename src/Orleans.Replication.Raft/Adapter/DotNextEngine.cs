@@ -35,6 +35,8 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
     private readonly TimeProvider _leaseClock;
     private readonly VotePromise _promise;
     private readonly ReplicaFreshness _freshness;
+    private readonly Elections _elections;
+    private readonly MemberSilence _silence;
     private readonly CancellationTokenSource _stopping = new();
     private Task _watching = Task.CompletedTask;
     private Task _standingAside = Task.CompletedTask;
@@ -71,6 +73,8 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
         _leaseClock = leaseClock;
         _promise = promise;
         _disk = disk;
+        _elections = new Elections(options, leaseClock);
+        _silence = new MemberSilence(options, leaseClock);
         _freshness = new ReplicaFreshness(leaseClock);
         AuditTrail = (IPersistentState)(object)_log;
         snapshots.Used = _log.ForgetBeforeSnapshot;
@@ -312,7 +316,7 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
 
     public async Task UpdateTimingAsync(CancellationToken cancellationToken)
     {
-        EngineTimeouts.Set(this, new ClusterTiming(_options, standby: false).ElectionTimeout);
+        DrawElectionTimeout();
         if (Leadership is { IsCancellationRequested: false } leadership && _beating.IsCompleted)
             _beating = BeatAsync(leadership);
 
@@ -369,6 +373,8 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
         while (!cancellationToken.IsCancellationRequested)
         {
             var leadership = await WaitForLeadershipAsync(cancellationToken).ConfigureAwait(false);
+            _elections.OnLeader(TimeSpan.Zero);
+            DrawElectionTimeout();
             await UpdateMembersAsync(cancellationToken).ConfigureAwait(false);
             LeadershipChanged?.Invoke();
             var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -409,6 +415,13 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
         }
 
         LeadershipChanged?.Invoke();
+    }
+
+    /// <summary>Gives the engine's next timer a time from the current range.</summary>
+    private void DrawElectionTimeout()
+    {
+        var (min, max) = _elections.Range;
+        EngineTimeouts.Set(this, new ElectionTimeout { LowerValue = (int)min.TotalMilliseconds, UpperValue = (int)max.TotalMilliseconds });
     }
 
     /// <summary>Restarts the election timer, because a running timer keeps its length.</summary>

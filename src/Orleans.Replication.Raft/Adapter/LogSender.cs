@@ -28,6 +28,9 @@ internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfe
     private long _roundBegan;
     private long? _upToDateAt;
 
+    /// <summary>The messages that have failed since the last answer, and when the first of them failed.</summary>
+    private (int Count, long Since) _failures;
+
     private Reason _reason;
     private bool _isSending;
     private bool _isUnavailable;
@@ -75,6 +78,13 @@ internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfe
             return _term == term && !_isUnavailable && (_isSending || _flushed >= log.LastEntryIndex);
     }
 
+    /// <summary>True if all messages have failed for some time. A slow message does not fail while its bytes arrive.</summary>
+    public bool IsStalled(long term, TimeSpan atLeast)
+    {
+        lock (_gate)
+            return _term == term && _failures.Count > 1 && time.GetElapsedTime(_failures.Since) >= atLeast;
+    }
+
     /// <summary>Starts to send the log, if this is a new term.</summary>
     public void Begin(long term)
     {
@@ -85,7 +95,7 @@ internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfe
 
             // Most members only lack the last entry, with which the leader has started its term.
             (_term, _next, _flushed, _toldCommit) = (term, Math.Max(log.LastEntryIndex, 1), 0, 0);
-            (_roundEnd, _upToDateAt, _isUnavailable) = (0, null, false);
+            (_roundEnd, _upToDateAt, _isUnavailable, _failures) = (0, null, false, default);
         }
 
         Send(Reason.Entries);
@@ -163,7 +173,7 @@ internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfe
                 if (e is not (MemberUnavailableException or OperationCanceledException))
                     owner.OnLogFailed(e);
                 lock (_gate)
-                    _isUnavailable = true;
+                    (_isUnavailable, _failures) = (true, (_failures.Count + 1, _failures.Count == 0 ? time.GetTimestamp() : _failures.Since));
                 owner.Wake();
             }
         }
@@ -221,6 +231,7 @@ internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfe
         {
             if (_term != term)
                 return;
+            _failures = default;
             (_next, _toldCommit) = (Math.Max(_next, index + 1), Math.Max(_toldCommit, toldCommit));
             if (index >= _roundEnd)
                 _upToDateAt = _roundBegan;
@@ -237,7 +248,7 @@ internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfe
         lock (_gate)
         {
             if (_term == term)
-                (_flushed, _next) = (Math.Min(_flushed, index), Math.Min(_next, index + 1));
+                (_flushed, _next, _failures) = (Math.Min(_flushed, index), Math.Min(_next, index + 1), default);
         }
     }
 }

@@ -28,7 +28,7 @@ internal interface IMemberOwner
     /// <inheritdoc cref="IConsensusEngine.IsGroupLow"/>
     bool IsGroupLow { get; }
 
-    /// <summary>False if the leader's disk does not finish a write. Then the leader sends no heartbeats, so that another member takes over.</summary>
+    /// <summary>False if the leader's disk or link is too bad (<see cref="GiveWayRule"/>). Then it sends no heartbeats.</summary>
     bool MayLead { get; }
 
     /// <summary>Returns the group's part of the next message of <see cref="SharedHeartbeats"/>; null if the group is not quiescent any more.</summary>
@@ -43,8 +43,15 @@ internal interface IMemberOwner
     /// <summary>True if this member may vote for a candidate (<see cref="VoteRule.MayVote"/>).</summary>
     bool MayVoteFor(string candidate);
 
-    /// <summary>Called before this member asks for votes.</summary>
-    void OnElection();
+    /// <summary>Called before the engine asks a voter, for each voter.</summary>
+    /// <returns>The round that the voter's answer belongs to.</returns>
+    VoteRound JoinRound(string voter);
+
+    /// <summary>Called with the answer to a vote or a pre-vote that was requested in a term.</summary>
+    void OnBallotAnswer(long term, RaftResponse response);
+
+    /// <summary>Adds what the leader has measured to a heartbeat.</summary>
+    void Describe(Append heartbeat);
 
     /// <summary>Called when a voter has voted for this member.</summary>
     void OnVote(long term, string voter);
@@ -75,7 +82,12 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     private readonly ClusterMemberId _id;
     private readonly Lock _gate = new();
     private IRaftClusterMember.ReplicationState _state;
+    private readonly PeerPace _pace;
     private long _answeredAt = long.MinValue;
+    private volatile bool _hasGrantedPreVote;
+
+    /// <summary>The number of elections in a row that have waited in vain for this member's vote.</summary>
+    private int _lateVotes;
     private bool _isLow;
     private bool _isFilledByState;
 
@@ -98,6 +110,7 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
         EndPoint = new MemberEndPoint(peer.Id);
         _id = MemberIds.Of(peer.Id);
         _owner = owner;
+        _pace = new PeerPace(options);
         _options = options;
         _log = log;
         _snapshots = snapshots;
@@ -155,6 +168,25 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
             return _shared?.Series.Age <= time;
     }
 
+    /// <summary>True if the member has answered within a time, and the measured delays of its link.</summary>
+    /// <remarks>The heartbeats of a learner also wait for its disk, because they share the channel of its entries.</remarks>
+    public bool IsHeardWithin(TimeSpan time) =>
+        HasAnsweredWithin(time + Measure(_elections == _replication ? pace => pace.DiskAllowance : pace => 2 * pace.RoundTrip));
+
+    /// <summary>Reads from what is measured about this member.</summary>
+    public TimeSpan Measure(Func<PeerPace, TimeSpan> read)
+    {
+        lock (_gate)
+            return read(_pace);
+    }
+
+    /// <summary>Describes this member to a leader of this term.</summary>
+    public FollowerFact Describe(long term) => new(
+        Measure(pace => (pace.Flush > pace.Writing ? pace.Flush : pace.Writing) + pace.RoundTrip),
+        Log.IsStalled(term, 2 * _options.AppendTimeout) && !_replication!.HasProgressedWithin(2 * _options.AppendTimeout)
+            && Measure(pace => pace.Writing) < _options.MaxElectionTimeout,
+        Log.FlushedIndexIn(term) >= _log.LastEntryIndex);
+
     ref IRaftClusterMember.ReplicationState IRaftClusterMember.State => ref _state;
 
     /// <summary>Returns the last confirmation of this member for a leader of this term.</summary>
@@ -178,17 +210,23 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
 
     public async Task<Result<bool>> VoteAsync(long term, long lastLogIndex, long lastLogTerm, CancellationToken token)
     {
+        var round = _owner.JoinRound(Peer.Id);
         if (_elections is null)
         {
-            RequireMayStand();
+            RequireMayStand(round);
             var mayVote = _owner.MayVoteFor(Peer.Id);
+            round.Count(mayVote);
             if (mayVote)
                 _owner.OnVote(term, Peer.Id);
             return new Result<bool> { Term = term, Value = mayVote };
         }
 
         var request = new RaftRequest { Vote = new Vote { Term = term, LastIndex = lastLogIndex, LastTerm = lastLogTerm } };
-        var response = await CallAsync(_elections, request, _options.VoteTimeout, token).ConfigureAwait(false);
+
+        // A voter that has just granted a pre-vote is alive, and only has to write its vote.
+        var own = 4 * _log.FlushTime;
+        var limit = _hasGrantedPreVote ? own + Measure(pace => _options.AppendTimeout + pace.DiskAllowance) : Measure(pace => pace.Expected);
+        var response = await AskAsync(round, term, request, limit, token).ConfigureAwait(false);
         if (response.Result == 1 && response.Term <= term)
             _owner.OnVote(term, Peer.Id);
         return new Result<bool> { Term = response.Term, Value = response.Result == 1 };
@@ -196,15 +234,18 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
 
     public async Task<Result<PreVoteResult>> PreVoteAsync(long term, long lastLogIndex, long lastLogTerm, CancellationToken token)
     {
+        var round = _owner.JoinRound(Peer.Id);
+        _hasGrantedPreVote = false;
         if (_elections is null)
         {
-            RequireMayStand();
-            _owner.OnElection();
-            return new Result<PreVoteResult> { Term = term, Value = _owner.MayVoteFor(Peer.Id) ? PreVoteResult.Accepted : PreVoteResult.RejectedByFollower };
+            RequireMayStand(round);
+            var mayVote = _log.WrittenTerm <= term && _owner.MayVoteFor(Peer.Id);
+            round.Count(mayVote);
+            return new Result<PreVoteResult> { Term = term, Value = mayVote ? PreVoteResult.Accepted : PreVoteResult.RejectedByFollower };
         }
 
         var request = new RaftRequest { PreVote = new Vote { Term = term, LastIndex = lastLogIndex, LastTerm = lastLogTerm } };
-        var response = await CallAsync(_elections, request, _options.VoteTimeout, token).ConfigureAwait(false);
+        var response = await AskAsync(round, term, request, Measure(pace => pace.Expected), token).ConfigureAwait(false);
         return new Result<PreVoteResult> { Term = response.Term, Value = (PreVoteResult)response.Result };
     }
 
@@ -215,16 +256,19 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
         where TList : IReadOnlyList<TEntry>
     {
         if (!_owner.MayLead)
-            throw new MemberUnavailableException(this, "This leader's disk does not finish a write.", null!);
+            throw new MemberUnavailableException(this, "This leader's disk or link is too bad.", null!);
         Log.Begin(term);
         await _owner.QuiesceAsync(token).ConfigureAwait(false);
         var flushed = Log.FlushedIndexIn(term);
 
         // If the member has not answered for some time, it may hang. Then the time limit is short, so that it delays no round of a new leader (SAFETY S6, S8).
-        var timeout = HasAnsweredWithin(_options.MinElectionTimeout) ? _options.AppendTimeout : _options.MinElectionTimeout;
+        var timeout = IsHeardWithin(_options.MinElectionTimeout)
+            ? Measure(pace => _options.AppendTimeout + pace.DiskAllowance)
+            : Measure(pace => pace.BackOff(_options.MinElectionTimeout) + (2 * pace.RoundTrip));
 
         // The engine has read its commit index before the group was quiescent. With an old index, a member that is behind would take its state for fresh.
-        var response = await AppendAsync(_elections!, new Append { Term = term, CommitIndex = _log.LastCommittedEntryIndex, ClockTicks = ClockTicks }, timeout, token).ConfigureAwait(false);
+        var heartbeat = Stamp(new Append { Term = term, CommitIndex = _log.LastCommittedEntryIndex });
+        var response = await AppendAsync(_elections!, heartbeat, timeout, token).ConfigureAwait(false);
         if (response.Result != 0)
             Log.OnHeartbeat(term, flushed, response.LastIndex, response.CommitIndex);
         return new Result<ReplicationStatus> { Term = response.Term, Value = new() { Result = (HeartbeatResult)response.Result, LastIndex = response.LastIndex } };
@@ -236,10 +280,10 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     {
         var append = new Append { Term = term, PreviousIndex = previous.Index, PreviousTerm = previous.Term, CommitIndex = commitIndex };
         if (isHeartbeat)
-            append.ClockTicks = ClockTicks;
+            Stamp(append);
         foreach (var entry in entries)
             append.Entries.Add(new Entry { Term = entry.Term, Payload = UnsafeByteOperations.UnsafeWrap(entry.Payload) });
-        return AppendAsync(_replication!, append, _options.AppendTimeout, CancellationToken.None);
+        return AppendAsync(_replication!, append, _options.AppendTimeout + Measure(pace => pace.DiskAllowance), CancellationToken.None);
     }
 
     /// <inheritdoc cref="IMemberOwner.NextSharedHeartbeat"/>
@@ -279,7 +323,7 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     public async Task<bool> HoldElectionAsync(long term, string candidate, bool hasSteppedDown, CancellationToken token)
     {
         var request = new RaftRequest { Hold = new Hold { Term = term, Candidate = candidate, SteppedDown = hasSteppedDown } };
-        return (await CallAsync(_elections!, request, _options.VoteTimeout, token).ConfigureAwait(false)).Result == 1;
+        return (await CallAsync(_elections!, request, Measure(pace => pace.Expected), token).ConfigureAwait(false)).Result == 1;
     }
 
     public ValueTask CancelPendingRequestsAsync()
@@ -307,12 +351,52 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
             await replication.DisposeAsync().ConfigureAwait(false);
     }
 
-    private long ClockTicks => _owner.MajorityClock?.UtcTicks ?? 0;
-
-    private void RequireMayStand()
+    private Append Stamp(Append heartbeat)
     {
-        if (!_owner.MayStand)
-            throw new OperationCanceledException("This member is not allowed to be a candidate.");
+        heartbeat.ClockTicks = _owner.MajorityClock?.UtcTicks ?? 0;
+        heartbeat.RoundTripTicks = Measure(pace => pace.RoundTrip).Ticks;
+        _owner.Describe(heartbeat);
+        return heartbeat;
+    }
+
+    private void RequireMayStand(VoteRound round)
+    {
+        if (_owner.MayStand)
+            return;
+        round.Count(isGranted: false);
+        throw new OperationCanceledException("This member is not allowed to be a candidate.");
+    }
+
+    /// <summary>Waits for a vote until the round is decided. The request continues after that, so a late answer is measured.</summary>
+    private async Task<RaftResponse> AskAsync(VoteRound round, long term, RaftRequest request, TimeSpan wait, CancellationToken token)
+    {
+        if (request.Vote is not null && _hasGrantedPreVote)
+            wait *= 1 << Math.Min(_lateVotes, 4);
+        var asking = TryAskAsync(term, request, Measure(pace => pace.BackOff(2 * wait)));
+        await ((Task)Task.WhenAny(asking, round.Decided).WaitAsync(wait, _leaseClock, token))
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+        var response = asking.IsCompleted ? await asking.ConfigureAwait(false) : null;
+        if (request.Vote is not null)
+            _lateVotes = asking.IsCompleted || round.Decided.IsCompleted ? 0 : _lateVotes + 1;
+        round.Count(response?.Result == 1);
+        token.ThrowIfCancellationRequested();
+        return response ?? throw new MemberUnavailableException(this, "The election has ended without an answer of this member.", null!);
+    }
+
+    /// <returns>Null without an answer. Ends at its time limit, or when the channel is closed.</returns>
+    private async Task<RaftResponse?> TryAskAsync(long term, RaftRequest request, TimeSpan timeout)
+    {
+        try
+        {
+            var response = await CallAsync(_elections!, request, timeout, CancellationToken.None).ConfigureAwait(false);
+            _hasGrantedPreVote = request.PreVote is not null && response.Result == 1;
+            _owner.OnBallotAnswer(term, response);
+            return response;
+        }
+        catch (MemberUnavailableException)
+        {
+            return null;
+        }
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -353,14 +437,24 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<RaftResponse> CallAsync(RaftChannel channel, RaftRequest request, TimeSpan timeout, CancellationToken token)
     {
+        var began = _leaseClock.GetTimestamp();
         try
         {
             var response = await channel.CallAsync(request, timeout, token).ConfigureAwait(false);
             OnAnswer(response);
+            var isPrompt = channel == _elections && request.Vote is null && request.Append is not { Entries.Count: > 0 };
+            lock (_gate)
+                _pace.OnAnswer(isPrompt ? _leaseClock.GetElapsedTime(began) : null, response.FlushTicks, response.WritingTicks);
             return response;
         }
         catch (PeerUnavailableException e)
         {
+            if (channel == _elections && _leaseClock.GetElapsedTime(began) > timeout / 2)
+            {
+                lock (_gate)
+                    _pace.OnTimeout();
+            }
+
             if (channel == _replication)
                 _snapshots.OnUnavailable();
             throw new MemberUnavailableException(this, e.Message, e);

@@ -160,6 +160,15 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>On the leader: true if a member has answered within the last two election timeouts.</summary>
     bool HasHeardFrom(string id);
 
+    /// <summary>On the leader: how long a member has not answered this leader and the leaders before it. Zero on a follower.</summary>
+    TimeSpan SilenceOf(string id);
+
+    /// <summary>The time limit for a request to a peer: <see cref="RaftOptions.AppendTimeout"/> and the measured delays.</summary>
+    TimeSpan RequestTimeout { get; }
+
+    /// <summary>True for some time after this member has stepped down because of its own disk or link.</summary>
+    bool StaysBack { get; }
+
     /// <summary>
     /// True if the disks of the group are nearly full, so that one more full disk could cost the group its majority. The leader decides this from the reports of the voters, and
     /// sends the result to the other members.

@@ -87,6 +87,9 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     /// <inheritdoc cref="NodeLog.WriteTime"/>
     public TimeSpan WriteTime => _log.WriteTime;
 
+    /// <inheritdoc cref="NodeLog.FlushTime"/>
+    public TimeSpan FlushTime => _log.FlushTime;
+
     // The members of IPersistentState that are not in IAuditTrail. The derived class matches them to the interface by name.
     public virtual long Term => _ballot?.Term ?? 0;
 
@@ -98,6 +101,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     {
         var next = new Ballot(Term + 1, member);
         await WriteAsync(next).ConfigureAwait(false);
+        owner.OnCandidate();
         return next.Term;
     }
 

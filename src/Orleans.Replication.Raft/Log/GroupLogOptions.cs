@@ -16,6 +16,9 @@ internal interface ILogOwner
 
     /// <summary>Called when the commit index has moved.</summary>
     void OnCommitted();
+
+    /// <summary>Called when this member has voted for itself in a new term, just before the engine asks for votes.</summary>
+    void OnCandidate();
 }
 
 /// <summary>The options and dependencies of a group's log.</summary>

@@ -44,6 +44,7 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
     private int _idleSegments;
     private int _idleSegmentsSoon;
     private long _writingSince;
+    private long _flushTicks;
     private volatile bool _isStopping;
 
     private NodeLog(ILogDisk disk, int segmentBytes, bool hasWriter)
@@ -79,6 +80,9 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
 
     /// <summary>How long the current write has taken so far. Zero if nothing is being written.</summary>
     public TimeSpan WriteTime => Interlocked.Read(ref _writingSince) is var since and not 0 ? Stopwatch.GetElapsedTime(since) : TimeSpan.Zero;
+
+    /// <summary>How long the recent writes took. It rises with one slow write, and halves with each fast one.</summary>
+    public TimeSpan FlushTime => new(Volatile.Read(ref _flushTicks));
 
     /// <summary>The number of segments: the current one, the earlier ones, and the empty one after it.</summary>
     public int SegmentCount => _segments.Count;
@@ -207,6 +211,7 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
             return false;
         }
 
+        Volatile.Write(ref _flushTicks, Math.Max(WriteTime.Ticks, _flushTicks / 2));
         Interlocked.Exchange(ref _writingSince, 0);
         flush.SetResult();
         return true;

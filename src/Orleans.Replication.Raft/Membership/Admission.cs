@@ -138,7 +138,7 @@ internal sealed partial class Admission(
     {
         try
         {
-            return (id, await peer.CallAsync(new GroupRequest { Status = new Status { News = _hasNews } }, options.VoteTimeout, cancellationToken).ConfigureAwait(false));
+            return (id, await peers.AskAsync(peer, new Status { News = _hasNews }, options, cancellationToken).ConfigureAwait(false));
         }
         catch (PeerUnavailableException)
         {

@@ -12,11 +12,8 @@ namespace Orleans.Replication.Raft.Membership;
 internal sealed partial class Autopilot(
     RaftNodeOptions node, RaftGroupOptions options, IConsensusEngine engine, LeaderMembership leader, MembershipRequests requests, WaitingPeers waiting, ILogger logger, TimeProvider time)
 {
-    private readonly VoterSilence _silence = new(2 * options.MaxElectionTimeout, time);
-
     /// <summary>The members whose last change was refused. They are skipped until the other members had a chance.</summary>
     private readonly HashSet<string> _refused = [];
-    private long _term = -1;
 
     /// <summary>Runs until the token is cancelled. Ends at once if all automatic changes are disabled.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
@@ -40,15 +37,7 @@ internal sealed partial class Autopilot(
         if (configuration.Configuration.Find(node.Local.Id) is null)
             return null;
         if (engine.Leadership.IsCancellationRequested)
-        {
-            _term = -1;
             return MembershipPolicy.Admit(Describe(configuration.Configuration));
-        }
-
-        if (engine.Term != _term)
-            _silence.Clear();
-        _term = engine.Term;
-        _silence.Look(configuration.Configuration.Members.Select(member => member.Id), engine.HasHeardFrom);
         return configuration.Index > engine.CommitIndex ? null : MembershipPolicy.Decide(Describe(configuration.Configuration));
     }
 
@@ -56,7 +45,7 @@ internal sealed partial class Autopilot(
     {
         Voters =
         [
-            .. configuration.Voters.OrderByDescending(voter => _silence.Of(voter.Id))
+            .. configuration.Voters.OrderByDescending(voter => engine.SilenceOf(voter.Id))
                 .Select(voter => new VoterFact(voter.Id, engine.HasHeardFrom(voter.Id), IsDead(voter.Id))),
         ],
         Learners = [.. configuration.Members.Where(member => member.Role == RaftMemberRole.Learner).Select(learner => new LearnerFact(learner.Id, IsReady(learner.Id), IsDead(learner.Id)))],
@@ -66,7 +55,7 @@ internal sealed partial class Autopilot(
         ReplaceDeadVoters = options.ReplaceDeadVoters,
     };
 
-    private bool IsDead(string member) => _silence.Of(member) >= options.DeadVoterGracePeriod;
+    private bool IsDead(string member) => engine.SilenceOf(member) >= options.DeadVoterGracePeriod;
 
     private bool IsReady(string learner) => engine.IsCaughtUp(learner) && !_refused.Contains(learner);
 

@@ -95,7 +95,7 @@ internal sealed class EpochExchange(RaftGroupOptions options, GroupFolder folder
     {
         try
         {
-            var response = await peer.CallAsync(new GroupRequest { Status = new Status { Epochs = For(id) } }, options.VoteTimeout, cancellationToken).ConfigureAwait(false);
+            var response = await peers.AskAsync(peer, new Status { Epochs = For(id) }, options, cancellationToken).ConfigureAwait(false);
             return FindLoss(id, response.KnownEpoch);
         }
         catch (PeerUnavailableException)

@@ -18,6 +18,9 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
     private readonly ConcurrentDictionary<string, (RaftPeer Peer, GroupChannel Channel)> _channels = new();
     private readonly Lock _gate = new();
     private readonly ConcurrentBag<Task> _closing = [];
+
+    /// <summary>For each peer: how often its time limit for a status is doubled.</summary>
+    private readonly ConcurrentDictionary<string, int> _doublings = new();
     private GroupConfiguration? _logged;
     private LoggedConfiguration? _told;
     private bool _disposed;
@@ -36,6 +39,25 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
 
     /// <summary>True if a peer may communicate with this member.</summary>
     public bool Contains(string id) => _channels.ContainsKey(id);
+
+    /// <inheritdoc cref="Trusts"/>
+    public Func<string, bool>? IsTrusted { get; init; }
+
+    /// <summary>True if a peer that this member does not know as a member may ask for votes, and lead (SAFETY 13).</summary>
+    public bool Trusts(string id) => id != localId && (named.Any(peer => peer.Id == id) || IsTrusted?.Invoke(id) == true);
+
+    /// <summary>Asks a peer for its status. The time limit doubles after each failure, and shrinks again with the answers.</summary>
+    /// <exception cref="PeerUnavailableException">There was no answer.</exception>
+    public async Task<GroupResponse> AskAsync(GroupChannel peer, Status status, RaftOptions options, CancellationToken cancellationToken)
+    {
+        const int MaxDoublings = 4;
+        var doublings = _doublings.GetValueOrDefault(peer.PeerId);
+        _doublings[peer.PeerId] = Math.Min(doublings + 1, MaxDoublings);
+        var response = await peer.CallAsync(new GroupRequest { Status = status }, options.VoteTimeout * (1 << doublings), cancellationToken)
+            .ConfigureAwait(false);
+        _doublings[peer.PeerId] = Math.Max(doublings - 1, 0);
+        return response;
+    }
 
     public bool TryGetValue(string id, [MaybeNullWhen(false)] out GroupChannel channel)
     {
@@ -181,7 +203,7 @@ internal sealed class Roster(RaftGroupOptions options, string localId, IConsensu
         GroupResponse response;
         try
         {
-            response = await peer.CallAsync(new GroupRequest { Status = new Status() }, options.VoteTimeout, cancellationToken).ConfigureAwait(false);
+            response = await peers.AskAsync(peer, new Status(), options, cancellationToken).ConfigureAwait(false);
         }
         catch (PeerUnavailableException)
         {

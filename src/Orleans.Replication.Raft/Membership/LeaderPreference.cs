@@ -57,7 +57,7 @@ internal sealed partial class LeaderPreference(
             return (voter, CannotLead);
         try
         {
-            var status = await channel.CallAsync(new GroupRequest { Status = new Status() }, options.AppendTimeout, cancellationToken).ConfigureAwait(false);
+            var status = await channel.CallAsync(new GroupRequest { Status = new Status() }, engine.RequestTimeout, cancellationToken).ConfigureAwait(false);
             return (voter, status is { Answer: Answer.Ok, Votes: true, Admitted: true } ? status.LeaderPriority : CannotLead);
         }
         catch (PeerUnavailableException)

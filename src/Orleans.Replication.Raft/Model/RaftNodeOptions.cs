@@ -32,6 +32,12 @@ public sealed class RaftNodeOptions
     public required Func<ConnectionContext, string?> IdentifyPeer { get; init; }
 
     /// <summary>
+    /// Returns true if a peer has proven that it belongs to the cluster. Like the <see cref="RaftGroupOptions.Voters"/>, it may
+    /// then ask for votes and lead, even if this member's log does not have it yet.
+    /// </summary>
+    internal Func<string, bool>? IsTrusted { get; init; }
+
+    /// <summary>
     /// Converts a member's address to the text that the group's log stores. The default supports <see cref="IPEndPoint"/> and <see cref="DnsEndPoint"/>. Must be the same on all
     /// members.
     /// </summary>

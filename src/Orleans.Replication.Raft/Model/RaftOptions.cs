@@ -42,7 +42,7 @@ public abstract record RaftOptions
     public bool ReplaceDeadVoters { get; set; }
 
     /// <summary>
-    /// How long a voter must be silent before it is replaced. Only the time under one and the same leader counts. Default: 10 minutes, more than a restart or an upgrade takes. At
+    /// How long a voter must be silent before it is replaced. A new leader continues the time of the last one. Default: 10 minutes, more than a restart or an upgrade takes. At
     /// least twice <see cref="MaxElectionTimeout"/>, at most 30 days. With a short time, voters are replaced that would have come back. With a long time, the group survives one
     /// failure less until the voter is replaced.
     /// </summary>
@@ -79,7 +79,10 @@ public abstract record RaftOptions
     /// </summary>
     public double MaxClockDrift { get => _group?.Current?.MaxClockDrift ?? field; set; } = 0.2;
 
-    /// <summary>Time limit for a vote. Default: 200 ms; less than <see cref="MinElectionTimeout"/> (SAFETY S8).</summary>
+    /// <summary>
+    /// Minimum time limit for a vote. The limit grows with the group's settings and with measured delays. Default: 200 ms;
+    /// less than <see cref="MinElectionTimeout"/> (SAFETY S8).
+    /// </summary>
     public TimeSpan VoteTimeout { get => _group?.Current is { } group && field >= group.MinElectionTimeout ? group.MinElectionTimeout * 2 / 3 : field; set; } = TimeSpan.FromMilliseconds(200);
 
     /// <summary>

@@ -151,7 +151,7 @@ internal sealed class ReadIndexSource(
         using var either = new Deadline(Timeout.InfiniteTimeSpan, time, present, cancellationToken);
         try
         {
-            var response = await channel.CallAsync(request, options.AppendTimeout, either.Token).ConfigureAwait(false);
+            var response = await channel.CallAsync(request, engine.RequestTimeout, either.Token).ConfigureAwait(false);
             return response.Answer == Answer.Ok ? response.Index : null;
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)

@@ -70,7 +70,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         var retention = new LogRetention(options, Snapshots, Disk);
         var leaseClock = LeaseClock.Of(time);
         var channels = new GroupChannels(connections, DescribeChannel, () => versions.Current);
-        Peers = new GroupPeers(node.Local.Id, options.Voters, channels);
+        Peers = new GroupPeers(node.Local.Id, options.Voters, channels) { IsTrusted = node.IsTrusted };
         Engine = new DotNextEngine(
             options, node.Local.Id, DescribeLog(machine, retention), machine, ConfigurationFormat, channels, heartbeats, Snapshots, Health, folder.IsAdmitted,
             new EngineLogger(loggers.CreateLogger("Orleans.Replication.Raft.Consensus")), time, leaseClock, new VotePromise(options, leaseClock, Path.Combine(folder.Path, "promise")),
@@ -235,8 +235,8 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         }
     }
 
-    /// <summary>The priority of this replica for leadership. It is -1, below every other replica, while the disk is nearly full or the clock is wrong.</summary>
-    public int LeaderPriority => Disk.IsLow || Clocks.IsWrong ? -1 : Options.LeaderPriority;
+    /// <summary>The priority of this replica for leadership. It is -1, below every other replica, while the disk is nearly full or the clock is wrong, and after giving way.</summary>
+    public int LeaderPriority => Disk.IsLow || Clocks.IsWrong || Engine.StaysBack ? -1 : Options.LeaderPriority;
 
     /// <inheritdoc cref="RaftGroupStatus.Divergence"/>
     public string? Divergence => _divergence.Alarm;

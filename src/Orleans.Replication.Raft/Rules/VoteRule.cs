@@ -37,6 +37,13 @@ internal static class VoteRule
         voter.IsAdmitted && (voter.ReservedFor is null ? !voter.HasPromised : voter.ReservedFor == candidate);
 
     /// <summary>
+    /// True if a candidate that is not a voter in this member's log may have become one. Then it has entries that this member
+    /// lacks. A member that was removed in this member's log has none, unless a later leader has undone the removal.
+    /// </summary>
+    public static bool MayBeNewVoter((long Term, long Index) candidateLast, (long Term, long Index) ownLast) =>
+        candidateLast.CompareTo(ownLast) > 0;
+
+    /// <summary>
     /// True if a member may be a candidate. It must be a voter in the last configuration in its log, which is also used to count its votes. Any other candidate would only disturb
     /// the leader (thesis §4.2.3).
     /// </summary>

@@ -38,7 +38,7 @@ internal static class Handshake
         // Each group checks itself whether it follows the sender of a shared heartbeat.
         if (open is { Purpose: Purpose.Heartbeats, Group.Length: 0 })
             return null;
-        if (replica?.Peers.Contains(peer) != true)
+        if (replica is null || !(replica.Peers.Contains(peer) || MayBeNewVoter(open, peer, replica)))
             return RefuseNonMember(open, peer, replica);
         if (IsSameIncarnation(open, replica) && CompareVersions(open, peer, replica) is { } older)
             return Refuse(older, new GroupResponse { Answer = Answer.Refused, Reason = older });
@@ -51,7 +51,11 @@ internal static class Handshake
 
     /// <summary>Creates the refusal for a peer that is not a member. The peer learns only that, and from which configuration on. A configuration of another incarnation does not remove it.</summary>
     public static ChannelResponse RefuseNonMember(OpenChannel open, string peer, GroupReplica? replica) => Refuse(
-        $"'{peer}' is not a member of group '{open.Group}' here",
+        $"'{peer}' is not a member of group '{open.Group}' here"
+            + (open.Purpose == Purpose.Election && replica is { Engine.Leader: null }
+                ? ". If it became a voter while this member was away, and the group has no leader, add it to this member's Peers "
+                    + "(Voters without Orleans), or give both the same JoinToken, and restart this member"
+                : string.Empty),
         replica is { Engine: { IsAdmitted: true, CommittedConfiguration: var committed } } && committed.Configuration.Find(peer) is null && IsSameIncarnation(open, replica)
             ? new GroupResponse { Answer = Answer.NotMember, ConfigurationIndex = committed.Index }
             : null);
@@ -65,6 +69,13 @@ internal static class Handshake
         && (open.Purpose == Purpose.Group ? replica.Peers.Contains(peer) : IsSameIncarnation(open, replica));
 
     public static ChannelResponse Refuse(string reason, GroupResponse? details = null) => new() { Refused = reason, Group = details };
+
+    /// <summary>
+    /// True for the votes, entries and snapshots of a trusted peer, while this member knows no other leader. The peer may have
+    /// become a voter in entries that this member has missed. Its log and its term then decide, as for any member.
+    /// </summary>
+    private static bool MayBeNewVoter(OpenChannel open, string peer, GroupReplica replica) =>
+        open.Purpose != Purpose.Group && replica.Engine is { IsAdmitted: true, Leader: null } && replica.Peers.Trusts(peer);
 
     /// <summary>SAFETY 15: both ends must speak the cluster version that the other one knows.</summary>
     private static string? CompareVersions(OpenChannel open, string peer, GroupReplica replica) =>

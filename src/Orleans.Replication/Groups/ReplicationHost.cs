@@ -195,6 +195,7 @@ internal sealed partial class ReplicationHost(
             GroupConnections = endpoints.GroupConnections,
             GroupListener = endpoints.GroupListener,
             IdentifyPeer = StreamListener.IdentifyPeer,
+            IsTrusted = endpoints.IsTrusted,
             FormatEndPoint = endPoint => ((SiloEndPoint)endPoint).ToString(),
             ParseEndPoint = SiloEndPoint.Parse,
         };

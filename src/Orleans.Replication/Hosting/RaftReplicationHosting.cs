@@ -151,6 +151,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<KnownSilos>();
         services.AddSingleton<StallWatch>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<StallWatch>());
+        services.AddSingleton<ProvenPeers>();
         services.AddSingleton<ReplicationManager>();
         services.AddSingleton<IReplicationManager>(provider => provider.GetRequiredService<ReplicationManager>());
         services.AddSingleton<RpcService, AdminService>();

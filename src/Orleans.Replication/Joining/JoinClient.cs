@@ -25,6 +25,7 @@ internal sealed partial class JoinClient(
     private readonly CancellationTokenSource _stopping = new();
     private readonly ConcurrentDictionary<(string, FailureKind), byte> _logged = new();
     private Task _asking = Task.CompletedTask;
+    private Task _introducing = Task.CompletedTask;
 
     /// <summary>True if this silo was not a member of all its groups when it started.</summary>
     public bool HasAsked { get; private set; }
@@ -36,10 +37,17 @@ internal sealed partial class JoinClient(
             _asking = AskAsync(members, token);
     }
 
+    /// <summary>Starts to prove the token to the voters of groups without a leader (<see cref="ProvenPeers"/>).</summary>
+    public void BeginIntroductions()
+    {
+        if (options.Value.JoinToken is { } token)
+            _introducing = IntroduceAsync(token);
+    }
+
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
-        await _asking.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await Task.WhenAll(_asking, _introducing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     private async Task AskAsync(ClusterPeers members, string token)
@@ -58,6 +66,33 @@ internal sealed partial class JoinClient(
             }
 
             await Task.Delay(groups is null ? StartInterval : Interval, time, _stopping.Token).ConfigureAwait(false);
+        }
+    }
+
+    private async Task IntroduceAsync(string token)
+    {
+        for (List<string> before = []; ;)
+        {
+            await Task.Delay(Interval, time, _stopping.Token).ConfigureAwait(false);
+
+            // An ordinary election needs no proof, so wait until two checks in a row have found no leader.
+            var voters = FindVotersWithoutLeader();
+            await Task.WhenAll(voters.Intersect(before).Select(peer => AskAsync(peer, [string.Empty], new() { Introduces = true }, token)))
+                .ConfigureAwait(false);
+            before = voters;
+        }
+    }
+
+    private List<string> FindVotersWithoutLeader()
+    {
+        try
+        {
+            return [.. host.Groups.Select(group => group.GetStatus()).Where(status => status is { Leader: null, Role: RaftRole.Follower })
+                .SelectMany(status => status.Members).Select(member => member.Id).Where(id => id != transport.PeerId)];
+        }
+        catch (Exception error) when (error is ReplicationUnavailableException or GroupUnavailableException)
+        {
+            return [];
         }
     }
 
@@ -86,7 +121,9 @@ internal sealed partial class JoinClient(
             {
                 var hello = new Hello { Version = Hello.CurrentVersion, Cluster = options.Value.ClusterId ?? cluster.Value.ClusterId, Group = group };
                 hello.Speaks = (uint)options.Value.NewestVersion;
-                Log(peer, (await _timeouts.AskAsync(peer, stop => SendAsync(hello, stop), _stopping.Token).ConfigureAwait(false)).Failure);
+                var reply = await _timeouts.AskAsync(peer, stop => SendAsync(hello, stop), _stopping.Token).ConfigureAwait(false);
+                if (!request.Introduces)
+                    Log(peer, reply.Failure);
             }
         }
         catch (Exception error) when (error is IOException or InvalidDataException or TimeoutException)

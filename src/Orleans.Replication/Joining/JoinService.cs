@@ -13,7 +13,9 @@ namespace Orleans.Replication.Joining;
 /// Receives requests of silos that want to become members of a group. These silos are listed as waiting, and have no other rights until they are members. A caller needs the
 /// <see cref="RaftReplicationOptions.JoinToken"/>.
 /// </summary>
-internal sealed partial class JoinService(IOptions<RaftReplicationOptions> options, IOptions<ClusterOptions> cluster, ILogger<JoinService> logger) : RpcService<JoinRequest, JoinReply>
+internal sealed partial class JoinService(
+    IOptions<RaftReplicationOptions> options, IOptions<ClusterOptions> cluster, ProvenPeers proven, ILogger<JoinService> logger)
+    : RpcService<JoinRequest, JoinReply>
 {
     /// <summary>Maximum number of addresses of a silo.</summary>
     internal const int MaxAddresses = 8;
@@ -24,6 +26,12 @@ internal sealed partial class JoinService(IOptions<RaftReplicationOptions> optio
 
     public override ValueTask<JoinReply?> AnswerAsync(RpcCall<JoinReply> call, JoinRequest request, CancellationToken cancellationToken)
     {
+        if (request.Introduces)
+        {
+            proven.Add(call.Peer);
+            return new(new JoinReply());
+        }
+
         call.RequireVersion(call.Group.ClusterVersion, "The joining silo");
         var endPoint = ReadAddress(call.Peer, request.Addresses)
             ?? throw new ArgumentException($"The request must have 1 to {MaxAddresses} addresses, each with a TCP port and with /p2p/{call.Peer} at the end.");

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Net;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Joining;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Transport;
@@ -16,6 +17,7 @@ internal sealed class KnownSilos
     private static readonly TimeSpan RemovalDelay = TimeSpan.FromSeconds(1);
 
     private readonly ISiloTransport _transport;
+    private readonly ProvenPeers _proven;
 
     /// <summary>The members in the options, which may be invalid before the silo starts.</summary>
     private readonly Lazy<ClusterPeers> _named;
@@ -30,8 +32,9 @@ internal sealed class KnownSilos
     /// <summary>The members that were connected at some time.</summary>
     private readonly ConcurrentDictionary<string, bool> _seen = new();
 
-    public KnownSilos(ISiloTransport transport, IOptions<RaftReplicationOptions> options)
+    public KnownSilos(ISiloTransport transport, IOptions<RaftReplicationOptions> options, ProvenPeers proven)
     {
+        _proven = proven;
         (_transport, _named) = (transport, new(() => ClusterPeers.Of(options.Value)));
         transport.PeerConnected += OnConnected;
         transport.PeerDisconnected += OnDisconnected;
@@ -44,7 +47,10 @@ internal sealed class KnownSilos
     public int Missing => _kept.Keys.Count(peer => !_transport.IsConnected(peer));
 
     /// <summary>True when the peer is a current or a former member. Both may connect.</summary>
-    public bool MayConnect(string peerId) => _admitted.ContainsKey(peerId) || _named.Value.Addresses.ContainsKey(peerId);
+    public bool MayConnect(string peerId) => _admitted.ContainsKey(peerId) || IsTrusted(peerId);
+
+    /// <summary>True when the peer is a member of any group here, is in the options, or has proven the token. It may ask for votes.</summary>
+    public bool IsTrusted(string peerId) => Contains(peerId) || _named.Value.Addresses.ContainsKey(peerId) || _proven.Contains(peerId);
 
     /// <summary>True when the peer is another member, and was never connected since this silo started.</summary>
     public bool IsUnseen(string peerId) => Contains(peerId) && !_transport.IsConnected(peerId) && !_seen.ContainsKey(peerId);

@@ -65,12 +65,16 @@ internal sealed class SiloNetwork(
 
         if (joins)
             joining.Begin(peers);
+        joining.BeginIntroductions();
         var own = new RaftPeer(self, new SiloEndPoint(self, peers.Addresses.GetValueOrDefault(self) ?? SiloEndPoint.Announce(transport)));
         var voters = peers.Addresses.Count == 0 ? [own] : peers.Addresses.Select(peer => new RaftPeer(peer.Key, new SiloEndPoint(peer.Key, peer.Value))).ToArray();
         silos.Follow(voters);
         if (searches)
             discovery.Follow(() => silos.Missing);
-        return new ReplicationEndpoints(own, voters, new SiloConnectionFactory(transport, RaftProtocol), raft, new SiloConnectionFactory(transport, GroupProtocol), group);
+        return new ReplicationEndpoints(own, voters, new SiloConnectionFactory(transport, RaftProtocol), raft, new SiloConnectionFactory(transport, GroupProtocol), group)
+        {
+            IsTrusted = silos.IsTrusted,
+        };
     }
 
     /// <inheritdoc/>
@@ -124,7 +128,11 @@ internal sealed record ReplicationEndpoints(
     IConnectionFactory RaftConnections,
     IConnectionListener RaftListener,
     IConnectionFactory GroupConnections,
-    IConnectionListener GroupListener);
+    IConnectionListener GroupListener)
+{
+    /// <inheritdoc cref="KnownSilos.IsTrusted"/>
+    public Func<string, bool>? IsTrusted { get; init; }
+}
 
 /// <summary>Queues the streams of one protocol that peers have opened, until the groups accept them.</summary>
 internal sealed class StreamListener(string protocol) : IConnectionListener

@@ -32,6 +32,8 @@ internal sealed class TestMember(TestNetwork network, string id, IReadOnlyList<R
 
     public bool IsRunning => _node is not null;
 
+    public Func<string, bool>? IsTrusted { get; set; }
+
     public bool IsLeader => RunningGroup?.GetStatus().Role == RaftRole.Leader;
 
     public async Task StartAsync(ILoggerFactory? loggers = null)
@@ -49,6 +51,7 @@ internal sealed class TestMember(TestNetwork network, string id, IReadOnlyList<R
                 GroupConnections = network.Dialler(id, "group"),
                 GroupListener = network.Listen(id, "group"),
                 IdentifyPeer = TestNetwork.Identify,
+                IsTrusted = IsTrusted,
             },
             [options],
             loggers ?? NullLoggerFactory.Instance,

@@ -8,6 +8,9 @@ internal sealed class FaultyDisk(ILogDisk inner) : ILogDisk
 
     public bool IsFailing { get; set; }
 
+    /// <summary>The additional time of each flush.</summary>
+    public TimeSpan FlushTime { get; set; }
+
     /// <summary>The number of failed flushes.</summary>
     public int Failures => Volatile.Read(ref _failures);
 
@@ -39,6 +42,8 @@ internal sealed class FaultyDisk(ILogDisk inner) : ILogDisk
 
         public void Flush()
         {
+            if (disk.FlushTime > TimeSpan.Zero)
+                Thread.Sleep(disk.FlushTime);
             disk._hanging?.Task.Wait();
             if (disk.IsFailing)
             {

@@ -1,3 +1,6 @@
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Messages;
+
 namespace Orleans.Replication.Raft.Tests.Members;
 
 /// <summary>Replaces the engine in tests of a log or a member, and allows everything.</summary>
@@ -26,7 +29,17 @@ internal sealed class TestOwner : ILogOwner, IMemberOwner
 
     public bool MayVoteFor(string candidate) => true;
 
-    public void OnElection()
+    public VoteRound JoinRound(string voter) => new(voters: 1);
+
+    public void OnBallotAnswer(long term, RaftResponse response)
+    {
+    }
+
+    public void Describe(Append heartbeat)
+    {
+    }
+
+    public void OnCandidate()
     {
     }
 

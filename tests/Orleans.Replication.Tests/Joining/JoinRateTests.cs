@@ -24,7 +24,8 @@ public sealed class JoinRateTests
         var time = new FakeTimeProvider();
         await using var notStarted = new TestGroup(1);
         var service = new JoinService(
-            Options.Create(new RaftReplicationOptions { JoinToken = Token }), Options.Create(new ClusterOptions { ClusterId = "test" }), NullLogger<JoinService>.Instance);
+            Options.Create(new RaftReplicationOptions { JoinToken = Token }), Options.Create(new ClusterOptions { ClusterId = "test" }),
+            new ProvenPeers(), NullLogger<JoinService>.Instance);
         using var folder = new TestFolder();
         await using var silo = Loopback.CreateTransport(folder);
         using var host = new RpcHost([service], notStarted.Members[0], _ => false, silo, time, NullLogger<RpcHost>.Instance);

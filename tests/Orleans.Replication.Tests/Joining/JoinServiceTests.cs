@@ -52,6 +52,20 @@ public sealed class JoinServiceTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_voter_is_trusted_only_after_it_has_proven_the_token_and_does_not_ask_to_join()
+    {
+        var (peers, id) = (_silo.Group.Replica!.Peers, _stranger.PeerId.ToString());
+        var (hello, wrong) = (Hello, Hello);
+        (hello.Group, wrong.Token) = (string.Empty, "its own claim");
+        Assert.NotNull(await AskAsync(wrong, new() { Introduces = true }));
+        Assert.False(peers.Trusts(id));
+
+        Assert.Null(await AskAsync(hello, new() { Introduces = true }));
+        Assert.True(peers.Trusts(id));
+        Assert.Empty(_silo.Group.GetStatus().Waiting);
+    }
+
+    [Fact]
     public async Task Every_other_request_is_refused_and_no_silo_is_listed_as_waiting()
     {
         using var other = PeerIdentity.Generate();

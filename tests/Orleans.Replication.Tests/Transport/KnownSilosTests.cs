@@ -15,7 +15,7 @@ public sealed class KnownSilosTests
     {
         await using var transport = new Libp2pTransport(new Libp2pHost(new Libp2pOptions()));
         var relayed = transport.Relayed;
-        var silos = new KnownSilos(transport, Options.Create(new RaftReplicationOptions()));
+        var silos = new KnownSilos(transport, Options.Create(new RaftReplicationOptions()), new());
         using var staying = PeerIdentity.Generate();
         using var removed = PeerIdentity.Generate();
         silos.Follow([Member(staying), Member(removed)]);
@@ -32,7 +32,7 @@ public sealed class KnownSilosTests
     public async Task Events_of_the_transport_do_not_wait_for_calls_to_the_transport()
     {
         await using var transport = new EventsDuringCalls();
-        var silos = new KnownSilos(transport, Options.Create(new RaftReplicationOptions()));
+        var silos = new KnownSilos(transport, Options.Create(new RaftReplicationOptions()), new());
         using var identity = PeerIdentity.Generate();
         var member = Member(identity);
 
