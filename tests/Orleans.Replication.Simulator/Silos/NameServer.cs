@@ -1,0 +1,28 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace Orleans.Replication.Simulator.Silos;
+
+/// <summary>Knows a name for each silo, and one name for all silos that are listed.</summary>
+internal sealed class NameServer(SiloCluster cluster)
+{
+    public const string NameOfAll = "silos.test";
+
+    /// <summary>The time of each look-up, also of one that fails.</summary>
+    public TimeSpan Delay { get; set; } = Ms(1);
+
+    /// <summary>The share of the look-ups that fail; 1 for a name server that is down.</summary>
+    public double Failures { get; set; }
+
+    public static string NameOf(Silo silo) => $"{silo.Machine.Id}.test";
+
+    public async Task<IPAddress[]> LookUpAsync(string host)
+    {
+        await cluster.Sim.Delay(Delay);
+        if (cluster.Sim.Chance(Failures))
+            throw new SocketException((int)SocketError.TryAgain);
+        IPAddress[] found =
+            [.. cluster.Silos.Where(silo => silo.IsListed && (host == NameOfAll || host == NameOf(silo))).Select(silo => silo.Address)];
+        return found.Length > 0 ? found : throw new SocketException((int)SocketError.HostNotFound);
+    }
+}

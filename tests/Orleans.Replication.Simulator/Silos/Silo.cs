@@ -1,0 +1,147 @@
+using System.Net;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using Orleans.Hosting;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Shards;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Simulator.Silos;
+
+/// <summary>A machine that runs the replication of a silo with all its services, but without Orleans and libp2p.</summary>
+internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress address) : IHost
+{
+    private static readonly TimeSpan StopTimeout = Seconds(30);
+    private static readonly TimeSpan RestartDelay = Seconds(5);
+
+    private Running? _running;
+    private SimProcess? _stopping;
+
+    public Machine Machine => machine;
+
+    public IPAddress Address => address;
+
+    /// <summary>The identity in the data folder.</summary>
+    public string PeerId { get; set; } = DrawPeerId(cluster.Sim);
+
+    /// <summary>True if the name server knows this silo. It learns of a silo when that starts for the first time.</summary>
+    public bool IsListed { get; set; }
+
+    public bool IsStopping => _stopping is { IsDead: false };
+
+    private Simulation Sim => cluster.Sim;
+
+    /// <summary>The replica of a group; null if the silo is down or has none.</summary>
+    public RaftGroup? Find(string group) => _running is { Process.IsDead: false } running ? running.Host.Find(group) : null;
+
+    /// <summary>Reads something of a replica at once; the default if the silo has no replica that is in service.</summary>
+    public T? Read<T>(string group, Func<RaftGroup, T> read) =>
+        Find(group) is { IsServing: true } replica ? Sim.Scheduler.Call(_running!.Process, () => read(replica)) : default;
+
+    /// <summary>The calls of an application on the replica of a group; null if the silo would send them to another one.</summary>
+    public Client? Client(string group) =>
+        Read(group, replica => group == ReplicationGroups.Default ? replica : _running!.Shards.FindServing(group)) is { } serving
+            ? new Client(Sim, _running!.Process, serving, cluster.Histories[group])
+            : null;
+
+    /// <summary>Does what <c>shards --leave</c> does.</summary>
+    /// <returns>False if the command has failed.</returns>
+    public async Task<bool> SetLeavingAsync(Silo silo, bool leaves)
+    {
+        if (Find(ReplicationGroups.Default) is null)
+            return false;
+        var (process, _, _, balancer) = _running!;
+        try
+        {
+            await process.RunAsync(() => balancer.SetLeavingAsync(silo.PeerId, leaves, CancellationToken.None));
+            return true;
+        }
+        catch (Exception e) when (e is RaftException or ArgumentException or ProcessKilledException)
+        {
+            return false;
+        }
+    }
+
+    public async Task StartAsync()
+    {
+        var process = machine.Boot();
+        IsListed = true;
+        Sim.Count("starts");
+        try
+        {
+            await process.RunAsync(() => StartServicesAsync(process));
+        }
+        catch (ProcessKilledException)
+        {
+            // The next process is started by the code that has killed this one.
+        }
+        catch (Exception e) when (_stopping == process || (e is ReplicationException or RaftException && machine.Disk.HasEverFailed))
+        {
+            Sim.Note($"{this} cannot start: {e.Message}");
+            await Sim.Delay(RestartDelay);
+            if (machine.Process == process && _stopping != process)
+                await StartAsync();
+        }
+    }
+
+    public async Task StopAsync()
+    {
+        if (IsStopping || _running is not { Process.IsDead: false } running)
+            return;
+        _stopping = running.Process;
+        await Task.WhenAny(running.Process.RunAsync(() => running.Host.DisposeAsync().AsTask()), Sim.Delay(StopTimeout));
+        if (machine.Process == running.Process)
+            machine.Kill();
+    }
+
+    /// <summary>Ends the process, and empties the disk. The next process has a new identity.</summary>
+    public void Wipe()
+    {
+        Sim.Note($"the disk is lost: {this}");
+        Sim.Count("lost disks");
+        machine.Wipe();
+        PeerId = DrawPeerId(Sim);
+    }
+
+    public override string ToString() => $"{machine} ({PeerId[^6..]})";
+
+    private static string DrawPeerId(Simulation sim)
+    {
+        // The identity multihash of an Ed25519 key.
+        byte[] id = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20, .. new byte[32]];
+        sim.Dice.NextBytes(id.AsSpan(6));
+        return Libp2p.PeerId.Parse(SimpleBase.Base58.Bitcoin.Encode(id)).ToString();
+    }
+
+    private Task StartServicesAsync(SimProcess process)
+    {
+        var services = new ServiceCollection()
+            .AddSingleton(process.Time)
+            .AddSingleton(process.Logs)
+            .AddSingleton(typeof(ILogger<>), typeof(Logger<>))
+            .AddSingleton<ISiloTransport>(new SimulatedTransport(cluster, this, process))
+            .AddSingleton<ISiloEnvironment>(new SimulatedEnvironment(cluster.Names, process))
+            .AddSingleton(new Serialization.Serializer(null!)) // Only operations on states use it.
+            .AddRaftReplication(options => cluster.Configure(options, machine));
+        foreach (var (name, history) in cluster.Histories)
+            services.AddReplicatedTable(name, (_, _) => new LedgerTable(history, machine));
+        var provider = services.BuildServiceProvider();
+        var host = provider.GetRequiredService<ReplicationHost>();
+        _running = new(process, host, provider.GetRequiredService<ShardReplicas>(), provider.GetRequiredService<ShardBalancer>());
+        var lifecycle = new SiloLifecycleSubject(Microsoft.Extensions.Logging.Abstractions.NullLogger<SiloLifecycleSubject>.Instance);
+        host.Participate(lifecycle);
+        return lifecycle.OnStart();
+    }
+
+    private sealed record Running(SimProcess Process, ReplicationHost Host, ShardReplicas Shards, ShardBalancer Balancer);
+
+    private sealed class SimulatedEnvironment(NameServer names, SimProcess process) : ISiloEnvironment
+    {
+        public Task<IPAddress[]> LookUpAsync(string host) => names.LookUpAsync(host);
+
+        public RaftNode CreateNode(RaftNodeOptions options, IEnumerable<RaftGroupOptions> groups) =>
+            new(options, groups, process.Logs, process.Time);
+
+        public IEnumerable<VersionReport> ReadSiloVersions() => [];
+    }
+}

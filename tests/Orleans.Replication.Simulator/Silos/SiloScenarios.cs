@@ -1,0 +1,130 @@
+namespace Orleans.Replication.Simulator.Silos;
+
+/// <summary>Scripts for discovery, joining and the shard controller.</summary>
+internal static class SiloScenarios
+{
+    [Scenario]
+    public static Task A_cluster_forms_when_each_lookup_takes_five_seconds(Simulation sim)
+    {
+        var cluster = new SiloCluster(sim, new() { Names = 3 }) { Names = { Delay = Seconds(5.001) } };
+        return StartAsync(cluster, cluster.Silos);
+    }
+
+    [Scenario]
+    public static async Task A_silo_that_was_replaced_just_before_the_founding_is_not_a_founder(Simulation sim)
+    {
+        var cluster = CreateInOrder(sim, new() { Names = 3 });
+        var (replaced, late) = (cluster.Silos[0], cluster.Silos[2]);
+        cluster.Start(cluster.Silos.Take(2));
+        await sim.Delay(Seconds(2));
+        replaced.Wipe();
+        await sim.Delay(Seconds(1));
+
+        // B has all answers first, and still remembers the silo that is gone.
+        sim.Network[replaced.Machine, late.Machine].RoundTrip = Ms(400);
+        await StartAsync(cluster, [replaced, late], all: cluster.Silos);
+    }
+
+    /// <summary>B has the answer of A, and then waits a long time for that of C.</summary>
+    [Scenario]
+    public static async Task A_silo_that_waits_for_a_slow_answer_founds_no_second_cluster(Simulation sim)
+    {
+        var cluster = CreateInOrder(sim, new() { Voters = 1, Names = 3 });
+        var (a, b, c) = (cluster.Silos[0], cluster.Silos[1], cluster.Silos[2]);
+        cluster.Start([a, c]);
+        await sim.Delay(Seconds(1));
+
+        // A and C learn the name of B late. So they have no list when they answer B.
+        cluster.Names.Delay = Seconds(100);
+        await sim.Delay(Seconds(1));
+        cluster.Names.Delay = Ms(1);
+        sim.Network[c.Machine, b.Machine].RoundTrip = Seconds(6);
+        cluster.Start([b]);
+        await sim.Delay(Seconds(90));
+        sim.Network[c.Machine, b.Machine].RoundTrip = null;
+        await cluster.RequireSettledAsync(cluster.Silos);
+    }
+
+    /// <summary>The later silo has the smaller id, and asks while the first one writes its list.</summary>
+    [Scenario]
+    public static async Task A_silo_that_starts_while_another_writes_its_list_founds_no_second_cluster(Simulation sim)
+    {
+        var cluster = CreateInOrder(sim, new() { Silos = 2, Voters = 1 });
+        cluster.Silos[1].Machine.Disk.FlushTime = Seconds(2);
+        cluster.Start([cluster.Silos[1]]);
+        await sim.Delay(Seconds(1));
+        cluster.Start([cluster.Silos[0]]);
+        await sim.Delay(Seconds(5));
+        cluster.Silos[1].Machine.Disk.FlushTime = Ms(1);
+        await cluster.RequireSettledAsync(cluster.Silos);
+    }
+
+    [Scenario]
+    public static async Task A_silo_that_restarts_before_it_has_joined_finds_the_successors_of_the_founders(Simulation sim)
+    {
+        var cluster = CreateInOrder(sim, new() { Silos = 4 });
+        var (founders, late) = (cluster.Silos.Take(3).ToList(), cluster.Silos[3]);
+        await StartAsync(cluster, founders);
+        cluster.Start([late]);
+        while (!File.Exists(Path.Combine(late.Machine.Folder, "founders")))
+            await sim.Delay(Ms(0.1));
+        late.Machine.Kill();
+        foreach (var founder in founders)
+        {
+            founder.Wipe();
+            await StartAsync(cluster, [founder], all: founders);
+        }
+
+        cluster.Names.Failures = 1;
+        cluster.Start([late]);
+        await sim.Delay(Seconds(10));
+        cluster.Names.Failures = 0;
+        await cluster.RequireSettledAsync(cluster.Silos);
+    }
+
+    [Scenario]
+    public static async Task A_lost_silo_is_replaced_in_its_shards_while_the_leader_changes_again_and_again(Simulation sim)
+    {
+        var cluster = new SiloCluster(sim, new() { Silos = 4, Shards = 2, GracePeriod = Seconds(60) });
+        await StartAsync(cluster, cluster.Silos);
+        var lost = cluster.Silos.Single(silo => silo.Read("default", group => group.Role) == RaftRole.Learner);
+        lost.Machine.Kill();
+        for (var i = 0; i < 4; i++)
+        {
+            await sim.Delay(Seconds(35));
+            var leader = cluster.LeaderOf("default")!;
+            await leader.Machine.Process!.RunAsync(() => leader.Find("default")!.TransferLeadershipAsync());
+        }
+
+        foreach (var shard in cluster.Histories.Keys.Skip(1))
+        {
+            var members = cluster.LeaderOf(shard)!.Read(shard, group => group.GetStatus().Members)!;
+            sim.Require(members.All(member => member.Id != lost.PeerId), $"{shard} still counts on {lost}.");
+        }
+    }
+
+    [Scenario]
+    public static async Task A_distant_silo_joins_and_does_not_keep_the_shards_from_being_founded(Simulation sim)
+    {
+        var cluster = CreateInOrder(sim, new() { Silos = 4, Shards = 1, GracePeriod = Seconds(3600) });
+        foreach (var link in sim.Network.LinksOf(cluster.Silos[3].Machine))
+            link.RoundTrip = Seconds(1.2);
+        cluster.Start(cluster.Silos);
+        sim.Require(await sim.UntilAsync(Seconds(200), () => cluster.LeaderOf("s.0") is not null), "The shard is not founded.");
+    }
+
+    private static Task StartAsync(SiloCluster cluster, IReadOnlyList<Silo> silos, IReadOnlyList<Silo>? all = null)
+    {
+        cluster.Start(silos);
+        return cluster.RequireSettledAsync(all ?? silos);
+    }
+
+    /// <summary>Creates silos whose peer ids are in the order of their machines. The first ones become the founders.</summary>
+    private static SiloCluster CreateInOrder(Simulation sim, SiloLayout layout)
+    {
+        var cluster = new SiloCluster(sim, layout);
+        foreach (var (silo, id) in cluster.Silos.Zip(cluster.Silos.Select(silo => silo.PeerId).Order(StringComparer.Ordinal).ToList()))
+            silo.PeerId = id;
+        return cluster;
+    }
+}
