@@ -119,7 +119,9 @@ internal sealed class RaftPersistentState<TState> : IPersistentState<TState>, IL
     {
         if (_unreadable is null)
             return _stored;
-        _activation.Deactivate(new(DeactivationReasonCode.ApplicationError, _unreadable, "The state cannot be read."));
+
+        // With an exception in the reason, Orleans would fail the calls that arrive meanwhile, also one that clears the state.
+        _activation.Deactivate(new(DeactivationReasonCode.ApplicationError, "The state cannot be read."));
         throw _unreadable;
     }
 }
