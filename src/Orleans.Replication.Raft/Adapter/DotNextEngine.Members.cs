@@ -150,6 +150,12 @@ internal sealed partial class DotNextEngine
         }
     }
 
+    void IMemberOwner.ProbeLinks()
+    {
+        foreach (var voter in _members.Values.Where(member => member.IsRemote))
+            voter.Log.Probe();
+    }
+
     void IMemberOwner.Describe(Append heartbeat)
     {
         heartbeat.RoundTripTicks = Math.Max(heartbeat.RoundTripTicks, MajorityRoundTrip.Ticks);

@@ -29,6 +29,11 @@ internal sealed partial class DotNextEngine
     /// <summary>The difference between this member's clock and the clocks of a majority, from the last message of a leader.</summary>
     private volatile Offset? _clockOffset;
 
+    /// <summary>True until the leader is notified with the answer to a heartbeat.</summary>
+    private bool _hasLostCommands;
+
+    public void OnCommandsLost() => Volatile.Write(ref _hasLostCommands, true);
+
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<RaftResponse> HandleAsync(
         string sender, RaftRequest request, SnapshotReceiver snapshots, CancellationToken cancellationToken, bool asLearner = false)
@@ -167,6 +172,8 @@ internal sealed partial class DotNextEngine
             PromiseTicks = promise.Ticks,
             LowDisk = _disk.IsLow,
             FilledDisk = _disk.IsFilledByState,
+            LostCommands = append.ClockTicks > 0 && Interlocked.Exchange(ref _hasLostCommands, false),
+            Padding = append.Padding,
         };
     }
 

@@ -35,6 +35,9 @@ internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfe
     private bool _isSending;
     private bool _isUnavailable;
 
+    /// <summary>True from <see cref="Probe"/> until a padded message is answered.</summary>
+    private volatile bool _isProbing;
+
     /// <summary>Why a message is sent. A higher value includes the lower ones.</summary>
     private enum Reason
     {
@@ -109,6 +112,16 @@ internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfe
 
     /// <summary>Sends a message even if there is nothing new. Also tries again after a failure.</summary>
     public void SendHeartbeat() => Retry(Reason.Heartbeat);
+
+    /// <summary>
+    /// Pads the messages until one is answered. If only small messages reach the leader, it gets no commands, and has no
+    /// entries that could stall. The padded messages stall instead (<see cref="IsStalled"/>).
+    /// </summary>
+    public void Probe()
+    {
+        _isProbing = true;
+        Send(Reason.Heartbeat);
+    }
 
     /// <summary>Call this when the member has answered a heartbeat. Then a message that has failed is sent again.</summary>
     /// <param name="term">The leader's term.</param>
@@ -195,9 +208,13 @@ internal sealed class LogSender(PeerMember member, GroupLog log, SnapshotTransfe
             return;
         }
 
-        if (entries.Count == 0 && reason != Reason.Heartbeat && (reason != Reason.CommitIndex || read.Committed <= toldCommit))
+        var isProbe = _isProbing;
+        if (entries.Count == 0 && !isProbe && reason != Reason.Heartbeat && (reason != Reason.CommitIndex || read.Committed <= toldCommit))
             return;
-        var response = await member.AppendAsync(term, read.Previous, entries, read.Committed, reason == Reason.Heartbeat).ConfigureAwait(false);
+        var response = await member.AppendAsync(term, read.Previous, entries, read.Committed, reason == Reason.Heartbeat, isProbe)
+            .ConfigureAwait(false);
+        if (isProbe)
+            _isProbing = false;
         if (response.Term > term)
         {
             owner.OnHigherTerm(member.Peer.Id, response.Term);

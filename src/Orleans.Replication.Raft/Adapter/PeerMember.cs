@@ -50,6 +50,9 @@ internal interface IMemberOwner
     /// <summary>Called with the answer to a vote or a pre-vote that was requested in a term.</summary>
     void OnBallotAnswer(long term, RaftResponse response);
 
+    /// <summary>Tests whether large messages pass to each voter and back (<see cref="LogSender.Probe"/>).</summary>
+    void ProbeLinks();
+
     /// <summary>Adds what the leader has measured to a heartbeat.</summary>
     void Describe(Append heartbeat);
 
@@ -72,6 +75,9 @@ internal interface IMemberOwner
 /// </summary>
 internal sealed class PeerMember : IRaftClusterMember, IDisposable
 {
+    /// <summary>Larger than a jumbo frame, and small enough to be sent in one piece.</summary>
+    private static readonly ByteString Padding = ByteString.CopyFrom(new byte[10_000]);
+
     private readonly RaftGroupOptions _options;
     private readonly IMemberOwner _owner;
     private readonly GroupLog _log;
@@ -271,16 +277,22 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
         var response = await AppendAsync(_elections!, heartbeat, timeout, token).ConfigureAwait(false);
         if (response.Result != 0)
             Log.OnHeartbeat(term, flushed, response.LastIndex, response.CommitIndex);
+        if (response.LostCommands)
+            _owner.ProbeLinks();
         return new Result<ReplicationStatus> { Term = response.Term, Value = new() { Result = (HeartbeatResult)response.Result, LastIndex = response.LastIndex } };
     }
 
     /// <summary>Sends entries to the member. They must fit into one message.</summary>
     /// <param name="isHeartbeat">True if the member gets no heartbeats from the engine. Then the message also contains the time of the group.</param>
-    public ValueTask<RaftResponse> AppendAsync(long term, EntryId previous, IReadOnlyList<ReceivedEntry> entries, long commitIndex, bool isHeartbeat)
+    /// <param name="isProbe">True makes the message and its answer larger than a packet.</param>
+    public ValueTask<RaftResponse> AppendAsync(
+        long term, EntryId previous, IReadOnlyList<ReceivedEntry> entries, long commitIndex, bool isHeartbeat, bool isProbe = false)
     {
         var append = new Append { Term = term, PreviousIndex = previous.Index, PreviousTerm = previous.Term, CommitIndex = commitIndex };
         if (isHeartbeat)
             Stamp(append);
+        if (isProbe)
+            append.Padding = Padding;
         foreach (var entry in entries)
             append.Entries.Add(new Entry { Term = entry.Term, Payload = UnsafeByteOperations.UnsafeWrap(entry.Payload) });
         return AppendAsync(_replication!, append, _options.AppendTimeout + Measure(pace => pace.DiskAllowance), CancellationToken.None);

@@ -169,6 +169,9 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>True for some time after this member has stepped down because of its own disk or link.</summary>
     bool StaysBack { get; }
 
+    /// <summary>Called when the leader has not answered forwarded commands. The leader then tests its links (SAFETY S20).</summary>
+    void OnCommandsLost();
+
     /// <summary>
     /// True if the disks of the group are nearly full, so that one more full disk could cost the group its majority. The leader decides this from the reports of the voters, and
     /// sends the result to the other members.

@@ -179,9 +179,8 @@ internal sealed class ProposalRouter(
             }
 
             // Behind many commands, a late answer is normal. Repeating the request would only make the leader's queue longer.
-            var patience = _waiting.Commands > ManyCommands && options.ProposalTimeout > options.AppendTimeout
-                ? options.ProposalTimeout
-                : options.AppendTimeout;
+            var usual = engine.RequestTimeout;
+            var patience = _waiting.Commands > ManyCommands && options.ProposalTimeout > usual ? options.ProposalTimeout : usual;
             var response = await channel.CallAsync(new GroupRequest { Propose = request }, patience, either.Token).ConfigureAwait(false);
             if (epoch == Epoch)
                 Volatile.Write(ref _answerTicks, Now - now);
@@ -194,6 +193,8 @@ internal sealed class ProposalRouter(
         }
         catch (Exception e)
         {
+            engine.OnCommandsLost();
+
             // The leader may have received the commands. Commands without a result are sent again later.
             if (e is PeerUnavailableException { ConnectionLost: true })
                 sent.ForEach(pending => pending.LeaderLost(term));

@@ -23,6 +23,10 @@ internal sealed class TestOwner : ILogOwner, IMemberOwner
 
     public ValueTask QuiesceAsync(CancellationToken cancellationToken) => default;
 
+    public void ProbeLinks()
+    {
+    }
+
     public void Wake()
     {
     }
