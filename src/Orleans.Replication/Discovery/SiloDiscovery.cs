@@ -8,6 +8,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.Storage;
 using Orleans.Replication.Rpc;
 using Orleans.Replication.Transport;
@@ -101,7 +102,11 @@ internal sealed partial class SiloDiscovery(
             }
 
             var founders = Describe(step.List!, step.Action != FoundersAction.Write);
-            Save(file, founders);
+            await Platform.Current.RunBlockingAsync(() =>
+            {
+                Save(file, founders);
+                return true;
+            }).ConfigureAwait(false);
             _own = founders;
             _isReady = true;
             if (founders.IsSettled)

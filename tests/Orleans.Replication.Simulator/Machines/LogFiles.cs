@@ -25,8 +25,6 @@ internal sealed class LogFiles(Simulation sim, Disk disk)
             using var file = _files!.Open(number);
             Lose(file, _unflushed[number]);
         }
-
-        Forget();
     }
 
     public void Forget() => _unflushed.Clear();
@@ -50,7 +48,8 @@ internal sealed class LogFiles(Simulation sim, Disk disk)
             }
         }
 
-        unflushed.Clear();
+        // The marks stay: their sectors may have survived, and the next start flushes them.
+        unflushed.Writes.Clear();
     }
 
     private sealed class Unflushed

@@ -95,7 +95,8 @@ internal sealed class Machine
                 return;
             var text = formatter(state, exception);
             sim.Note($"{process.Machine} {logLevel}: {text} {exception?.Message}");
-            if (logLevel == LogLevel.Critical && !(process.Machine!.Disk.HasEverFailed && text.Contains("(Disk)", StringComparison.Ordinal)))
+            var isOfDisk = exception is IOException || text.Contains("(Disk)", StringComparison.Ordinal);
+            if (logLevel == LogLevel.Critical && !(isOfDisk && process.Machine!.Disk.HasEverFailed))
                 sim.Fail(Rules.Intact, $"{process.Machine}: {text} {exception}");
         }
     }

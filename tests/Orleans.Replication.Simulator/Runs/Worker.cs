@@ -55,8 +55,11 @@ internal static class Catalog
 /// <summary>The process that simulates. It reads one job from each line of its input, and answers with one line.</summary>
 internal static class Worker
 {
-    public static int Run(string folder)
+    /// <param name="broken">The name of a <see cref="Break"/>; empty for none.</param>
+    public static int Run(string folder, string broken)
     {
+        if (broken.Length > 0)
+            Breaks.All.Single(one => one.Name == broken).Apply();
         RuntimeHooks.Install();
         while (Console.ReadLine() is { } line)
             Console.WriteLine(JsonSerializer.Serialize(Run(JsonSerializer.Deserialize<Job>(line)!, Path.Combine(folder, "seed"))));

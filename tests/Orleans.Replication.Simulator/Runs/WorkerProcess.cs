@@ -5,7 +5,7 @@ using System.Text.Json;
 namespace Orleans.Replication.Simulator;
 
 /// <summary>Starts a <see cref="Worker"/> with the shim, and gives it jobs. Replaces a worker that has crashed or hangs.</summary>
-internal sealed class WorkerProcess(string shim) : IDisposable
+internal sealed class WorkerProcess(string shim, Break? broken = null) : IDisposable
 {
     /// <summary>In real time. A seed takes about a second, so only a blocked thread reaches this.</summary>
     private static readonly TimeSpan JobTimeout = TimeSpan.FromMinutes(5);
@@ -73,7 +73,7 @@ internal sealed class WorkerProcess(string shim) : IDisposable
         Directory.CreateDirectory(_folder);
         var host = Environment.ProcessPath!;
         string[] program = Path.GetFileNameWithoutExtension(host) == "dotnet" ? [typeof(Worker).Assembly.Location] : [];
-        return Process.Start(new ProcessStartInfo(host, [.. program, "worker", _folder])
+        return Process.Start(new ProcessStartInfo(host, [.. program, "worker", _folder, broken?.Name ?? ""])
         {
             RedirectStandardInput = true,
             RedirectStandardOutput = true,

@@ -1,0 +1,43 @@
+namespace Orleans.Replication.Simulator;
+
+/// <summary>Runs seeds with each of the <see cref="Breaks"/>, until one violates a rule that it keeps without the break.</summary>
+internal static class BreakSearch
+{
+    /// <returns>True if all breaks were found.</returns>
+    public static async Task<bool> RunAsync(string shim, IReadOnlyList<Break> breaks, int first, int maxSeeds, int workers)
+    {
+        List<int> needed = [];
+        await Parallel.ForEachAsync(breaks, new ParallelOptions { MaxDegreeOfParallelism = workers }, async (one, _) =>
+        {
+            var found = await SearchAsync(shim, one, first, maxSeeds);
+            lock (needed)
+            {
+                Console.WriteLine(found is null
+                    ? $"NOT FOUND in {maxSeeds} seeds: {one.Name}"
+                    : $"found with {found.Job.Seed - first + 1} seeds: {one.Name} ({found.Violation!.Rule})");
+                if (found is not null)
+                    needed.Add(found.Job.Seed - first + 1);
+            }
+        });
+        Console.WriteLine($"The median number of seeds is {needed.Order().ElementAtOrDefault(needed.Count / 2)}.");
+        Console.WriteLine($"{needed.Count} passed, {breaks.Count - needed.Count} failed");
+        return needed.Count == breaks.Count;
+    }
+
+    private static async Task<Outcome?> SearchAsync(string shim, Break one, int first, int maxSeeds)
+    {
+        using var broken = new WorkerProcess(shim, one);
+        using var whole = new WorkerProcess(shim);
+        foreach (var job in Enumerable.Range(first, maxSeeds).Select(seed => new Job(seed, one.World)))
+        {
+            // A worker without a step has not started, for example because the product has no such method any more.
+            var outcome = await broken.RunAsync(job);
+            if (outcome.Steps == 0)
+                return null;
+            if (outcome.Violation is not null && (await whole.RunAsync(job)).Violation is null)
+                return outcome;
+        }
+
+        return null;
+    }
+}

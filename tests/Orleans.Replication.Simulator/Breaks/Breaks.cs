@@ -1,0 +1,82 @@
+using HarmonyLib;
+using Orleans.Replication.Raft.Adapter;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Proposals;
+using Orleans.Replication.Raft.Reads;
+using Orleans.Replication.Raft.Rules;
+using Orleans.Replication.Raft.Snapshots;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Versions;
+using Orleans.Replication.Shards;
+
+namespace Orleans.Replication.Simulator;
+
+/// <summary>A deliberate break of one rule: a method of <see cref="Breaks"/> runs before, or in place of, one of the product.</summary>
+internal sealed record Break(string Name, Type Type, string Method, string Replacement, string World = "groups")
+{
+    /// <summary>Changes the product in this process.</summary>
+    public void Apply() => new Harmony("break").Patch(
+        AccessTools.DeclaredMethod(Type, Method) ?? AccessTools.DeclaredPropertyGetter(Type, Method)
+            ?? throw new MissingMethodException(Type.Name, Method),
+        prefix: new HarmonyMethod(typeof(Breaks), Replacement));
+}
+
+/// <summary>The test of the simulator itself: random seeds must find each of these breaks. Only they patch the product.</summary>
+internal static class Breaks
+{
+    public static IReadOnlyList<Break> All { get; } =
+    [
+        new("one copy commits", typeof(CommitRule), nameof(CommitRule.OfLeader), nameof(CommitTheHighest)),
+        new("no wait for the flush", typeof(GroupLog), "AcknowledgeAsync", nameof(Completed)),
+        new("terms of entries are not compared", typeof(GroupLog), "Contains", nameof(ContainsAnyTerm)),
+        new("two votes in a term", typeof(GroupLog), nameof(GroupLog.IsVotedFor), nameof(True)),
+        new("reads ask nobody", typeof(ReadIndexSource), nameof(ReadIndexSource.WaitAsync), nameof(Completed)),
+        new("a lease needs no majority", typeof(LeaseRule), nameof(LeaseRule.IsHeld), nameof(True)),
+        new("a lease outlasts its promises", typeof(LeaseRule), nameof(LeaseRule.LengthOf), nameof(TenSeconds)),
+        new("sessions keep no results", typeof(SessionTable), nameof(SessionTable.Record), nameof(Nothing)),
+        new("an unknown outcome is a refusal", typeof(PendingCommand), nameof(PendingCommand.InDoubt), nameof(Zero)),
+        new("watches get no signal", typeof(RecordWatches), nameof(RecordWatches.Signal), nameof(Nothing)),
+        new("the version rises without all", typeof(VersionKeeper), "FindObstacles", nameof(NoReports)),
+        new("no earlier entry is tried", typeof(LogSender), "TakeBack", nameof(Nothing)),
+        new("no snapshot is sent", typeof(SnapshotTransfers), nameof(SnapshotTransfers.Ensure), nameof(Nothing)),
+        new("a failed replica stays closed", typeof(RaftGroup), "Recover", nameof(Nothing)),
+        new("a leader with a hanging disk stays", typeof(GiveWayRule), nameof(GiveWayRule.IsDiskTooSlow), nameof(False)),
+        new("a leader with stalled entries stays", typeof(GiveWayRule), nameof(GiveWayRule.IsStalled), nameof(False)),
+        new("votes ignore slow disks", typeof(EngineTimeouts), nameof(EngineTimeouts.WaitForVotes), nameof(Nothing)),
+        new("no vote for a new voter", typeof(VoteRule), nameof(VoteRule.MayBeNewVoter), nameof(False)),
+        new("a lost silo keeps its shards", typeof(ShardBalancer), "PresenceOf", nameof(Away), World: "silos"),
+    ];
+
+    // Harmony finds its arguments by these names. A replacement that returns false skips the product's method.
+    private static bool Nothing() => false;
+
+    private static bool True(out bool __result) => Return(true, out __result);
+
+    private static bool False(out bool __result) => Return(false, out __result);
+
+    private static bool Zero(out int __result) => Return(0, out __result);
+
+    private static bool Completed(out ValueTask __result) => Return(default, out __result);
+
+    private static bool TenSeconds(out TimeSpan __result) => Return(Seconds(10), out __result);
+
+    private static bool NoReports(out List<VersionReport> __result) => Return([], out __result);
+
+    private static bool Away(out SiloPresence __result) => Return(SiloPresence.Away, out __result);
+
+    private static bool ContainsAnyTerm(GroupLog __instance, long index, out bool __result) =>
+        Return(index <= __instance.LastEntryIndex, out __result);
+
+    private static void CommitTheHighest(Span<long> flushed)
+    {
+        flushed.Sort();
+        flushed.Fill(flushed[^1]);
+    }
+
+    private static bool Return<T>(T value, out T result)
+    {
+        result = value;
+        return false;
+    }
+}

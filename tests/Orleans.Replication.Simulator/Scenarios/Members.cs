@@ -1,0 +1,44 @@
+namespace Orleans.Replication.Simulator.Scenarios;
+
+/// <summary>Changes of the members that some of them miss.</summary>
+internal static class Members
+{
+    [Scenario]
+    public static async Task A_voter_elects_a_member_that_it_knows_as_a_learner(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim, new() { Spares = 1 });
+        var (a, b, c, d) = (cluster["A"], cluster["B"], cluster["C"], cluster["D"]);
+        await b.CallAsync(group => group.AddLearnerAsync(d.Peer));
+        await sim.Delay(Seconds(10));
+        c.Machine.Kill();
+        await cluster.RequireWriteAsync([d], Seconds(10));
+        await b.CallAsync(group => group.AddVoterAsync(d.Peer));
+        await b.CallAsync(group => group.RemoveAsync(a.Id));
+        await cluster.RequireWriteAsync([d], Seconds(10));
+        a.Machine.Kill();
+        b.Machine.Kill();
+        await c.StartAsync();
+        await cluster.RequireWriteAsync([d], Seconds(20));
+    }
+
+    [Scenario]
+    public static async Task The_grace_period_of_a_dead_voter_survives_changes_of_the_leader(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim, new()
+        {
+            Spares = 1,
+            Configure = options => (options.ReplaceDeadVoters, options.DeadVoterGracePeriod) = (true, Seconds(100)),
+        });
+        var spare = cluster["D"];
+        await cluster["A"].CallAsync(group => group.AddLearnerAsync(spare.Peer));
+        cluster["C"].Machine.Kill();
+        for (var i = 0; i < 2; i++)
+        {
+            await sim.Delay(Seconds(45));
+            await cluster.Leader.CallAsync(group => group.TransferLeadershipAsync());
+        }
+
+        sim.Require(spare.Status.Role == RaftRole.Learner, "The voter was replaced before its grace period had ended.");
+        sim.Require(await sim.UntilAsync(Seconds(30), () => spare.Status.Role != RaftRole.Learner), "The voter was not replaced.");
+    }
+}
