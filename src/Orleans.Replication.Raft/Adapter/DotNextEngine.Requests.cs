@@ -149,8 +149,17 @@ internal sealed partial class DotNextEngine
             var entries = new List<ReceivedEntry>(append.Entries.Count);
             foreach (var entry in append.Entries)
                 entries.Add(new(entry.Term, entry.Payload.Memory));
-            isAccepted = await _log.AppendAsync(append.Term, new(append.PreviousIndex, append.PreviousTerm), entries, append.CommitIndex, cancellationToken).ConfigureAwait(false);
-            await FollowConfigurationAsync().ConfigureAwait(false);
+            try
+            {
+                EntryId previous = new(append.PreviousIndex, append.PreviousTerm);
+                isAccepted = await _log.AppendAsync(append.Term, previous, entries, append.CommitIndex, cancellationToken).ConfigureAwait(false);
+            }
+            finally
+            {
+                // The entries stay in the log if the leader is lost during their flush. With the old members, this member
+                // could never be a candidate again.
+                await FollowConfigurationAsync().ConfigureAwait(false);
+            }
         }
 
         // A refusal names the term that this member is about to vote in. Otherwise, the leader would take it for a missing entry, and repeat the message at once.
@@ -237,10 +246,17 @@ internal sealed partial class DotNextEngine
             return new RaftResponse { Term = Term, Result = (uint)HeartbeatResult.Replicated };
         _stateMachine.Expect(arrived);
         _log.Expect(AppliedConfiguration.Decode(Database.Read(arrived.Folder, StateKeys.Configuration.ToArray()), _format));
-        var result = await InstallSnapshotAsync(
-            MemberIds.Of(sender), term, new InstalledSnapshot(arrived.Term), arrived.Index, EngineVersion, cancellationToken).ConfigureAwait(false);
-        await FollowConfigurationAsync().ConfigureAwait(false);
-        return new RaftResponse { Term = result.Term, Result = (uint)result.Value };
+        try
+        {
+            var snapshot = new InstalledSnapshot(arrived.Term);
+            var result = await InstallSnapshotAsync(MemberIds.Of(sender), term, snapshot, arrived.Index, EngineVersion, cancellationToken)
+                .ConfigureAwait(false);
+            return new RaftResponse { Term = result.Term, Result = (uint)result.Value };
+        }
+        finally
+        {
+            await FollowConfigurationAsync().ConfigureAwait(false);
+        }
     }
 
     /// <summary>

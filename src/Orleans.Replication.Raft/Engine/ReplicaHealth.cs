@@ -71,6 +71,9 @@ internal static class FaultKinds
         PeerUnavailableException or ProtocolViolationException => FaultKind.Failure,
         IOException or UnauthorizedAccessException => FaultKind.Disk,
         AggregateException { InnerException: { } inner } => Of(inner),
+
+        // DotNext reports in this way what has ended one of its transitions, for example a failed flush of a vote.
+        System.Diagnostics.UnreachableException { InnerException: { } cause } => Of(cause),
         _ => FaultKind.Failure,
     };
 }

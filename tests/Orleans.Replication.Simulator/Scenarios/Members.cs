@@ -22,6 +22,24 @@ internal static class Members
     }
 
     [Scenario]
+    public static async Task Voters_elect_after_their_leader_died_while_they_flushed_a_configuration(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim, new() { Spares = 1 });
+        var (leader, spare) = (cluster.Leader, cluster["D"]);
+        await leader.CallAsync(group => group.AddLearnerAsync(spare.Peer));
+        await cluster.RequireWriteAsync([spare], Seconds(20));
+        await sim.Delay(Seconds(10));
+        var others = cluster.Followers;
+        new Conditions(Ms(500), Ms(1), 1000, 0).Apply(sim);
+        sim.Spawn(() => leader.CallAsync(group => group.PromoteAsync(spare.Id)));
+        sim.Require(await sim.UntilAsync(Seconds(5), () => others.Any(HasFourVoters)), "No promotion.");
+        leader.Machine.Kill();
+        await cluster.RequireWriteAsync(others, Seconds(60));
+
+        static bool HasFourVoters(Member member) => member.Status.Members.All(one => one.Role == RaftMemberRole.Voter);
+    }
+
+    [Scenario]
     public static async Task The_grace_period_of_a_dead_voter_survives_changes_of_the_leader(Simulation sim)
     {
         var cluster = await Cluster.StartAsync(sim, new()
