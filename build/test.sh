@@ -3,6 +3,7 @@
 #   build/test.sh [--all] [--configuration Debug|Release] [--no-build]      (default: Release)
 # With --all also the tests that take long, and the drills of tests/Orleans.Replication.Nemesis, in which real silos are killed, paused and cut off from each other.
 # Needs the .NET SDK. With Node as well, the tests against independent JavaScript peers run; without it they are skipped.
+# The scenarios of the simulator need Linux and a C compiler; without these they are skipped.
 # The last line of the output is "N passed, N failed" or "N passed, N failed, N skipped". The exit code is 0 only when nothing failed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -55,6 +56,22 @@ run() {
   printf '\n== %s\n%s\n' "$name" "$(cat "$logs/$name")"
 }
 
+# Runs the simulator's scenarios, and reports them as the test runner does.
+simulate() {
+  local log="$logs/Orleans.Replication.Simulator" status=0
+  dotnet "tests/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
+    --scenarios --keep-going --workers 1 > "$log.output" 2>&1 || status=$?
+  printf '\n== Orleans.Replication.Simulator\n%s\n' "$(cat "$log.output")"
+  if [ "$status" -eq 3 ]; then
+    printf 'Test run summary\n  skipped: 1\n' > "$log"
+    status=0
+  else
+    awk '/^FAILED / { print "failed " substr($0, 8) }
+         /^[0-9]+ passed, / { print "Test run summary\n  succeeded: " $1 "\n  failed: " $3 }' "$log.output" > "$log"
+  fi
+  echo "$status" > "$log.status"
+}
+
 # Backwards in the alphabet, the longest come first.
 while IFS= read -r project; do
   while [ "$(jobs -rp | wc -l)" -ge 2 ]; do
@@ -62,6 +79,10 @@ while IFS= read -r project; do
   done
   run "$project" &
 done < <(ls -r tests/*/*.Tests.csproj)
+while [ "$(jobs -rp | wc -l)" -ge 2 ]; do
+  sleep 1
+done
+simulate
 wait
 if [ "$drills" = yes ]; then
   run tests/Orleans.Replication.Nemesis/Orleans.Replication.Nemesis.csproj

@@ -15,6 +15,7 @@ internal sealed class StreamEnd : DefaultConnectionContext, IDuplexPipe
     private readonly Pipe _input = new(Unlimited);
     private readonly Queue<Segment> _unsent = [];
     private readonly Queue<Segment> _arriving = [];
+    private readonly CancellationTokenSource _closed = new();
     private readonly Action _forget;
     private readonly Action _receive;
     private TaskCompletionSource? _room;
@@ -32,6 +33,7 @@ internal sealed class StreamEnd : DefaultConnectionContext, IDuplexPipe
     {
         (_sim, _process, Link, _receive) = (sim, process, link, Receive);
         (Transport, Output, RemoteEndPoint) = (this, new Writer(this), new DnsEndPoint(link.To.Id, 0));
+        ConnectionClosed = _closed.Token;
         sim.Network.OpenStreams++;
         _forget = process.OnKill(OnKilled);
     }
@@ -71,7 +73,7 @@ internal sealed class StreamEnd : DefaultConnectionContext, IDuplexPipe
     public override ValueTask DisposeAsync()
     {
         Abort();
-        return default;
+        return base.DisposeAsync();
     }
 
     public void SendReset() => Enqueue(new(Kind.Broken, default));
@@ -148,7 +150,7 @@ internal sealed class StreamEnd : DefaultConnectionContext, IDuplexPipe
         EndInput(reason);
 
         // The reader gets the last bytes before the token ends it.
-        _sim.Scheduler.After(Ms(0.1), _process, () => base.Abort(new ConnectionAbortedException()));
+        _sim.Scheduler.After(Ms(0.1), _process, _closed.Cancel);
     }
 
     private bool TryRelease(bool dropUnsent)

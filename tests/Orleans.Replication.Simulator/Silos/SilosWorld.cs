@@ -111,7 +111,8 @@ internal sealed class SilosWorld
     private void Call()
     {
         if (_sim.Pick(_silos).Client(_sim.Pick([.. _cluster.Histories.Keys])) is { } client)
-            _sim.Spawn(_sim.Pick<Func<Task>>(() => client.WriteAsync(), () => client.WriteAsync(2000), () => client.ReadAsync(), client.ReadByLeaseAsync));
+            _sim.Spawn(_sim.Pick<Func<Task>>(
+                () => client.WriteAsync(), () => client.WriteAsync(2000), () => client.ReadAsync(), client.ReadByLeaseAsync));
     }
 
     private Task HealAsync(Silo? leaving)
