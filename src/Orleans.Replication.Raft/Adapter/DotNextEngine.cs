@@ -427,7 +427,10 @@ internal sealed partial class DotNextEngine : RaftCluster<PeerMember>, IConsensu
     /// <summary>Restarts the election timer, because a running timer keeps its length.</summary>
     private async Task RestartElectionTimerAsync(CancellationToken cancellationToken)
     {
-        if (Role != RaftRole.Follower)
+        // A learner has a timer too, after which it forgets its leader. It cannot be a candidate in between (MayStand).
+        if (Role == RaftRole.Learner)
+            await RevertToNormalModeAsync(cancellationToken).ConfigureAwait(false);
+        else if (Role != RaftRole.Follower)
             return;
         await EnableStandbyModeAsync(cancellationToken).ConfigureAwait(false);
         await UpdateModeAsync(cancellationToken).ConfigureAwait(false);

@@ -40,6 +40,21 @@ internal static class Members
     }
 
     [Scenario]
+    public static async Task A_learner_keeps_its_leader_after_the_timeouts_were_raised(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim, new() { Spares = 1 });
+        var (leader, learner, changes) = (cluster.Leader, cluster["D"], 0);
+        await leader.CallAsync(group => group.AddLearnerAsync(learner.Peer));
+        await cluster.RequireWriteAsync([learner], Seconds(20));
+        await leader.CallAsync(group =>
+            group.ChangeSettingsAsync(now => now with { MinElectionTimeout = Seconds(3), MaxElectionTimeout = Seconds(9) }));
+        await sim.Delay(Seconds(5));
+        learner.Read(group => group).LeaderChanged += _ => changes++;
+        await sim.Delay(Seconds(30));
+        sim.Require(changes == 0, $"The learner's leader has changed {changes} times.");
+    }
+
+    [Scenario]
     public static async Task The_grace_period_of_a_dead_voter_survives_changes_of_the_leader(Simulation sim)
     {
         var cluster = await Cluster.StartAsync(sim, new()
