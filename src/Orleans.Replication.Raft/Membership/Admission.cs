@@ -19,7 +19,8 @@ namespace Orleans.Replication.Raft.Membership;
 /// </summary>
 internal sealed partial class Admission(
     RaftNodeOptions node, RaftGroupOptions options, GroupFolder folder, IConsensusEngine engine, Func<CancellationToken, ValueTask> readBarrier,
-    GroupPeers peers, Func<GroupResponse, LoggedConfiguration?> configurationOf, ILogger logger, TimeProvider time)
+    GroupPeers peers, Func<GroupResponse, LoggedConfiguration?> configurationOf, MembershipRequests membership, ILogger logger,
+    TimeProvider time)
 {
     private static readonly TimeSpan ShortestInterval = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan LongestIntervalToJoin = TimeSpan.FromMilliseconds(500);
@@ -105,7 +106,7 @@ internal sealed partial class Admission(
         if (VoteRule.FindAgreedLeader(reports, known) is { } agreed)
         {
             _waitsFor = $"This member is catching up with the leader of group '{options.Name}', and will take part after that.";
-            await CatchUpAsync(agreed.Term, agreed.Incarnation, answers.Max(answer => answer.Response.KnownEpoch?.Number ?? 0), cancellationToken).ConfigureAwait(false);
+            await CatchUpAsync(agreed.Term, agreed.Incarnation, answers, cancellationToken).ConfigureAwait(false);
             return true;
         }
 
@@ -113,15 +114,17 @@ internal sealed partial class Admission(
         return false;
     }
 
-    private async Task CatchUpAsync(long term, string incarnation, long knownEpoch, CancellationToken cancellationToken)
+    private async Task CatchUpAsync(
+        long term, string incarnation, IReadOnlyList<(string Peer, GroupResponse Response)> answers, CancellationToken cancellationToken)
     {
         folder.Adopt(incarnation);
         await engine.FollowAsync(term, cancellationToken).ConfigureAwait(false);
         try
         {
             await readBarrier(cancellationToken).ConfigureAwait(false);
+            await RequestMembersAsync(answers.Select(answer => configurationOf(answer.Response)), cancellationToken).ConfigureAwait(false);
         }
-        catch (GroupUnavailableException)
+        catch (Exception e) when (e is GroupUnavailableException or MembershipChangeException or OutcomeUnknownException)
         {
             return;
         }
@@ -129,8 +132,25 @@ internal sealed partial class Admission(
         if (engine.Leader is not { } leader)
             return;
         await engine.AdmitAsync(leader, cancellationToken).ConfigureAwait(false);
-        folder.Admit(knownEpoch);
+        folder.Admit(answers.Max(answer => answer.Response.KnownEpoch?.Number ?? 0));
         LogAdmitted(options.Name, leader);
+    }
+
+    /// <summary>
+    /// Until the members change, they are only in the options, not in the log. A founder that returns with an empty disk
+    /// may have options that list only its peers. It would never be a candidate. So the leader writes the members down.
+    /// </summary>
+    private Task RequestMembersAsync(IEnumerable<LoggedConfiguration?> told, CancellationToken cancellationToken)
+    {
+        var id = node.Local.Id;
+        if (engine.Configuration is not { Index: 0 } own || own.Configuration.Find(id) is not null
+            || told.Select(one => one?.Configuration.Find(id)).FirstOrDefault(member => member is not null) is not { } self)
+        {
+            return Task.CompletedTask;
+        }
+
+        var change = new ChangeMember { Change = MemberChange.Move, Id = id, Address = node.FormatEndPoint(self.EndPoint), Write = true };
+        return membership.ChangeAsync(change, cancellationToken);
     }
 
     /// <returns>The peer's status. If the peer has none, an answer with the reason.</returns>

@@ -71,7 +71,7 @@ internal sealed class LeaderMembership(RaftGroupOptions options, string localId,
                 return member.Role == RaftMemberRole.Learner ? null : RequireVoters(now.With(member with { Role = RaftMemberRole.Learner }));
             case MemberChange.Move:
                 var moved = member with { EndPoint = parseEndPoint(change.Address) };
-                return moved == member ? null : now.With(moved);
+                return moved == member && !change.Write ? null : now.With(moved);
             default:
                 throw new ArgumentException("This version does not support the requested kind of change.");
         }

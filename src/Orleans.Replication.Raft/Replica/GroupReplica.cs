@@ -92,10 +92,10 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         LeaseReads = new ReadIndexSource(options, node.Local.Id, Engine, _tenure, Peers, time, byLease: true);
         Epochs = new EpochExchange(options, folder, Engine, Peers, Health, checks);
         _roster = new Roster(options, node.Local.Id, Engine, Peers, ConfigurationFormat, checks);
-        _admission = new Admission(node, options, folder, Engine, Reads.WaitAsync, Peers, _roster.Of, logger, time);
         _divergence = new DivergenceWatch(options, node.Local.Id, Engine, State, Peers, Health, Metrics, logger, checks) { QuarantinesBefore = folder.CountQuarantines(DivergenceWatch.IsReason) };
         LeaderMembership = new LeaderMembership(options, node.Local.Id, Engine, Peers, node.ParseEndPoint);
         Membership = new MembershipRequests(options, node.Local.Id, Engine, Peers, LeaderMembership, time);
+        _admission = new Admission(node, options, folder, Engine, Reads.WaitAsync, Peers, _roster.Of, Membership, logger, time);
         _loops =
         [
             ("roster", _roster.RunAsync),

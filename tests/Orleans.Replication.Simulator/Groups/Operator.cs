@@ -145,9 +145,8 @@ internal sealed class Operator
         _sim.Note($"operator: {victim} gets an empty disk");
         _sim.Count("emptied disks");
 
-        // After a change of the members, the founders may have left. So the member asks all machines for the group. Until
-        // then, the list in the options is the configuration, and must stay as it is.
-        if (_cluster.Groups.Values.All(group => group.Invariants.Views.Values.Any(view => view.Committed.Index > 0)))
+        // The founders may have left. So the member asks all machines for the group.
+        if (_cluster.Members.Count > MinVoters)
             victim.Voters = [.. _cluster.Members.Where(other => other != victim).Select(other => other.Peer)];
         victim.Wipe();
         _sim.Spawn(victim.StartAsync);

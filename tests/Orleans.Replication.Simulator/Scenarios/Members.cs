@@ -55,6 +55,17 @@ internal static class Members
     }
 
     [Scenario]
+    public static async Task A_founder_with_an_empty_disk_is_a_voter_again_if_its_options_list_only_its_peers(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var founder = cluster.Followers[0];
+        founder.Wipe();
+        founder.Voters = [.. cluster.Founders.Where(peer => peer != founder.Peer)];
+        await founder.StartAsync();
+        sim.Require(await sim.UntilAsync(Seconds(20), () => founder.Status.Role == RaftRole.Follower), "It is not a voter.");
+    }
+
+    [Scenario]
     public static async Task The_grace_period_of_a_dead_voter_survives_changes_of_the_leader(Simulation sim)
     {
         var cluster = await Cluster.StartAsync(sim, new()
