@@ -1,10 +1,10 @@
 using System.Collections.Concurrent;
 using System.Net;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Access.Wire;
-using Orleans.Replication.Clustering.Membership;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
@@ -137,7 +137,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
         while (true)
         {
             if (session.ShouldOpen)
-                await OpenAsync(session, call).ConfigureAwait(false);
+                await OpenAsync(session, call, write.Table).ConfigureAwait(false);
             write.Number = session.Begin();
             try
             {
@@ -265,7 +265,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
     }
 
     /// <summary>Asks for a session, unless another write has done so meanwhile. An unused session is harmless.</summary>
-    private async ValueTask OpenAsync(RemoteSession session, AccessCall call)
+    private async ValueTask OpenAsync(RemoteSession session, AccessCall call, string table)
     {
         try
         {
@@ -278,7 +278,11 @@ internal sealed partial class AccessClient : IAsyncDisposable
 
         try
         {
-            var request = new AccessRequest { Scan = new ScanRequest { Table = MembershipStateTable.TableName }, OpenSession = true };
+            // A silo that offers no session answers the request itself. So it reads nothing, from a table that the write needs too.
+            var request = table.Length == 0 || table == States.StatesTable.TableName
+                ? new AccessRequest { Read = new() { Keys = { ByteString.CopyFrom(0) }, Consistency = Consistency.Linearizable } }
+                : new AccessRequest { Scan = new() { Table = table } };
+            request.OpenSession = true;
             if (session.ShouldOpen)
                 session.OnOpened((await AnswerAsync(call, request).ConfigureAwait(false)).Session);
         }

@@ -70,12 +70,15 @@ public sealed class ClusterVersionTests
         Assert.Contains($"the cluster has risen to version {New}", refusal.ToString(), StringComparison.Ordinal);
     }
 
-    [Fact]
-    public async Task An_older_client_continues_while_the_states_keep_their_layout()
+    [Theory]
+    [InlineData(Old)]
+    [InlineData(New)]
+    public async Task An_older_client_continues_while_the_states_keep_their_layout(int version)
     {
-        _speaks = New;
+        _speaks = version;
         await using var cluster = await SiloCluster.CreateAsync(1, Configure);
-        await RaiseAsync(cluster);
+        if (version == New)
+            await RaiseAsync(cluster);
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Services.Configure<RaftReplicationOptions>(options => options.NewestVersion = Old);
         builder.UseOrleansClient(client => client
