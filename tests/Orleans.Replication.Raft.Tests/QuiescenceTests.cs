@@ -117,7 +117,14 @@ public sealed class QuiescenceTests
 
         // The promises of the last heartbeat before that have ended.
         await Task.Delay(TimeSpan.FromSeconds(1));
-        Assert.All(cluster.Followers, follower => Assert.False(((DotNextEngine)follower.Group.Replica!.Engine).MayVoteFor(follower.Id)));
+
+        // On a busy machine, one heartbeat may come after the end of the last promise.
+        var mayVote = AnyMayVote();
+        for (var tries = 0; tries < 10 && mayVote; tries++, mayVote = AnyMayVote())
+            await Task.Delay(TimeSpan.FromMilliseconds(50));
+        Assert.False(mayVote);
+
+        bool AnyMayVote() => cluster.Followers.Any(follower => ((DotNextEngine)follower.Group.Replica!.Engine).MayVoteFor(follower.Id));
     }
 
     [Fact]

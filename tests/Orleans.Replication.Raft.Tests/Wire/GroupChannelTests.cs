@@ -128,7 +128,8 @@ public sealed class GroupChannelTests
             await channel.CallAsync(Proposal(1000), Long, CancellationToken.None);
             connections.Sticking = true;
             using var patience = new CancellationTokenSource(TimeSpan.FromMilliseconds(100));
-            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => channel.CallAsync(Proposal(1000), Long, patience.Token));
+            await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
+                channel.CallAsync(Proposal(1000), SharedConnection.ProbeTimeout, patience.Token));
             connections.Sticking = false;
 
             // This request waits behind the incomplete one, until the connection is replaced.
