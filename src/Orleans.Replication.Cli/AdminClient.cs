@@ -1,5 +1,6 @@
-using Orleans.Replication.Administration.Wire;
+using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Rpc;
 
 namespace Orleans.Replication.Cli;

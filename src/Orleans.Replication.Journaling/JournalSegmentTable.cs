@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Text;
 using Orleans.Journaling;
+using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tables;
 

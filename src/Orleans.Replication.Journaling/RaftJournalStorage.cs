@@ -1,8 +1,8 @@
 using System.Buffers;
 using Orleans.Journaling;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Tables;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Journaling;

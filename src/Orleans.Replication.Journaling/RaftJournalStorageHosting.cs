@@ -4,9 +4,10 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Journaling;
 using Orleans.Providers;
-using Orleans.Replication.Groups;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Journaling;
+using Orleans.Replication.Model;
+using Orleans.Replication.Providers;
 using Orleans.Runtime;
 
 [assembly: RegisterProvider("Raft", "Journaling", "Silo", typeof(RaftJournalStorageProviderBuilder))]

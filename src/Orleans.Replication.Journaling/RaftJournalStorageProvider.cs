@@ -6,7 +6,6 @@ using Orleans.Configuration;
 using Orleans.Journaling;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Shards;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Journaling;

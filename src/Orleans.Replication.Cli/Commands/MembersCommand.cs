@@ -1,5 +1,5 @@
 using System.CommandLine;
-using Orleans.Replication.Administration.Wire;
+using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Libp2p;
 
 namespace Orleans.Replication.Cli;

@@ -1,5 +1,5 @@
 using System.CommandLine;
-using Orleans.Replication.Administration.Wire;
+using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 

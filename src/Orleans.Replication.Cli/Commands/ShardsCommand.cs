@@ -1,6 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
-using Orleans.Replication.Administration.Wire;
+using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Libp2p;
 
 namespace Orleans.Replication.Cli;

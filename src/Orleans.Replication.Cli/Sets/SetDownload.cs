@@ -1,4 +1,4 @@
-using Orleans.Replication.Administration.Wire;
+using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Storage;

@@ -1,6 +1,5 @@
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Raft;
-using Orleans.Replication.States;
-using Orleans.Replication.States.History;
 
 namespace Orleans.Replication.Groups;
 
@@ -59,19 +58,19 @@ internal interface IGroupClient
     /// </summary>
     ValueTask<IStateSnapshot> ReadAgainAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken);
 
-    /// <summary>Watches a journal of <see cref="Journals.JournalTable"/>. The handler is called after each change, and when changes may have been missed.</summary>
+    /// <summary>Watches a journal of <see cref="Tables.IJournalTable"/>. The handler is called after each change, and when changes may have been missed.</summary>
     /// <param name="journal">The key of the journal's header.</param>
     /// <param name="changed">Receives the index of a command. The journal may have changed up to this index. Must not block or throw.</param>
     /// <returns>Dispose it to end the watch.</returns>
     IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed);
 
-    /// <summary>Reads the current record of <see cref="StatesTable"/> from the replica of this process. Does not wait.</summary>
+    /// <summary>Reads the current record of <see cref="IStatesTable"/> from the replica of this process. Does not wait.</summary>
     /// <param name="state">The state (<see cref="StateKey"/>).</param>
     /// <param name="record">The record; version 0 when it does not exist.</param>
     /// <returns>False when this process has no replica now.</returns>
     bool TryReadReplica(byte[] state, out StateRecord record);
 
-    /// <summary>Reads a record of <see cref="StatesTable"/>.</summary>
+    /// <summary>Reads a record of <see cref="IStatesTable"/>.</summary>
     /// <param name="state">The state (<see cref="StateKey"/>).</param>
     /// <param name="consistency">How up to date the record must be.</param>
     /// <param name="maxStaleness">For <see cref="ReadConsistency.Stale"/>: maximum age of the replica's data; null for no limit.</param>

@@ -1,16 +1,15 @@
-using Orleans.Replication.Errors;
-using Orleans.Replication.Journals;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
-using Orleans.Replication.States;
-using Orleans.Replication.States.History;
 
 namespace Orleans.Replication.Groups;
 
 /// <summary>Uses a group through the replica of this silo. A read sends at most one request to the leader, and copies only the records that the caller uses.</summary>
 internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
 {
-    private readonly StatesTable? _states = group.Tables.OfType<StatesTable>().FirstOrDefault();
-    private readonly JournalTable? _journals = group.Tables.OfType<JournalTable>().FirstOrDefault();
+    private readonly IStatesTable? _states = group.Tables.OfType<IStatesTable>().FirstOrDefault();
+    private readonly IJournalTable? _journals = group.Tables.OfType<IJournalTable>().FirstOrDefault();
 
     /// <inheritdoc/>
     public string Name => group.Name;
@@ -76,7 +75,7 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     {
         try
         {
-            record = Get(group, StatesTable.TableName, state);
+            record = Get(group, IStatesTable.TableName, state);
             return true;
         }
         catch (Exception error) when (RaftErrors.OfRead(error, Name) is { } translated)
@@ -87,7 +86,7 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
 
     /// <inheritdoc/>
     public ValueTask<StateRecord> ReadStateAsync(byte[] state, ReadConsistency consistency, TimeSpan? maxStaleness, CancellationToken cancellationToken) =>
-        ReadAsync(group, consistency, maxStaleness, (group, state), static at => Get(at.group, StatesTable.TableName, at.state), cancellationToken);
+        ReadAsync(group, consistency, maxStaleness, (group, state), static at => Get(at.group, IStatesTable.TableName, at.state), cancellationToken);
 
     /// <inheritdoc/>
     public async ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, long version, CancellationToken cancellationToken)

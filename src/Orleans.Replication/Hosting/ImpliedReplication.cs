@@ -1,7 +1,7 @@
 using Microsoft.Extensions.Configuration;
 using Orleans.Configuration;
 using Orleans.Hosting;
-using Orleans.Replication.Access;
+using Orleans.Replication.Groups.Access;
 
 namespace Orleans.Replication.Hosting;
 

@@ -5,18 +5,19 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication;
-using Orleans.Replication.Access;
-using Orleans.Replication.Administration;
-using Orleans.Replication.Discovery;
+using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Discovery;
+using Orleans.Replication.Cluster.Joining;
+using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
-using Orleans.Replication.Health;
+using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Hosting;
-using Orleans.Replication.Joining;
-using Orleans.Replication.Placement;
+using Orleans.Replication.Hosting.Health;
+using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Network.Transport;
+using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Rpc;
-using Orleans.Replication.Shards;
-using Orleans.Replication.Transport;
 using Orleans.Runtime;
 using Orleans.Runtime.Hosting;
 
@@ -143,6 +144,7 @@ public static partial class RaftReplicationExtensions
         services.ConfigureFormatter<RaftReplicationOptions>();
 
         services.AddSingleton<ReplicationHost>();
+        services.AddSingleton<ILocalReplicas>(provider => provider.GetRequiredService<ReplicationHost>());
         services.AddSingleton<IReplicationHost>(provider => provider.GetRequiredService<ReplicationHost>());
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<ReplicationHost>());
         ShutdownLimit.AddTo(services);
@@ -162,8 +164,10 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<JoinClient>();
         services.AddSingleton<IConfigurationValidator, RaftReplicationOptionsValidator>();
         services.AddSingleton<GroupTables>();
+        BuiltInTables.AddTo(services);
 
         services.AddSingleton<ShardReplicas>();
+        services.AddSingleton<IServedShards>(provider => provider.GetRequiredService<ShardReplicas>());
         services.AddSingleton<ShardBalancer>();
         services.AddKeyedSingleton<IGroupClient>(KeyedService.AnyKey, (provider, name) => ShardSets.IsShard(provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value, (string)name!)
             ? ActivatorUtilities.CreateInstance<ShardGroupClient>(provider, name!)

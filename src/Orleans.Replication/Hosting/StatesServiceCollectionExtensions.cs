@@ -2,15 +2,17 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
+using Orleans.Hosting;
 using Orleans.Metadata;
-using Orleans.Replication;
-using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Model;
 using Orleans.Replication.Placement;
-using Orleans.Replication.States;
+using Orleans.Replication.Providers.Placement;
+using Orleans.Replication.Providers.States;
 using Orleans.Runtime;
 using Orleans.Runtime.Hosting;
 
-namespace Orleans.Hosting;
+namespace Orleans.Replication.Hosting;
 
 /// <summary>Adds the services that silos with replicas and processes with remote access have in common.</summary>
 internal static class StatesServiceCollectionExtensions

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Hosting;
-using Orleans.Replication.Groups;
+using Orleans.Replication.Providers;
 
 namespace Orleans.Replication.Hosting;
 

@@ -1,4 +1,4 @@
-using Orleans.Replication.Access;
+using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Tests.Groups;
 
 namespace Orleans.Replication.Journaling.Tests.Groups;

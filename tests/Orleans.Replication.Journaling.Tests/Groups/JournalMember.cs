@@ -4,9 +4,9 @@ using Orleans.Configuration;
 using Orleans.Journaling;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Journaling;
+using Orleans.Replication.Providers.States;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Tests.Cluster;
-using Orleans.Replication.States;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Journaling.Tests.Groups;

@@ -1,7 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Orleans.Hosting;
-using Orleans.Replication.Tests.Clustering;
+using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 using Orleans.Runtime.Placement;

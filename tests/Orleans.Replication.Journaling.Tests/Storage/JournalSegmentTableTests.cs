@@ -1,7 +1,8 @@
 using CsCheck;
+using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tables;
-using Orleans.Replication.Tests.Tables;
+using Orleans.Replication.Tests.Groups.Tables;
 
 namespace Orleans.Replication.Journaling.Tests.Storage;
 

@@ -1,4 +1,5 @@
 using HarmonyLib;
+using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Raft.Adapter;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Log;
@@ -8,7 +9,6 @@ using Orleans.Replication.Raft.Rules;
 using Orleans.Replication.Raft.Snapshots;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Raft.Versions;
-using Orleans.Replication.Shards;
 
 namespace Orleans.Replication.Simulator;
 

@@ -1,3 +1,6 @@
+using Orleans.Replication.Simulator;
+
+// In the namespace of its folder, the namespace Orleans.Replication.Cluster would hide this class.
 namespace Orleans.Replication.Simulator;
 
 /// <summary>The size and the options of a <see cref="Cluster"/>.</summary>

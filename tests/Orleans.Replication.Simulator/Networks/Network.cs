@@ -1,7 +1,9 @@
 using System.Net;
 using System.Threading.Channels;
 using Microsoft.AspNetCore.Connections;
+using Orleans.Replication.Simulator;
 
+// In the namespace of its folder, the namespace Orleans.Replication.Network would hide this class.
 namespace Orleans.Replication.Simulator;
 
 /// <summary>Ordered byte streams between machines. An address is a <see cref="DnsEndPoint"/> with a machine's id.</summary>

@@ -2,8 +2,9 @@ using System.Net;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Orleans.Hosting;
-using Orleans.Replication.Groups;
-using Orleans.Replication.Shards;
+using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Hosting;
+using Orleans.Replication.Lifecycle;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Simulator.Silos;

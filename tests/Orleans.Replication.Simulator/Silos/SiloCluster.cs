@@ -1,7 +1,7 @@
 using System.Diagnostics.Metrics;
 using System.Net;
 using Orleans.Configuration;
-using Orleans.Replication.Shards;
+using Orleans.Replication.Groups;
 
 namespace Orleans.Replication.Simulator.Silos;
 

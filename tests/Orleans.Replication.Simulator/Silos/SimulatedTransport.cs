@@ -1,6 +1,6 @@
 using System.Net;
 using Microsoft.AspNetCore.Connections;
-using Orleans.Replication.Transport;
+using Orleans.Replication.Network.Transport;
 
 namespace Orleans.Replication.Simulator.Silos;
 
@@ -53,7 +53,7 @@ internal sealed class SimulatedTransport(SiloCluster cluster, Silo self, SimProc
 
     public async ValueTask<ConnectionContext> ConnectAsync(string peerId, string protocol, CancellationToken cancellationToken)
     {
-        var mayDial = protocol is not (SiloNetwork.RaftProtocol or SiloNetwork.GroupProtocol);
+        var mayDial = protocol is not (MemberProtocols.Raft or MemberProtocols.Group);
         if (!_known.TryGetValue(peerId, out var silo) || !(IsConnected(peerId) || mayDial))
             throw new IOException($"{peerId} is not connected.");
         if (!IsConnected(peerId))

@@ -2,16 +2,16 @@ using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Hosting;
-using Orleans.Replication.Access.Wire;
-using Orleans.Replication.Administration.Wire;
-using Orleans.Replication.Joining;
+using Orleans.Replication.Cluster.Joining;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups.Messages;
 using Orleans.Replication.Libp2p;
-using Orleans.Replication.Rpc;
+using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Tests.Silos;
-using Orleans.Replication.Transport;
 using Orleans.Runtime;
 using Orleans.Serialization;
-using Hello = Orleans.Replication.Rpc.Hello;
+using Hello = Orleans.Replication.Network.Rpc.Hello;
 
 namespace Orleans.Replication.Tests.Compatibility;
 

@@ -5,6 +5,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Hosting;
 using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Compatibility;

@@ -1,4 +1,4 @@
-using Orleans.Replication.Tests.Shards;
+using Orleans.Replication.Tests.Cluster.Shards;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Grains;

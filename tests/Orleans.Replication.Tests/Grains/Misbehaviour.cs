@@ -1,4 +1,4 @@
-using Orleans.Replication.Tests.States;
+using Orleans.Replication.Tests.Groups.States;
 
 namespace Orleans.Replication.Tests.Grains;
 

@@ -1,7 +1,7 @@
 using Orleans.Concurrency;
 using Orleans.Placement;
-using Orleans.Replication.Tests.Shards;
-using Orleans.Replication.Tests.Storage;
+using Orleans.Replication.Tests.Cluster.Shards;
+using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Grains;

@@ -2,11 +2,10 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
-using Orleans.Replication.Access;
-using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Libp2p;
-using Orleans.Replication.Rpc;
-using Orleans.Replication.Transport;
+using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Network.Transport;
 
 namespace Orleans.Replication.Tests.Groups;
 
@@ -22,7 +21,7 @@ internal sealed class GroupDoor : IAsyncDisposable
     {
         var options = Options.Create(new RaftReplicationOptions { AccessToken = Token, MaxCommandBytes = maxCommandBytes });
         var service = new AccessService(member, options, Options.Create(new ClusterOptions { ClusterId = "test" }), TimeProvider.System);
-        _server = new RpcHost([service], member, _ => false, new Libp2pTransport(_host), TimeProvider.System, NullLogger<RpcHost>.Instance);
+        _server = new RpcHost([service], member, _ => false, new Libp2pTransport(_host), TimeProvider.System, NullLogger.Instance);
     }
 
     /// <summary>Where it is.</summary>
@@ -46,7 +45,7 @@ internal sealed class GroupDoor : IAsyncDisposable
         NullLoggerFactory.Instance);
 
     /// <summary>The group as a process without a replica uses it.</summary>
-    public static RemoteGroupClient Group(AccessClient client) => new(client, ReplicationGroups.Default, TimeProvider.System, NullLogger<RemoteJournals>.Instance);
+    public static RemoteGroupClient Group(AccessClient client) => new(client, ReplicationGroups.Default, TimeProvider.System, NullLogger.Instance);
 
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()

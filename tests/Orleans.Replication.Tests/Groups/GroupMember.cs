@@ -6,18 +6,19 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Providers;
-using Orleans.Replication.Clustering.Membership;
-using Orleans.Replication.GrainDirectories;
 using Orleans.Replication.Groups;
-using Orleans.Replication.Journals;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Providers.Clustering.Membership;
+using Orleans.Replication.Providers.GrainDirectories;
+using Orleans.Replication.Providers.Journals;
+using Orleans.Replication.Providers.Reminders;
+using Orleans.Replication.Providers.States;
+using Orleans.Replication.Providers.Storage;
+using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Transactions;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Tests.Cluster;
-using Orleans.Replication.Reminders;
-using Orleans.Replication.States;
-using Orleans.Replication.States.History;
-using Orleans.Replication.Storage;
-using Orleans.Replication.Streams;
-using Orleans.Replication.Transactions;
 using Orleans.Runtime;
 using Orleans.Serialization;
 using Orleans.Storage;
@@ -67,7 +68,7 @@ internal sealed class GroupMember(TestNetwork network, RaftPeer self, IReadOnlyL
         () => peer,
         shutdown ?? NoLimit(),
         TimeProvider.System,
-        NullLogger<RaftMembershipTable>.Instance);
+        NullLogger.Instance);
 
     /// <summary>Makes the reminder table of an Orleans service on this member.</summary>
     public RaftReminderTable CreateReminderTable(string serviceId) =>

@@ -1,7 +1,7 @@
 using System.Net;
 using System.Text;
-using Orleans.Replication.Journals;
-using Orleans.Replication.Tests.Storage;
+using Orleans.Replication.Providers.Journals;
+using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Groups;

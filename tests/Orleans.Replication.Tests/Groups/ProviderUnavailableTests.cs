@@ -1,5 +1,5 @@
 using System.Net;
-using Orleans.Replication.Tests.Storage;
+using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Groups;

@@ -1,5 +1,4 @@
-using Orleans.Replication.Access;
-using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Access;
 
 namespace Orleans.Replication.Tests.Groups;
 

@@ -13,7 +13,7 @@ internal sealed record TestGroupOptions
     public Raft.IReplicatedTable? Reminders { get; init; }
 
     /// <summary>How many changes of states are kept.</summary>
-    public int HistoryChanges { get; init; } = Orleans.Replication.States.History.StateHistory.DefaultMaxChanges;
+    public int HistoryChanges { get; init; } = Orleans.Replication.Groups.States.StateHistory.DefaultMaxChanges;
 
     public int MaxCommandBytes { get; init; } = 8 << 20;
 }

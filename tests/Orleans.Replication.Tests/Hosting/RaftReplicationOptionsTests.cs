@@ -6,8 +6,9 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Hosting;
+using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Transport;
 
 namespace Orleans.Replication.Tests.Hosting;
 

@@ -1,0 +1,218 @@
+using Google.Protobuf;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Model;
+using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Network.Transport;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Messages;
+using MemberChange = Orleans.Replication.Cluster.Messages.MemberChange;
+
+namespace Orleans.Replication.Cluster.Administration;
+
+/// <summary>
+/// Serves the requests of <c>orleans-replication</c>. The caller must be a current member, be listed in <see cref="RaftReplicationOptions.Administrators"/>, or have the
+/// <see cref="RaftReplicationOptions.AdminToken"/>.
+/// </summary>
+internal sealed partial class AdminService(
+    IReplicationHost host, ReplicationManager manager, IOptions<RaftReplicationOptions> options, ILoggerFactory loggers, ShardBalancer? shards = null)
+    : RpcService<AdminRequest, AdminResponse>
+{
+    private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
+
+    private readonly ILogger _logger = loggers.CreateLogger(LogCategories.AdminService);
+
+    public override RpcCallers Callers { get; } = new()
+    {
+        Members = true,
+        Administrators = options.Value.Administrators.Select(ClusterPeers.ParseId).ToHashSet(),
+        Token = new(nameof(RaftReplicationOptions.AdminToken), options.Value.AdminToken),
+    };
+
+    public override string KindOf(AdminRequest request) => request.KindCase.ToString();
+
+    public override async ValueTask<AdminResponse?> AnswerAsync(RpcCall<AdminResponse> call, AdminRequest request, CancellationToken cancellationToken)
+    {
+        var group = call.GroupName;
+        if (request.KindCase == AdminRequest.KindOneofCase.LedShards)
+        {
+            // Without an answer, the silo gets no replicas, which it could not open.
+            return shards is not null && options.Value.Shards.Count > 0
+                ? new AdminResponse { Status = shards.DescribeLocal() }
+                : throw new ReplicationUnavailableException($"This silo has no {nameof(RaftReplicationOptions.Shards)} in its options. Write the same on every silo.");
+        }
+
+        LogRequest(request.KindCase, group, call.Peer);
+        call.MayHaveChanged = true;
+        switch (request.KindCase)
+        {
+            case AdminRequest.KindOneofCase.Status:
+                return new AdminResponse { Status = Describe(group) };
+            case AdminRequest.KindOneofCase.Transfer:
+                await manager.TransferLeadershipAsync(group, request.Transfer.To.Length == 0 ? null : request.Transfer.To, cancellationToken).ConfigureAwait(false);
+                return Done();
+            case AdminRequest.KindOneofCase.Snapshot:
+                return Done(await manager.TakeSnapshotAsync(group, cancellationToken).ConfigureAwait(false));
+            case AdminRequest.KindOneofCase.Backup:
+                call.RequireVersion(call.Group.ClusterVersion, "The backup has a new format. The tool");
+                var destination = new ChunkStream(call.SendAsync);
+                await using (destination.ConfigureAwait(false))
+                    return Done((await manager.BackupAsync(group, destination, request.Backup.Stale, cancellationToken).ConfigureAwait(false)).Index);
+            case AdminRequest.KindOneofCase.Member:
+                await ChangeMemberAsync(group, request.Member, cancellationToken).ConfigureAwait(false);
+                return Done();
+            case AdminRequest.KindOneofCase.Settings:
+                return new AdminResponse { Settings = await ChangeSettingsAsync(group, request.Settings, cancellationToken).ConfigureAwait(false) };
+            case AdminRequest.KindOneofCase.Time:
+                var time = request.Time.Ticks == 0 ? DateTimeOffset.UtcNow : new DateTimeOffset(request.Time.Ticks, TimeSpan.Zero);
+                await manager.SetTimeAsync(group, time, cancellationToken).ConfigureAwait(false);
+                return Done();
+            case AdminRequest.KindOneofCase.RaiseVersion:
+                var deciding = host.GetGroup(ReplicationGroups.Default);
+                await deciding.RaiseClusterVersionAsync(request.RaiseVersion.MembersOnly, cancellationToken).ConfigureAwait(false);
+                return new AdminResponse { Status = new StatusReply { PeerId = host.PeerId, Version = DescribeVersion() } };
+            case AdminRequest.KindOneofCase.Shards when shards is not null:
+                if (request.Shards.Silo.Length > 0)
+                    await shards.SetLeavingAsync(request.Shards.Silo, request.Shards.Leaves, cancellationToken).ConfigureAwait(false);
+                return new AdminResponse { Shards = await shards.DescribeAsync(cancellationToken).ConfigureAwait(false) };
+            default:
+                throw Unknown();
+        }
+    }
+
+    private Task ChangeMemberAsync(string group, MemberRequest request, CancellationToken cancellationToken) => request.Change switch
+    {
+        MemberChange.AddVoter => AddVoterAsync(group, request, cancellationToken),
+        MemberChange.AddLearner => manager.AddLearnerAsync(group, request.Member, cancellationToken),
+        MemberChange.Promote => manager.PromoteMemberAsync(group, request.Member, cancellationToken),
+        MemberChange.Demote => manager.DemoteMemberAsync(group, request.Member, cancellationToken),
+        MemberChange.Remove => manager.RemoveMemberAsync(group, request.Member, cancellationToken),
+        MemberChange.Move => manager.MoveMemberAsync(group, request.Member, cancellationToken),
+        _ => throw Unknown(),
+    };
+
+    /// <summary>Adds a voter. Stops waiting before the caller does, so that the caller receives an answer.</summary>
+    private async Task AddVoterAsync(string group, MemberRequest request, CancellationToken cancellationToken)
+    {
+        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        patience.CancelAfter(TimeSpan.FromMilliseconds(Math.Min(request.PatienceMilliseconds, MaxPatience.TotalMilliseconds)));
+        try
+        {
+            await manager.AddVoterAsync(group, request.Member, patience.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new ReplicationUnavailableException(
+                "The silo did not become a voter in time. It first catches up as a learner; for that, it must run and join this group. Repeat the command with a longer time limit. It continues where it stopped.");
+        }
+    }
+
+    /// <returns>The current settings; after a change, the new settings.</returns>
+    private async Task<SettingsReply> ChangeSettingsAsync(string group, SettingsRequest request, CancellationToken cancellationToken)
+    {
+        var settings = request.Equals(new SettingsRequest())
+            ? manager.GetSettings(group)
+            : await manager.ChangeSettingsAsync(group, Change, cancellationToken).ConfigureAwait(false);
+        return new SettingsReply
+        {
+            MinElectionTimeoutTicks = settings.MinElectionTimeout.Ticks,
+            MaxElectionTimeoutTicks = settings.MaxElectionTimeout.Ticks,
+            MaxClockDrift = settings.MaxClockDrift,
+            SessionTimeoutTicks = settings.SessionTimeout.Ticks,
+            MaxCommandBytes = settings.MaxCommandBytes,
+        };
+
+        RaftGroupSettings Change(RaftGroupSettings now) => now with
+        {
+            MinElectionTimeout = request.HasMinElectionTimeoutTicks ? new TimeSpan(request.MinElectionTimeoutTicks) : now.MinElectionTimeout,
+            MaxElectionTimeout = request.HasMaxElectionTimeoutTicks ? new TimeSpan(request.MaxElectionTimeoutTicks) : now.MaxElectionTimeout,
+            MaxClockDrift = request.HasMaxClockDrift ? request.MaxClockDrift : now.MaxClockDrift,
+            SessionTimeout = request.HasSessionTimeoutTicks ? new TimeSpan(request.SessionTimeoutTicks) : now.SessionTimeout,
+            MaxCommandBytes = request.HasMaxCommandBytes ? request.MaxCommandBytes : now.MaxCommandBytes,
+        };
+    }
+
+    private StatusReply Describe(string group)
+    {
+        var statuses = group.Length == 0 ? manager.GetStatus() : [manager.GetStatus(group)];
+        return new StatusReply { PeerId = host.PeerId, Groups = { statuses.Select(Describe) }, Version = DescribeVersion() };
+    }
+
+    private VersionStatus? DescribeVersion()
+    {
+        if (host.Groups.FirstOrDefault(group => group.Name == ReplicationGroups.Default)?.Started is not { Versions: var versions })
+            return null;
+        var status = new VersionStatus
+        {
+            Cluster = (uint)versions.Table.Current,
+            Speaks = (uint)options.Value.NewestVersion,
+            WaitsFor = { versions.Obstacles.Select(silo => new SiloVersion { Silo = silo.Name, Speaks = (uint)(silo.Speaks ?? 0) }) },
+        };
+        if (status.Cluster < status.Speaks && versions.Held is { } held && options.Value.UpgradeHoldTime != Timeout.InfiniteTimeSpan)
+            status.RisesInTicks = Math.Max(0, (options.Value.UpgradeHoldTime - held).Ticks);
+        return status;
+    }
+
+    private GroupStatus Describe(RaftGroupStatus status) => new()
+    {
+        Name = status.Name,
+        Role = status.Role.ToString().ToLowerInvariant(),
+        Term = status.Term,
+        Leader = status.Leader ?? string.Empty,
+        CommitIndex = status.CommitIndex,
+        AppliedIndex = status.AppliedIndex,
+        Fault = status.Fault ?? string.Empty,
+        Quarantine = status.Quarantine ?? string.Empty,
+        WaitsFor = status.WaitsFor ?? string.Empty,
+        Divergence = status.Divergence ?? string.Empty,
+        OperationsVersion = options.Value.OperationsVersion,
+        Clock = status.Clock ?? string.Empty,
+        FailedTasks = status.FailedTasks ?? string.Empty,
+        DiskAlarm = status.DiskAlarm ?? string.Empty,
+        Members =
+        {
+            status.Members.Select(member => new MemberStatus { PeerId = member.Id, Role = member.Role.ToString().ToLowerInvariant(), Addresses = { host.GetAddresses(member.Id) } }),
+        },
+    };
+
+    private static AdminResponse Done(long index = 0) => new() { Done = new Done { Index = index } };
+
+    private static RpcException Unknown() => new(FailureKind.Invalid, "This silo's version does not know the request. Update the silo, or use the tool with the same version as the silo.");
+
+    [LoggerMessage(Level = LogLevel.Information, Message = "{Peer} requested {Request} of group '{Group}'.")]
+    private partial void LogRequest(AdminRequest.KindOneofCase request, string group, string peer);
+}
+
+/// <summary>Sends the bytes of a backup in responses of limited size.</summary>
+internal sealed class ChunkStream(Func<AdminResponse, ValueTask> send) : Stream
+{
+    private const int ChunkBytes = 256 << 10;
+
+    public override bool CanRead => false;
+    public override bool CanSeek => false;
+    public override bool CanWrite => true;
+    public override long Length => throw new NotSupportedException();
+    public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
+
+    public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        for (var rest = buffer; !rest.IsEmpty; rest = rest[Math.Min(rest.Length, ChunkBytes)..])
+            await send(new AdminResponse { Chunk = UnsafeByteOperations.UnsafeWrap(rest[..Math.Min(rest.Length, ChunkBytes)]) }).ConfigureAwait(false);
+    }
+
+    public override Task WriteAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken) => WriteAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
+
+    public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public override void Flush()
+    {
+    }
+
+    public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
+    public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
+    public override void SetLength(long value) => throw new NotSupportedException();
+    public override void Write(byte[] buffer, int offset, int count) => throw new NotSupportedException();
+}

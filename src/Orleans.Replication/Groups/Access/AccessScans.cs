@@ -1,0 +1,62 @@
+using Google.Protobuf;
+using Orleans.Replication.Groups.Messages;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+
+namespace Orleans.Replication.Groups.Access;
+
+/// <summary>
+/// Reads ranges of a table's records from this silo's replica, linearizably and from one snapshot. Never holds more than one response in memory.
+/// </summary>
+/// <remarks>The replica keeps the snapshot until the scan ends. The RPC host ends the scan of a caller that stops reading.</remarks>
+internal static class AccessScans
+{
+    /// <summary>Maximum bytes of a row, without its key and its value.</summary>
+    private const int RowOverheadBytes = 32;
+
+    /// <summary>Reads the ranges, and sends the records.</summary>
+    /// <param name="group">The group. This silo has a replica of it.</param>
+    /// <param name="request">The table and the ranges.</param>
+    /// <param name="send">Sends a response.</param>
+    /// <param name="cancellationToken">Canceled when the caller has disconnected.</param>
+    public static async ValueTask RunAsync(RaftGroup group, ScanRequest request, Func<AccessResponse, ValueTask> send, CancellationToken cancellationToken)
+    {
+        if (request.Ranges.Count > AccessProtocol.MaxRanges)
+            throw new ArgumentException($"A scan can read at most {AccessProtocol.MaxRanges} ranges, not {request.Ranges.Count}.");
+        IRemoteTable.Require(group, request.Table);
+        await group.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
+        using var snapshot = group.OpenSnapshot(request.Table);
+        await SendAsync(request.Ranges.SelectMany(range => Read(snapshot, range)), send).ConfigureAwait(false);
+    }
+
+    private static IEnumerable<Row> Read(IStateSnapshot snapshot, KeyRange range)
+    {
+        var rows = snapshot.ScanRange(range.First.Memory, range.HasEnd ? range.End.Memory : default(ReadOnlyMemory<byte>?));
+        if (range.MaxRecords is > 0 and <= int.MaxValue)
+            rows = rows.Take((int)range.MaxRecords);
+        return rows.Select(row => new Row { Key = UnsafeByteOperations.UnsafeWrap(row.Key), Version = row.Value.Version, Value = UnsafeByteOperations.UnsafeWrap(row.Value.Value) });
+    }
+
+    private static async ValueTask SendAsync(IEnumerable<Row> rows, Func<AccessResponse, ValueTask> send)
+    {
+        var reply = new ScanReply();
+        var bytes = 0;
+        foreach (var row in rows)
+        {
+            var rowBytes = row.Key.Length + row.Value.Length + RowOverheadBytes;
+            if (rowBytes > AccessResponse.MaxBytes - AccessProtocol.RequestOverheadBytes)
+                throw new ArgumentException($"The record has {row.Value.Length} bytes. Through another silo, a record of at most about {AccessResponse.MaxBytes} bytes can be read.");
+            if (bytes > 0 && bytes + rowBytes > AccessProtocol.ScanResponseBytes)
+            {
+                await send(new AccessResponse { Scan = reply }).ConfigureAwait(false);
+                (reply, bytes) = (new ScanReply(), 0);
+            }
+
+            reply.Rows.Add(row);
+            bytes += rowBytes;
+        }
+
+        reply.Last = true;
+        await send(new AccessResponse { Scan = reply }).ConfigureAwait(false);
+    }
+}

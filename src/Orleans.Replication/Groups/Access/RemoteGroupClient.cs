@@ -1,0 +1,183 @@
+using Google.Protobuf;
+using Microsoft.Extensions.Logging;
+using Orleans.Replication.Groups.Messages;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+
+namespace Orleans.Replication.Groups.Access;
+
+/// <summary>Uses a group through a silo that has a replica. Each call sends one request, and holds its whole answer in memory.</summary>
+/// <param name="access">Sends the requests.</param>
+/// <param name="group">The name of the group.</param>
+/// <param name="time">The clock.</param>
+/// <param name="logger">Logs lost watches of journals.</param>
+/// <param name="feed">Receives the changes of the journals. Null for a feed that only this client uses.</param>
+internal sealed class RemoteGroupClient(AccessClient access, string group, TimeProvider time, ILogger logger, JournalFeed? feed = null) : IGroupClient, IAsyncDisposable
+{
+    /// <summary>A table that every group has, in every release, and that callers without a replica may read.</summary>
+    private const string ProbedTable = "membership";
+
+    private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
+
+    private readonly RemoteJournals _journals = new(access, group, feed ?? new(), time, logger);
+    private volatile bool _isUnanswered;
+
+    /// <inheritdoc/>
+    public string Name => group;
+
+    /// <inheritdoc/>
+    public string PeerId => access.PeerId;
+
+    /// <inheritdoc/>
+    public bool HasReplica => false;
+
+    /// <inheritdoc/>
+    /// <remarks>False when the last completed call got no answer.</remarks>
+    public bool HasLeader => !_isUnanswered;
+
+    /// <inheritdoc/>
+    public string? Fault => null;
+
+    /// <inheritdoc/>
+    /// <remarks>As reported by the first silo that answered. A silo does not change its cluster while it runs.</remarks>
+    public string? Incarnation => access.IncarnationOf(group);
+
+    /// <inheritdoc/>
+    public string Members => $"a silo with a replica, found through {string.Join(", ", access.Seeds)}. {access.Problem ?? "No silo has answered yet."}";
+
+    /// <inheritdoc/>
+    public async Task WaitForLeaderAsync(CancellationToken cancellationToken)
+    {
+        while (true)
+        {
+            try
+            {
+                // Reads no records. Only checks that a silo answers.
+                using var answered = await ReadAsync(ProbedTable, [], cancellationToken).ConfigureAwait(false);
+                return;
+            }
+            catch (ReplicationUnavailableException)
+            {
+                await Task.Delay(RetryDelay, time, cancellationToken).ConfigureAwait(false);
+            }
+        }
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken)
+    {
+        if (command.ExpectedVersion < 0)
+            throw new ArgumentException($"The expected version is {command.ExpectedVersion}, but a version cannot be negative.", nameof(command));
+        var request = new ProposeRequest
+        {
+            Table = command.Table == IStatesTable.TableName ? string.Empty : command.Table,
+            Key = UnsafeByteOperations.UnsafeWrap(command.Key),
+            Payload = UnsafeByteOperations.UnsafeWrap(command.Payload),
+        };
+        if (command.ExpectedVersion is { } expected)
+            request.ExpectedVersion = expected;
+        var response = await NoteAsync(access.ProposeAsync(group, request, cancellationToken)).ConfigureAwait(false);
+        return response.Propose is { Status: >= (int)CommandStatus.Ok and <= (int)CommandStatus.Rejected } reply
+            ? new CommandResult((CommandStatus)reply.Status, reply.Version, reply.Payload.Memory)
+            : throw new ReplicationOutcomeUnknownException("The silo answered a write with a response that this version does not know. The write may have been applied.");
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<StateRecord?> FindAsync(string table, ReadOnlyMemory<byte> key, CancellationToken cancellationToken)
+    {
+        using var found = await ReadAsync(table, [RecordRange.Key(key)], cancellationToken).ConfigureAwait(false);
+        return found.TryGet(key.Span, out var record) ? record : null;
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<IStateSnapshot> ReadAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken)
+    {
+        var request = new ScanRequest { Table = table, Ranges = { ranges.Select(Encode) } };
+        return FetchedRecords.Of(ranges, await NoteAsync(access.ScanAsync(group, request, cancellationToken)).ConfigureAwait(false));
+    }
+
+    /// <inheritdoc/>
+    /// <remarks>Always reads linearizably: another silo may answer this time, and its replica may be behind the first one.</remarks>
+    public ValueTask<IStateSnapshot> ReadAgainAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) => ReadAsync(table, ranges, cancellationToken);
+
+    /// <inheritdoc/>
+    public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) => _journals.Subscribe(journal, changed);
+
+    /// <inheritdoc/>
+    public bool TryReadReplica(byte[] state, out StateRecord record)
+    {
+        record = default;
+        return false;
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<StateRecord> ReadStateAsync(byte[] state, ReadConsistency consistency, TimeSpan? maxStaleness, CancellationToken cancellationToken)
+    {
+        var read = new ReadRequest
+        {
+            Keys = { UnsafeByteOperations.UnsafeWrap(state) },
+            Consistency = consistency switch
+            {
+                ReadConsistency.Linearizable => Consistency.Linearizable,
+                ReadConsistency.Lease => Consistency.Lease,
+                ReadConsistency.Stale => Consistency.Stale,
+                _ => throw new ArgumentOutOfRangeException(nameof(consistency), consistency, "Unknown consistency."),
+            },
+        };
+        if (maxStaleness is { } limit)
+            read.MaxStalenessTicks = limit.Ticks;
+        var response = await AskAsync(new AccessRequest { Read = read }, cancellationToken).ConfigureAwait(false);
+        return response.Read is { Records: [var record] } ? new(record.Value.Memory, record.Version) : throw Unexpected();
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, long version, CancellationToken cancellationToken)
+    {
+        var request = new AccessRequest { ReadAt = new ReadAtRequest { Key = UnsafeByteOperations.UnsafeWrap(state), Version = version } };
+        var response = await AskAsync(request, cancellationToken).ConfigureAwait(false);
+        try
+        {
+            return ChangeFormat.Decode(response.Change ?? throw Unexpected());
+        }
+        catch (InvalidDataException error)
+        {
+            throw new ReplicationConfigurationException(error.Message, error.InnerException);
+        }
+    }
+
+    /// <inheritdoc/>
+    public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, long? fromVersion) =>
+        new RemoteWatch(access, group, state, time).RunAsync(fromVersion, CancellationToken.None);
+
+    /// <inheritdoc/>
+    public ValueTask DisposeAsync() => _journals.DisposeAsync();
+
+    private static ReplicationUnavailableException Unexpected() => new("The silo answered a read with a response that this version does not know.");
+
+
+    private static KeyRange Encode(RecordRange range)
+    {
+        var encoded = new KeyRange { First = UnsafeByteOperations.UnsafeWrap(range.First), MaxRecords = (uint)range.MaxRecords };
+        if (range.End is { } end)
+            encoded.End = UnsafeByteOperations.UnsafeWrap(end);
+        return encoded;
+    }
+
+    private ValueTask<AccessResponse> AskAsync(AccessRequest request, CancellationToken cancellationToken) => NoteAsync(access.AskAsync(group, request, cancellationToken));
+
+    private async ValueTask<T> NoteAsync<T>(ValueTask<T> access)
+    {
+        try
+        {
+            var answer = await access.ConfigureAwait(false);
+            _isUnanswered = false;
+            return answer;
+        }
+        catch (Exception error) when (error is ReplicationUnavailableException or OperationCanceledException)
+        {
+            _isUnanswered = true;
+            throw;
+        }
+    }
+}

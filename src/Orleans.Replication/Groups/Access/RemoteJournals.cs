@@ -1,0 +1,114 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.Logging;
+using Orleans.Replication.Groups.Messages;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Network.Rpc;
+
+namespace Orleans.Replication.Groups.Access;
+
+/// <summary>
+/// Notifies the activations on this silo when their journals change. All activations share one watch on a silo that has a replica. The watch starts with the first subscription. After an
+/// interruption, the watch starts again, perhaps on another silo. Then all activations are notified, because changes may have been missed.
+/// </summary>
+internal sealed partial class RemoteJournals(AccessClient access, string group, JournalFeed feed, TimeProvider time, ILogger logger) : IAsyncDisposable
+{
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(5);
+
+    private readonly CancellationTokenSource _stopping = new();
+    private readonly Lock _lock = new();
+    private Task? _following;
+
+    /// <inheritdoc cref="JournalFeed.Subscribe"/>
+    public IDisposable Subscribe(ReadOnlySpan<byte> journal, Action<long> handler)
+    {
+        var subscription = feed.Subscribe(journal, handler);
+        lock (_lock)
+            _following ??= Begin();
+        return subscription;
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask DisposeAsync()
+    {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        if (_following is { } following)
+            await following.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    // Runs outside the first caller's context: neither on the scheduler of its activation, nor with its execution context.
+    private Task Begin()
+    {
+        if (ExecutionContext.IsFlowSuppressed())
+            return Task.Run(FollowAsync);
+        using (ExecutionContext.SuppressFlow())
+            return Task.Run(FollowAsync);
+    }
+
+    [SuppressMessage("Design", "CA1031", Justification = "Nothing awaits this task. Every exception is logged, and the watch is retried.")]
+    private async Task FollowAsync()
+    {
+        var pause = FirstPause;
+        var isSaid = false;
+        while (!_stopping.IsCancellationRequested)
+        {
+            try
+            {
+                using var room = access.EnterWatch();
+                var request = new AccessRequest { WatchTable = new WatchTableRequest { Table = IJournalTable.TableName } };
+                var (exchange, response) = await access.BeginWatchAsync(group, request, _stopping.Token).ConfigureAwait(false);
+                await using (exchange.ConfigureAwait(false))
+                {
+                    try
+                    {
+                        while (response.TableChanges is { } changes)
+                        {
+                            Tell(changes);
+                            (pause, isSaid) = (FirstPause, false);
+                            response = await access.NextOfWatchAsync(exchange, group, _stopping.Token).ConfigureAwait(false);
+                        }
+
+                        LogEnded(exchange.Peer, group, response.Failure?.Kind ?? FailureKind.Unspecified);
+                    }
+                    finally
+                    {
+                        access.Fail(group, exchange.Peer);
+                    }
+                }
+            }
+            catch (Exception) when (_stopping.IsCancellationRequested)
+            {
+                return;
+            }
+            catch (Exception error) when (isSaid || error is IOException or InvalidDataException or TimeoutException or ReplicationUnavailableException or OperationCanceledException)
+            {
+                LogLost(error, group);
+            }
+            catch (Exception error)
+            {
+                isSaid = true;
+                LogFailed(error, group);
+            }
+
+            await Task.Delay(pause, time, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            pause = pause < LongestPause ? pause * 2 : LongestPause;
+        }
+    }
+
+    private void Tell(TableChanges changes)
+    {
+        if (changes.Any > 0)
+            feed.AnyChanged(changes.Any);
+        foreach (var record in changes.Records)
+            feed.Changed(record.Key.Span, record.Version);
+    }
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "Silo {Peer} ended the watch of the journals of group {Group}: {Reason}")]
+    private partial void LogEnded(string peer, string group, FailureKind reason);
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "The watch of the journals of group {Group} was lost. Another silo will be asked")]
+    private partial void LogLost(Exception exception, string group);
+
+    [LoggerMessage(Level = LogLevel.Warning, Message = "No silo accepts a watch of the journals of group {Group}. Until a silo does, journaled grains on this silo read changes only when they are called")]
+    private partial void LogFailed(Exception exception, string group);
+}

@@ -1,0 +1,60 @@
+using System.Globalization;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Groups;
+
+/// <summary>
+/// The shard sets in the options. Each shard is a group of its own. The <see cref="Cluster.Shards.ShardMap"/> in the group <c>default</c> says which silos have replicas (<see cref="Cluster.Shards.ShardReplicas"/>).
+/// </summary>
+internal static class ShardSets
+{
+    /// <summary>The maximum number of shards in all sets together. With more, a start takes too long: each shard has a database and an election of its own.</summary>
+    public const int MaxCount = 256;
+
+    /// <summary>The number of shards that one call uses at the same time. A silo may have a limited number of open requests to others (<see cref="Groups.Access.AccessProtocol.MaxRequestsOfSilo"/>).</summary>
+    private const int MaxParallel = 8;
+
+    /// <summary>The name of a shard's group, which is also the name of its folder.</summary>
+    public static string GroupOf(string set, int shard) => string.Create(CultureInfo.InvariantCulture, $"{set}.{shard}");
+
+    /// <summary>True if a group is a shard of a set in the options.</summary>
+    public static bool IsShard(RaftReplicationOptions options, string group) => SetOf(options, group) is not null;
+
+    /// <summary>The set that a group belongs to; null for a group that is not a shard.</summary>
+    public static string? SetOf(RaftReplicationOptions options, string group) =>
+        group.LastIndexOf('.') is var end and > 0 && group[..end] is var set && options.Shards.ContainsKey(set) ? set : null;
+
+    /// <summary>The number of shards in the set that a group belongs to; 0 for a group that is not a shard.</summary>
+    public static int CountOf(RaftReplicationOptions options, string group) => SetOf(options, group) is { } set ? options.Shards[set].Count : 0;
+
+    /// <summary>The name of the group that has the data of a grain.</summary>
+    /// <param name="options">Contains the shard sets.</param>
+    /// <param name="name">The name of a group or of a shard set.</param>
+    /// <param name="grain">The grain.</param>
+    public static string GroupOf(RaftReplicationOptions options, string name, GrainId grain) =>
+        options.Shards.TryGetValue(name, out var set) ? GroupOf(name, ShardKey.GetShard(grain, set.Count)) : name;
+
+    /// <summary>Returns the client of the group that has the data of a grain.</summary>
+    /// <param name="services">The silo's services.</param>
+    /// <param name="name">The name of a group or of a shard set.</param>
+    /// <param name="grain">The grain.</param>
+    public static IGroupClient GetGroupClient(this IServiceProvider services, string name, GrainId grain) =>
+        services.GetRequiredKeyedService<IGroupClient>(GroupOf(services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value, name, grain));
+
+    /// <summary>Returns the clients of all groups that a name stands for: those of all shards, or the one of the group.</summary>
+    /// <param name="services">The silo's services.</param>
+    /// <param name="name">The name of a group or of a shard set.</param>
+    public static IReadOnlyList<IGroupClient> GetGroupClients(this IServiceProvider services, string name)
+    {
+        var sets = services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.Shards;
+        var groups = sets.TryGetValue(name, out var set) ? Enumerable.Range(0, set.Count).Select(shard => GroupOf(name, shard)) : [name];
+        return [.. groups.Select(group => services.GetRequiredKeyedService<IGroupClient>(group))];
+    }
+
+    /// <summary>Uses several groups, <see cref="MaxParallel"/> at the same time. Fails if one of them fails.</summary>
+    public static Task ForEachAsync(this IReadOnlyList<IGroupClient> groups, Func<IGroupClient, CancellationToken, Task> use, CancellationToken cancellationToken) => Parallel.ForEachAsync(
+        groups, new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken }, (group, stop) => new ValueTask(use(group, stop)));
+}

@@ -1,0 +1,74 @@
+using System.Buffers;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Tables;
+using Orleans.Serialization;
+using Orleans.Serialization.Serializers;
+
+namespace Orleans.Replication.Groups.States;
+
+/// <summary>Serializes states to records, and deserializes them.</summary>
+internal sealed class StateSerializer<TState>(Serializer<TState> serializer, IActivatorProvider activators)
+{
+    // For a type without a public constructor, Orleans' activators create an object without calling a constructor. Strings, arrays and interfaces have no constructor, so their initial value is null.
+    private static readonly bool CanActivate =
+        typeof(TState) is { IsAbstract: false, IsInterface: false, IsArray: false } && typeof(TState) != typeof(string);
+
+    private readonly Func<TState> _create = CanActivate && !typeof(TState).IsValueType ? activators.GetActivator<TState>().Create : () => default!;
+
+    /// <summary>Creates the initial value of a state that does not exist yet. Returns a new object each time, so that callers do not share it.</summary>
+    public TState CreateInitial() => _create();
+
+    /// <summary>Appends the record of a state to <paramref name="destination"/>.</summary>
+    /// <param name="state">The state.</param>
+    /// <param name="destination">Receives the record.</param>
+    /// <param name="key">The key of the state (<see cref="StateKey"/>), for errors.</param>
+    /// <exception cref="ArgumentException">The objects of the state are nested too deeply.</exception>
+    public void Serialize(TState state, FieldWriter destination, ReadOnlySpan<byte> key)
+    {
+        destination.Byte(FieldWriter.Format);
+        Nesting.Serialize(serializer, state, destination, "The value of", key);
+    }
+
+    /// <summary>Deserializes a record.</summary>
+    /// <exception cref="UnreadableStateException">The record cannot be read as a <typeparamref name="TState"/>.</exception>
+    public TState Deserialize(in ReadOnlySequence<byte> record) => DeserializeBody(StateFormat.Body(record));
+
+    /// <summary>Deserializes a record without its format byte.</summary>
+    /// <exception cref="UnreadableStateException">The record cannot be read as a <typeparamref name="TState"/>.</exception>
+    public TState DeserializeBody(in ReadOnlySequence<byte> body)
+    {
+        try
+        {
+            return (body.IsSingleSegment ? serializer.Deserialize(body.First) : serializer.Deserialize(body))!;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            throw new UnreadableStateException($"A replicated state cannot be read as {typeof(TState)}: {error.Message}", error);
+        }
+    }
+}
+
+/// <summary>Explains how to fix a type that Orleans cannot serialize.</summary>
+internal static class MissingSerializer
+{
+    /// <summary>Returns the message of the serializer, which contains the type, and how to fix the problem.</summary>
+    public static string Explain(CodecNotFoundException error) =>
+        $"{error.Message} Add [GenerateSerializer] to the type, and [Id(0)], [Id(1)] and so on to its members. The project of the type needs the package Microsoft.Orleans.Sdk.";
+
+    /// <summary>Creates the exception for a caller whose operation or state was not written.</summary>
+    public static ReplicationConfigurationException ToError(CodecNotFoundException error) => new($"{Explain(error)} Nothing was written.", error);
+}
+
+/// <summary>The record of a state: <c>format | state, serialized by Orleans</c>.</summary>
+internal static class StateFormat
+{
+    /// <summary>Returns the serialized state in a record.</summary>
+    /// <exception cref="UnreadableStateException">The record has another format.</exception>
+    public static ReadOnlySequence<byte> Body(in ReadOnlySequence<byte> record)
+    {
+        var format = record.IsEmpty ? 0 : record.FirstSpan[0];
+        return format == FieldWriter.Format
+            ? record.Slice(1)
+            : throw new UnreadableStateException($"A replicated state has format {format}, but this silo reads format {FieldWriter.Format}. Use the version that wrote the state.");
+    }
+}

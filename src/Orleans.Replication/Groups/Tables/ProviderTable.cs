@@ -1,0 +1,118 @@
+using Orleans.Replication.Raft;
+using Orleans.Replication.Tables;
+
+namespace Orleans.Replication.Groups.Tables;
+
+/// <summary>
+/// The part of a group's state that belongs to one provider: its records, and the typed commands that change them. The leader decodes and validates each command, no matter whether it comes from
+/// this silo, another silo or a client. A malformed command is refused, and nothing is written.
+/// </summary>
+/// <remarks>
+/// Commands, records and answers start with <see cref="FieldWriter.Format"/>; each table defines the rest. The tables have the following keys, where a grain is its type and its key:
+/// <code>
+/// states            grain | state name
+/// grain-storage     provider | grain | state name
+/// journals          provider | grain | kind | number of an event
+/// durable-journals  provider | kind | journal id | number of a segment
+/// transactions      provider | grain | state name | kind | sequence number
+/// reminders         service id | hash of the grain | grain | reminder name
+/// grain-directory   directory | kind | silo, in the list of its grains | grain
+/// membership        cluster id | kind | silo
+/// stream-positions  provider | number of queues | queue
+/// shards            shard set
+/// </code>
+/// </remarks>
+/// <typeparam name="TCommand">The type of a decoded command.</typeparam>
+internal abstract class ProviderTable<TCommand>(string name) : IReplicatedTable
+{
+    /// <inheritdoc/>
+    public string Name => name;
+
+    /// <inheritdoc/>
+    public virtual bool DescribesCluster => false;
+
+    /// <inheritdoc/>
+    /// <exception cref="UnreadableStateException">The command is malformed, or has a later format.</exception>
+    public CommandOutcome Apply(in CommandContext context, IStateTransaction state) => Apply(Read(context.Key, context.Payload), context, state);
+
+    /// <inheritdoc/>
+    public bool RunsOnFullDisk(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
+    {
+        try
+        {
+            return RunsOnFullDisk(Read(key, payload));
+        }
+        catch (UnreadableStateException)
+        {
+            return false;
+        }
+    }
+
+    /// <inheritdoc/>
+    public virtual string Describe(in Command command) => $"key {Convert.ToHexString(command.Key.Span)}";
+
+    /// <inheritdoc/>
+    public virtual void Changed(in RecordChange change)
+    {
+    }
+
+    /// <inheritdoc/>
+    public virtual void Reset()
+    {
+    }
+
+    /// <inheritdoc/>
+    public virtual void Applied(long lastCommand)
+    {
+    }
+
+    /// <summary>Decodes a whole command. Throws to refuse the command.</summary>
+    protected abstract TCommand Decode(ref FieldReader payload);
+
+    /// <summary>
+    /// Returns true when the command can be applied and every silo can read the records that it writes: its values are valid, and the provider uses such keys. Throwing also refuses the command.
+    /// </summary>
+    protected abstract bool Validate(in TCommand command, FieldReader key);
+
+    /// <summary>Applies a valid command. The group has already checked <see cref="Command.ExpectedVersion"/>.</summary>
+    /// <returns>The outcome. <see cref="CommandOutcome.Rejected"/> means that a condition of the command is not met.</returns>
+    protected abstract CommandOutcome Apply(in TCommand command, in CommandContext context, IStateTransaction state);
+
+    /// <inheritdoc cref="IReplicatedTable.RunsOnFullDisk"/>
+    protected virtual bool RunsOnFullDisk(in TCommand command) => false;
+
+    private TCommand Read(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
+    {
+        try
+        {
+            var reader = FieldReader.Record(payload);
+            var command = Decode(ref reader);
+            if (reader.IsEnd && key.Length <= FieldWriter.MaxKeyBytes && Validate(command, FieldReader.Key(key)))
+                return command;
+        }
+        catch (Exception error) when (error is not (UnreadableStateException or OutOfMemoryException))
+        {
+            throw Malformed(error);
+        }
+
+        throw Malformed(null);
+    }
+
+    private UnreadableStateException Malformed(Exception? error) =>
+        new($"A command for table '{name}' is malformed, or newer than the version of the leader. Update the leader's silo, or the sender of the command.", error);
+}
+
+/// <summary>Marks a table that clients and silos without a replica may access.</summary>
+internal interface IRemoteTable
+{
+    /// <summary>Checks that a table exists, and that clients and silos without a replica may access it.</summary>
+    /// <exception cref="ReplicationConfigurationException">This silo has no such table.</exception>
+    /// <exception cref="ArgumentException">Only silos with a replica may access the table.</exception>
+    static void Require(RaftGroup group, string table)
+    {
+        var found = group.Tables.FirstOrDefault(known => known.Name == table)
+            ?? throw new ReplicationConfigurationException($"Group '{group.Name}' has no table '{table}' on silo {group.LocalId}. Add the provider or feature that uses this table to the silos with replicas too.");
+        if (found is not IRemoteTable)
+            throw new ArgumentException($"Table '{table}' is only for silos with a replica. Nothing was written.");
+    }
+}

@@ -1,0 +1,60 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Hosting.Health;
+
+namespace Orleans.Hosting;
+
+public static partial class RaftReplicationExtensions
+{
+    /// <summary>
+    /// Adds eight health checks. They also work in silos and clients without replicas. Only the last one sends requests.
+    /// <c>raft-replication-live</c>, tagged <c>live</c>, fails when a replica is out of service and only a restart or a repair can help.
+    /// <c>raft-replication-disk</c>, tagged <c>live</c> and <c>ready</c>, fails while a flush on this silo's own disk has hung for
+    /// <see cref="Configuration.RaftReplicationOptions.DiskStallTimeout"/>.
+    /// <c>raft-replication-progress</c>, tagged <c>progress</c>, fails while a group commits nothing although writes wait.
+    /// <c>raft-replication-serving</c>, tagged <c>ready</c>, fails until the silo serves grain calls.
+    /// <c>raft-replication-ready</c>, tagged <c>ready</c>, fails while a replica knows no leader, has many committed entries to apply, or is new and a lost voter is not replaced yet.
+    /// <c>raft-replication-equal</c>, tagged <c>equal</c>, fails while the members of a group have different states and no majority has the same state.
+    /// <c>raft-replication-clocks</c>, tagged <c>clocks</c>, is degraded while the clock of this silo, or the time of a group, differs much from the clocks of a majority.
+    /// <c>raft-replication-shards</c>, tagged <c>shards</c>, fails while a shard has no leader, and is degraded while a shard has fewer replicas than it should. It asks all silos, and names the shards.
+    /// <c>raft-replication-tasks</c>, tagged <c>tasks</c>, fails while a background task has failed within about a minute.
+    /// </summary>
+    /// <remarks>
+    /// A starting silo waits for a majority, and ASP.NET Core starts the web server after the silo. Call <see cref="StartWebServerFirst"/> too, so that the health
+    /// endpoints answer while the silo waits.
+    /// </remarks>
+    /// <param name="builder">The health checks of the host that runs the silo or client.</param>
+    /// <param name="failureStatus">The status that a failed check reports. Default: unhealthy. <c>raft-replication-clocks</c> always reports degraded.</param>
+    public static IHealthChecksBuilder AddRaftReplicationHealthChecks(this IHealthChecksBuilder builder, HealthStatus failureStatus = HealthStatus.Unhealthy)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        return builder
+            .AddCheck<SiloServesCheck>("raft-replication-serving", failureStatus, ["ready"])
+            .AddReplicaCheck("raft-replication-live", failureStatus, "live", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Fault))
+            .AddStallCheck("raft-replication-disk", failureStatus, ["live", "ready"], watch => watch.Disk?.Problem)
+            .AddStallCheck("raft-replication-progress", failureStatus, ["progress"], watch => watch.Progress.Problem)
+            .AddReplicaCheck("raft-replication-ready", failureStatus, "ready", (manager, services) => ActivatorUtilities.CreateInstance<ReplicasReadyCheck>(services, manager))
+            .AddReplicaCheck("raft-replication-equal", failureStatus, "equal", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Divergence))
+            .AddReplicaCheck("raft-replication-clocks", HealthStatus.Degraded, "clocks", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Clock))
+            .AddCheck<FailedTasksCheck>("raft-replication-tasks", failureStatus, ["tasks"])
+            .AddReplicaCheck("raft-replication-shards", failureStatus, "shards", (_, services) => ActivatorUtilities.CreateInstance<ShardsCheck>(services));
+    }
+
+    /// <summary>Adds a check of the replicas in this process. It is healthy in a process without replicas.</summary>
+    private static IHealthChecksBuilder AddReplicaCheck(
+        this IHealthChecksBuilder builder, string name, HealthStatus failureStatus, string tag, Func<ReplicationManager, IServiceProvider, IHealthCheck> create) =>
+        builder.Add(new HealthCheckRegistration(
+            name, services => services.GetService<ReplicationManager>() is { } manager ? create(manager, services) : new NoReplicasCheck(), failureStatus, [tag]));
+
+    private static IHealthChecksBuilder AddStallCheck(
+        this IHealthChecksBuilder builder, string name, HealthStatus failureStatus, string[] tags, Func<StallWatch, string?> problemOf) =>
+        builder.Add(new HealthCheckRegistration(
+            name, services => services.GetService<StallWatch>() is { } watch ? new StallCheck(problemOf(watch)) : new NoReplicasCheck(), failureStatus, tags));
+
+    private sealed class NoReplicasCheck : IHealthCheck
+    {
+        public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default) =>
+            Task.FromResult(HealthCheckResult.Healthy("This process has no replica."));
+    }
+}

@@ -1,0 +1,80 @@
+using System.Globalization;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Joining;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Network.Transport;
+using Orleans.Replication.Raft;
+
+namespace Orleans.Replication.Hosting.Health;
+
+/// <summary>
+/// Readiness: every replica of this silo is in service, is a member, is not in quarantine, knows its leader, and has applied nearly all committed entries. A disk that is nearly full makes the
+/// result degraded, not unhealthy.
+/// <para>
+/// A new silo is not ready before a lost voter is replaced. Otherwise, an orchestrator that replaces all silos and their disks, one after the other, would remove the next voter too early. The group
+/// would lose its majority, and the data with it.
+/// </para>
+/// </summary>
+internal sealed class ReplicasReadyCheck(ReplicationManager manager, IOptions<RaftReplicationOptions> options, KnownSilos? silos = null, JoinClient? joining = null) : IHealthCheck
+{
+    /// <summary>Maximum number of committed entries that are not applied yet. Under load, a few always are.</summary>
+    private const long MaxApplyLag = 1_000;
+
+    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    {
+        try
+        {
+            var groups = manager.GetStatus();
+            var reasons = groups.Select(Judge).OfType<string>().ToList();
+            if (reasons.Count > 0)
+                return Task.FromResult(new HealthCheckResult(context.Registration.FailureStatus, string.Join(' ', reasons)));
+
+            // Degraded, not unhealthy: reads and deletions must still reach the silo, so that data can be deleted.
+            var alarms = groups.Where(group => group.DiskAlarm is not null).Select(group => $"Group '{group.Name}': {group.DiskAlarm}").ToList();
+            return Task.FromResult(alarms.Count > 0 ? HealthCheckResult.Degraded(string.Join(' ', alarms)) : HealthCheckResult.Healthy());
+        }
+        catch (ReplicationUnavailableException error)
+        {
+            return Task.FromResult(new HealthCheckResult(context.Registration.FailureStatus, error.Message));
+        }
+    }
+
+    private string? Judge(RaftGroupStatus group)
+    {
+        if (group.Fault is { } fault)
+            return $"Group '{group.Name}' is out of service on this silo: {fault}";
+
+        // A shard has other replicas while this one begins or ends.
+        if (ShardSets.IsShard(options.Value, group.Name) && (group.WaitsFor is not null || group.Role is RaftRole.Removed))
+            return null;
+        if (group.WaitsFor is { } reason && group.Quarantine is null)
+            return reason;
+        if (group.Quarantine is { } quarantine)
+            return $"Group '{group.Name}' on this silo waits to be repaired by its peers: {quarantine}";
+        if (group.Role is RaftRole.Stopped)
+            return $"Group '{group.Name}' is stopped on this silo.";
+        if (group.Role is RaftRole.Removed)
+            return $"This silo was removed from group '{group.Name}'.";
+        if (group.Leader is null || group.Role is RaftRole.Candidate)
+            return $"Group '{group.Name}' has no leader that this silo knows. A majority of its voters must run and reach each other: {string.Join(", ", group.Members)}.";
+        if (FindLostVoter(group) is { } lost)
+        {
+            return $"Group '{group.Name}' has lost voter {lost}, which has not connected since this silo started. If the leader cannot reach it either, it is replaced after "
+                + $"{nameof(RaftOptions.DeadVoterGracePeriod)} ({options.Value.DeadVoterGracePeriod}). If it is running, check the network between it and this silo. Do not stop another voter meanwhile.";
+        }
+
+        var lag = group.CommitIndex - group.AppliedIndex;
+        return lag <= MaxApplyLag ? null : string.Create(CultureInfo.InvariantCulture, $"Group '{group.Name}' has {lag} committed entries to apply on this silo.");
+    }
+
+    /// <summary>
+    /// Finds a voter that this silo has to replace. A voter that was connected since this silo started is expected back: it may only be restarting. A new silo may vote already, but until the lost
+    /// voter is removed, the group has one voter more and survives no other failure.
+    /// </summary>
+    private string? FindLostVoter(RaftGroupStatus group) => options.Value.ReplaceDeadVoters && silos is not null && (group.Role == RaftRole.Learner || joining?.HasAsked == true)
+        ? group.Members.FirstOrDefault(member => member.Role == RaftMemberRole.Voter && silos.IsUnseen(member.Id))?.Id
+        : null;
+}

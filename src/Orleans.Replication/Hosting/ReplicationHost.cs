@@ -1,0 +1,291 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
+using Orleans.Replication.Network.Transport;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
+using Orleans.Replication.Raft.Storage;
+using Orleans.Replication.Tables;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Hosting;
+
+/// <inheritdoc cref="IReplicationHost"/>
+/// <remarks>
+/// Starts and stops with the silo (<see cref="ReplicationStages"/>), once. After the stop, the groups still accept calls, and answer that they are unavailable.
+/// </remarks>
+internal sealed partial class ReplicationHost(
+    IOptions<RaftReplicationOptions> options,
+    IOptions<ClusterOptions> cluster,
+    GroupTables tables,
+    KnownSilos silos,
+    ISiloEnvironment environment,
+    IServiceProvider services,
+    ILoggerFactory loggers) : ILocalReplicas, ILifecycleParticipant<ISiloLifecycle>, IAsyncDisposable
+{
+    private readonly ILogger _logger = loggers.CreateLogger(LogCategories.ReplicationHost);
+    private volatile Running? _running;
+    private SiloNetwork? _network;
+    private RaftNode? _node;
+    private ShardReplicas? _shards;
+
+    /// <inheritdoc/>
+    public string PeerId => Started().PeerId;
+
+    /// <inheritdoc/>
+    public IReadOnlyList<RaftGroup> Groups => Started().Groups;
+
+    /// <inheritdoc/>
+    public RaftGroup GetGroup(string name)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(name);
+        var running = Started();
+        if (running.Node.Groups.TryGetValue(name, out var found))
+            return found;
+        if (ShardSets.IsShard(options.Value, name))
+            throw (_shards ?? throw new ReplicationUnavailableException("This silo is starting, and does not know the silos of the shards yet. Nothing was written.")).Elsewhere(name);
+        throw new ReplicationConfigurationException(
+            $"This silo has no replication group '{name}', only {string.Join(", ", running.Groups.Select(group => $"'{group.Name}'"))}. "
+            + $"Add the name to {nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.Groups)} on every silo.");
+    }
+
+    /// <inheritdoc/>
+    public RaftGroup? Find(string name) => _running?.Node.Groups.GetValueOrDefault(name);
+
+    /// <inheritdoc/>
+    public FounderReport PrepareShard(string name, bool create) => Started().Node.PrepareGroup(name, create);
+
+    /// <inheritdoc/>
+    public async Task OpenShardAsync(string name, Genesis genesis, IReadOnlyList<RaftPeer> voters, CancellationToken cancellationToken)
+    {
+        var running = Started();
+
+        // The shard map decides about the members and the leader.
+        var group = await running.Node.AddGroupAsync(
+            new RaftGroupOptions(options.Value)
+            {
+                Name = name,
+                Set = ShardSets.SetOf(options.Value, name),
+                Genesis = genesis,
+                StateMachineVersion = options.Value.OperationsVersion,
+                Voters = voters,
+                Tables = tables.Create(name),
+                FollowedVersion = ReadClusterVersion,
+                AutoAdmit = false,
+                ReplaceDeadVoters = false,
+                LeaderPriority = 0,
+            },
+            cancellationToken).ConfigureAwait(false);
+        group.PeersChanged += _ => running.Follow();
+        running.Follow();
+    }
+
+    /// <inheritdoc/>
+    public async Task DeleteShardAsync(string name, CancellationToken cancellationToken)
+    {
+        var running = Started();
+        await running.Node.RemoveGroupAsync(name, cancellationToken).ConfigureAwait(false);
+        running.Follow();
+    }
+
+    /// <inheritdoc/>
+    public IReadOnlyList<string> GetAddresses(string peerId)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(peerId);
+        Started();
+        return silos.AddressesOf(peerId);
+    }
+
+    /// <inheritdoc/>
+    public RaftPeer? ReadPeer(string? address)
+    {
+        try
+        {
+            return address is { Length: > 0 } && SiloEndPoint.Parse(address) is { Addresses.Count: > 0 } endPoint ? new RaftPeer(endPoint.Peer, endPoint) : null;
+        }
+        catch (FormatException)
+        {
+            return null;
+        }
+    }
+
+    /// <inheritdoc/>
+    public void Participate(ISiloLifecycle observer)
+    {
+        ArgumentNullException.ThrowIfNull(observer);
+        observer.Subscribe(nameof(ReplicationHost), ReplicationStages.Host, StartAsync, StopAsync);
+        observer.Subscribe(nameof(CatchUp), ReplicationStages.CatchUp, CatchUpAsync);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask DisposeAsync()
+    {
+        if (Interlocked.Exchange(ref _shards, null) is { } shards)
+            await shards.DisposeAsync().ConfigureAwait(false);
+        if (Interlocked.Exchange(ref _node, null) is { } node)
+            await node.DisposeAsync().ConfigureAwait(false);
+        if (Interlocked.Exchange(ref _network, null) is { } network)
+            await network.DisposeAsync().ConfigureAwait(false);
+    }
+
+    private Running Started() => _running ?? throw new ReplicationUnavailableException(
+        "The silo that received the call is still starting, so nothing was written. Retry when it has started.");
+
+    private async Task StartAsync(CancellationToken cancellationToken)
+    {
+        var folder = Path.GetFullPath(options.Value.DataDirectory);
+        try
+        {
+            // First, because the network writes to the data folder, and may wait for other silos.
+            Format1Guard.RefuseAny(folder);
+            DataFolderVersion.RequireKnown(folder, options.Value.NewestVersion);
+
+            // Created here and not injected, because the services of the network depend on this host.
+            _network = ActivatorUtilities.CreateInstance<SiloNetwork>(services);
+            var endpoints = await _network.StartAsync(cancellationToken).ConfigureAwait(false);
+            var node = CreateNode(folder, endpoints);
+            _node = node;
+            foreach (var group in node.Groups.Values)
+            {
+                group.MemberRemoved += (_, removed) => silos.Disconnect(removed);
+                group.PeersChanged += _ => Follow();
+            }
+
+            await node.StartAsync(cancellationToken).ConfigureAwait(false);
+            _running = new Running(endpoints.Local.Id, node, Follow);
+            LogStarted(endpoints.Local.Id, folder, endpoints.Voters.Count, node.Groups.Keys);
+
+            // A shard may have no other members. Any other group without peers has not started yet.
+            void Follow() => silos.Follow(
+                node.Groups.Values.SelectMany(group => group.Peers.Count > 0 || ShardSets.IsShard(options.Value, group.Name) ? group.Peers : endpoints.Voters));
+        }
+        catch (Exception error)
+        {
+            await CleanUpAsync().ConfigureAwait(false);
+            if (error is RaftStorageException or UnreadableStateException or IOException or UnauthorizedAccessException)
+                throw new ReplicationConfigurationException($"The data folder '{folder}' cannot be used: {error.Message}", error);
+            throw;
+        }
+    }
+
+    /// <summary>The group <c>default</c> decides the cluster version for all groups.</summary>
+    private int ReadClusterVersion() => Find(ReplicationGroups.Default)?.ClusterVersion ?? ClusterVersions.Unstated;
+
+    private RaftNode CreateNode(string folder, ReplicationEndpoints endpoints)
+    {
+        var node = new RaftNodeOptions
+        {
+            ClusterId = options.Value.ClusterId ?? cluster.Value.ClusterId,
+            Local = endpoints.Local,
+            DataDirectory = folder,
+            RaftConnections = endpoints.RaftConnections,
+            RaftListener = endpoints.RaftListener,
+            GroupConnections = endpoints.GroupConnections,
+            GroupListener = endpoints.GroupListener,
+            IdentifyPeer = StreamListener.IdentifyPeer,
+            IsTrusted = endpoints.IsTrusted,
+            FormatEndPoint = endPoint => ((SiloEndPoint)endPoint).ToString(),
+            ParseEndPoint = SiloEndPoint.Parse,
+        };
+        var groups = options.Value.Groups.Append(ReplicationGroups.Default).Distinct(StringComparer.Ordinal)
+            .Select(name => new RaftGroupOptions(options.Value)
+            {
+                Name = name,
+                Voters = endpoints.Voters,
+                Tables = tables.Create(name),
+                StateMachineVersion = options.Value.OperationsVersion,
+                FollowedVersion = name == ReplicationGroups.Default ? null : ReadClusterVersion,
+                OtherProcesses = environment.ReadSiloVersions,
+            });
+        try
+        {
+            return environment.CreateNode(node, groups);
+        }
+        catch (ArgumentException error)
+        {
+            throw new ReplicationConfigurationException($"{nameof(RaftReplicationOptions)}: {error.Message}", error);
+        }
+    }
+
+    [SuppressMessage("Design", "CA1031", Justification = "The caller reports the error that made the start fail, not errors of the cleanup.")]
+    private async Task CleanUpAsync()
+    {
+        try
+        {
+            await DisposeAsync().ConfigureAwait(false);
+        }
+        catch (Exception error)
+        {
+            LogCleanUpFailed(error);
+        }
+    }
+
+    private async Task StopAsync(CancellationToken cancellationToken)
+    {
+        if (_node is not { } node)
+            return;
+        if (_shards is { } shards)
+            await shards.DisposeAsync().ConfigureAwait(false);
+        await node.StopAsync(cancellationToken).ConfigureAwait(false);
+        await DisposeAsync().ConfigureAwait(false);
+        LogStopped();
+    }
+
+    private async Task CatchUpAsync(CancellationToken cancellationToken)
+    {
+        await new CatchUp(_logger).WaitAsync(Groups, options.Value.CatchUpTimeout, cancellationToken).ConfigureAwait(false);
+        foreach (var group in Groups.Select(group => group.GetStatus()).Where(group => group.UnknownVoters.Count > 0))
+        {
+            var unknown = options.Value.Peers.Where(address => group.UnknownVoters.Any(id => address.EndsWith(id, StringComparison.Ordinal))).ToList();
+            throw new ReplicationConfigurationException(
+                $"{nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.Peers)} names {string.Join(", ", unknown)}. Group '{group.Name}' exists, and does not have {(unknown.Count == 1 ? "it" : "them")}: "
+                + $"its members are {string.Join(", ", group.Members.Select(member => member.Id))}. Members are added by a command, not by settings. Write {nameof(RaftReplicationOptions.Peers)} as before and start "
+                + $"this silo; start each new silo with {nameof(RaftReplicationOptions.JoinAddresses)} in place of {nameof(RaftReplicationOptions.Peers)}; then run: "
+                + string.Join("; ", unknown.Select(address => $"orleans-replication members add {address}{(group.Name == ReplicationGroups.Default ? "" : $" --group {group.Name}")}")));
+        }
+
+        if (options.Value.Shards.Count == 0)
+            return;
+        await ShardMaps.OpenAsync(GetGroup(ReplicationGroups.Default), options.Value, cancellationToken).ConfigureAwait(false);
+        _shards = services.GetRequiredService<ShardReplicas>();
+        await _shards.StartAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    [LoggerMessage(Level = LogLevel.Information, Message = "Replication started: peer {PeerId}, data in {DataDirectory}, {Voters} voter(s), groups: {Groups}.")]
+    private partial void LogStarted(string peerId, string dataDirectory, int voters, IEnumerable<string> groups);
+
+    [LoggerMessage(Level = LogLevel.Information, Message = "Replication stopped.")]
+    private partial void LogStopped();
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "The cleanup after the failed start has also failed.")]
+    private partial void LogCleanUpFailed(Exception error);
+
+    private sealed class Running(string peerId, RaftNode node, Action follow)
+    {
+        private readonly Lock _sorting = new();
+        private volatile IReadOnlyList<RaftGroup> _groups = Sort(node);
+
+        public string PeerId => peerId;
+
+        public RaftNode Node => node;
+
+        public IReadOnlyList<RaftGroup> Groups => _groups;
+
+        /// <summary>Call this after a group was added or removed, and when the peers of a group have changed.</summary>
+        public void Follow()
+        {
+            lock (_sorting)
+                _groups = Sort(node);
+            follow();
+        }
+
+        private static IReadOnlyList<RaftGroup> Sort(RaftNode node) => [.. node.Groups.Values.OrderBy(group => group.Name, StringComparer.Ordinal)];
+    }
+}

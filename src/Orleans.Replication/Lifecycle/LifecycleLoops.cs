@@ -1,0 +1,40 @@
+using Microsoft.Extensions.Logging;
+using Orleans.Replication.Model;
+using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Lifecycle;
+
+/// <summary>Background loops that run while the silo runs.</summary>
+internal sealed class LifecycleLoops(ILoggerFactory loggers)
+{
+    private readonly Loops _loops = new("this silo", loggers.CreateLogger(LogCategories.LifecycleLoops), TimeProvider.System);
+
+    /// <inheritdoc cref="Loops.Problem"/>
+    public string? Problem => _loops.Problem;
+
+    /// <summary>Runs a loop from a stage of the silo's start to the same stage of its stop. The stop cancels the loop and waits until it has ended.</summary>
+    /// <param name="lifecycle">The silo's lifecycle.</param>
+    /// <param name="name">The name of the loop, for Orleans' log.</param>
+    /// <param name="stage">The stage of <see cref="ServiceLifecycleStage"/>.</param>
+    /// <param name="loop">Runs until the token is cancelled. After an exception, it is started again.</param>
+    public void Subscribe(ISiloLifecycle lifecycle, string name, int stage, Func<CancellationToken, Task> loop)
+    {
+        var stopping = new CancellationTokenSource();
+        var running = Task.CompletedTask;
+        lifecycle.Subscribe(
+            name,
+            stage,
+            _ =>
+            {
+                running = Task.Run(() => _loops.Run(name, loop, stopping.Token), CancellationToken.None);
+                return Task.CompletedTask;
+            },
+            async _ =>
+            {
+                await stopping.CancelAsync().ConfigureAwait(false);
+                await running.ConfigureAwait(false);
+                stopping.Dispose();
+            });
+    }
+}

@@ -1,0 +1,164 @@
+using Orleans.Replication.Libp2p;
+using Orleans.Replication.Raft;
+
+namespace Orleans.Configuration;
+
+/// <summary>
+/// Options of a silo with replicas: addresses, secrets, and the timing, limits and policies of its groups (<see cref="RaftOptions"/>). Bound from the configuration section
+/// <c>Orleans:Replication</c>. Without any options, the silo is a group of one: it listens on loopback and stores its data in <c>./data</c>. <see cref="Peers"/>, <see cref="Discovery"/>,
+/// <see cref="Groups"/> and <see cref="ClusterId"/> must be the same on every silo. To change the settings of an existing group, use <c>orleans-replication settings set</c> or
+/// <see cref="RaftGroup.ChangeSettingsAsync"/>.
+/// </summary>
+public sealed partial record RaftReplicationOptions : RaftOptions
+{
+    /// <summary>The configuration section of these options.</summary>
+    public const string ConfigurationSection = "Orleans:Replication";
+
+    /// <summary>
+    /// The data folder of this silo, relative to the current directory. It is created when it does not exist. It contains the silo's identity (<c>identity.key</c>) and its replicas
+    /// (<c>groups</c>). Two silos must not use the same folder. Default: <c>data</c>.
+    /// </summary>
+    public string DataDirectory { get; set; } = "data";
+
+    /// <summary>
+    /// The addresses on which this silo listens for peers, for example <c>/ip4/0.0.0.0/tcp/4001</c>. Port 0 selects a free port. Default: the silo's own address in <see cref="Peers"/>; with
+    /// <see cref="Discovery"/>, the port of the first name, on all IPv4 interfaces; with neither, a free port on loopback.
+    /// </summary>
+    public IList<string> ListenAddresses { get; set; } = [];
+
+    /// <summary>
+    /// Whether this silo relays connections between members that cannot reach each other, for example because they are behind NATs. A silo behind a NAT has
+    /// the relay's address, <c>/ip4/192.0.2.1/tcp/4001/p2p/RELAY/p2p-circuit</c>, in its <see cref="ListenAddresses"/>. <see cref="Peers"/> has the same address, followed by the peer id of that silo.
+    /// Default: false.
+    /// </summary>
+    public bool RelaysPeers { get; set; }
+
+    /// <summary>
+    /// Names under which the silos find each other, as <c>HOST:PORT</c>, for example <c>silos.shop.svc:4001</c>. Use this option to form a cluster with the same settings on every silo. One name
+    /// may resolve to the addresses of several silos. IPv6 addresses are used only when a name has no IPv4 address. On the first start, the silos wait until all names answer, then choose the
+    /// first <see cref="Voters"/> silos as founders. Later silos join automatically. Silos may restart with other addresses. Requires <see cref="ClusterSecret"/>. In the configuration, the value
+    /// may be one string with commas between the names. Default: none. Leave it empty when you use <see cref="Peers"/>, or for a single silo.
+    /// </summary>
+    public IList<string> Discovery { get; set; } = [];
+
+    /// <summary>
+    /// Number of voters in a cluster that uses <see cref="Discovery"/>: 1, 3 or 5. Other silos have a copy of the data, and replace a voter that is lost. Must be the same on every silo.
+    /// Default: 3, which survives the loss of one voter. 5 voters survive the loss of two, but writes are slower.
+    /// </summary>
+    public int Voters { get; set; } = 3;
+
+    /// <summary>
+    /// The secret with which silos authenticate to each other for <see cref="Discovery"/>: 16 to 1,024 characters, for example from <c>openssl rand -hex 32</c>. Every process that knows the secret
+    /// can become a member. The secret is never sent over the network. Must be the same on every silo. Default: none.
+    /// </summary>
+    [Redact]
+    public string? ClusterSecret { get; set; }
+
+    /// <summary>
+    /// The addresses of all first voters, this silo included, each with its peer id: <c>/ip4/10.0.0.2/tcp/4001/p2p/12D3Koo…</c>. Write 1, 3 or 5 peers. For a peer with several addresses, add one
+    /// line for each. <c>orleans-replication keygen --data DIR</c> creates the identity in a data folder and prints its peer id. Used instead of <see cref="Discovery"/>. After the first start,
+    /// change the members with <c>orleans-replication members</c>, not here. Default: none, which makes this silo a group of one.
+    /// </summary>
+    public IList<string> Peers { get; set; } = [];
+
+    /// <summary>
+    /// Addresses of some members, with their peer ids. Set this option instead of <see cref="Peers"/> on a silo that joins existing groups. The silo waits until it is added as a learner or a voter
+    /// (<see cref="RaftGroup.AddVoterAsync"/>). With a <see cref="JoinToken"/>, it also asks the members to add it. Once the silo is a member, it takes the members from its data folder.
+    /// Default: none.
+    /// </summary>
+    public IList<string> JoinAddresses { get; set; } = [];
+
+    /// <summary>
+    /// A secret that allows new silos to ask to join: 16 to 1,024 characters, the same on the members and on the new silos. The members list such a silo as waiting
+    /// (<see cref="RaftGroupStatus.Waiting"/>), until an operator or <see cref="RaftOptions.AutoAdmit"/> adds it. With this option, any peer may connect, but it has no rights before it has
+    /// authenticated. At most 32 unauthenticated peers are connected at a time. Default: none; only an operator can add silos then.
+    /// </summary>
+    [Redact]
+    public string? JoinToken { get; set; }
+
+    /// <summary>
+    /// The name of the cluster, 1 to 128 characters. The silo refuses peers and data with another name. Must be the same on every silo. Default: <see cref="ClusterOptions.ClusterId"/>. Set it
+    /// when your deployments change <see cref="ClusterOptions.ClusterId"/> but keep the data.
+    /// </summary>
+    public string? ClusterId { get; set; }
+
+    /// <summary>
+    /// Peer ids that may administer this silo with <c>orleans-replication</c>. Members always may. Administrators are not members. <c>orleans-replication keygen --data DIR</c> creates an identity
+    /// for an operator too. Default: none.
+    /// </summary>
+    public IList<string> Administrators { get; set; } = [];
+
+    /// <summary>
+    /// A secret that allows any peer to administer this silo: 16 to 1,024 characters. With this option, any peer may connect, but it has no rights before it has authenticated. Prefer
+    /// <see cref="Administrators"/>, and keep the secret out of files that others can read. Default: none.
+    /// </summary>
+    [Redact]
+    public string? AdminToken { get; set; }
+
+    /// <summary>
+    /// A secret that gives clients and silos without a replica access to the data: 16 to 1,024 characters, the same on every silo. It allows them to read, write and watch all replicated states of
+    /// this silo's groups, and to read and write the records of this package's providers, including the membership table. Give it only to processes that you trust as much as a silo. With this
+    /// option, any peer may connect, but it has no rights before it has authenticated. At most 32 unauthenticated and 128 authenticated peers are connected at a time. Default: none; no remote access.
+    /// </summary>
+    [Redact]
+    public string? AccessToken { get; set; }
+
+    /// <summary>
+    /// Names of additional groups. The group <c>default</c> always exists. Each name has 1 to 64 letters, digits, '-', '_' or '.'. Each group has its own log and leader, so several groups can
+    /// write in parallel. Must be the same on every silo. Default: none.
+    /// </summary>
+    public IList<string> Groups { get; set; } = [];
+
+    /// <summary>
+    /// Shard sets by name. Replicated grains, and most providers, can use a shard set as their <c>Group</c>. Each shard is a group, named <c>SET.NUMBER</c>, and has the data of a part
+    /// of the grains. So the grains of one provider are written by several leaders in parallel. Some of the silos have a replica of each shard (<see cref="RaftShardSetOptions.Replicas"/>). A name has letters, digits, '-' or '_'. Must be the same on every
+    /// silo. Default: none.
+    /// </summary>
+    public IDictionary<string, RaftShardSetOptions> Shards { get; set; } = new Dictionary<string, RaftShardSetOptions>();
+
+    /// <summary>
+    /// Maximum time that a starting silo waits until its replicas have all acknowledged writes. After this time the silo logs a warning and becomes active. Calls then wait for the replicas, or
+    /// fail because the group is unavailable. Default: 30 s; zero: do not wait.
+    /// </summary>
+    public TimeSpan CatchUpTimeout { get; set; } = TimeSpan.FromSeconds(30);
+
+    /// <summary>
+    /// Interval of the keep-alive messages to peers that are not members, such as clients. Default: 5 s; 100 ms or more. Connections to members do not use this option: they are closed
+    /// after a silence of 20 s, or of three times the groups' <see cref="RaftOptions.MaxElectionTimeout"/> if that is longer.
+    /// </summary>
+    public TimeSpan KeepAliveInterval { get; set; } = TimeSpan.FromSeconds(5);
+
+    /// <summary>
+    /// Maximum time that such a peer may be silent after a keep-alive message. After this time its connection is closed, and
+    /// its calls fail. Default: 20 s; 100 ms or more.
+    /// </summary>
+    public TimeSpan KeepAliveTimeout { get; set; } = Replication.Network.Transport.HostSettings.MaxSilence;
+
+    /// <summary>
+    /// How long a write or a flush may hang on this silo's disk before the health checks <c>live</c> and <c>ready</c> fail.
+    /// They pass again when the disk answers. A large write gets one more second for each MiB. Default: 20 s; 1 s to 1 day.
+    /// </summary>
+    public TimeSpan DiskStallTimeout { get; set; } = TimeSpan.FromSeconds(20);
+
+    /// <summary>
+    /// Limits for connections and streams with peers that are not members, for example <c>Limits:MaxConnections</c>. Connections with members have no common limit, so other peers cannot keep members out.
+    /// </summary>
+    public Libp2pLimits Limits { get; set; } = new();
+
+    /// <summary>
+    /// Maximum time for each access of the Orleans runtime to the membership table, a grain directory or the storage of stream subscriptions (<c>PubSubStore</c>) while the silo stops. The last silos
+    /// to stop have no quorum, so these accesses can no longer succeed. Default: 1.5 s, enough for an election; 100 ms to 1 minute. A longer time helps when the group is slow; a shorter time stops
+    /// the silo faster. When a silo could not record its end, the other silos declare it dead, or its next start on the same endpoint does. Writes of grains during deactivation have their own limit
+    /// (<see cref="RaftOptions.ProposalTimeout"/>).
+    /// </summary>
+    public TimeSpan ShutdownTimeout { get; set; } = TimeSpan.FromSeconds(1.5);
+
+    /// <summary>
+    /// Maximum time that a stopping silo keeps its replicas running for other silos that are also stopping. Grains on those silos may save their state during deactivation, which needs a majority.
+    /// Default: 20 s; zero (do not wait) to 10 minutes. <c>HostOptions.ShutdownTimeout</c> (30 s) must be longer.
+    /// </summary>
+    public TimeSpan PeerShutdownTimeout { get; set; } = TimeSpan.FromSeconds(20);
+
+    /// <summary>The largest message on Orleans' own connections; 0 when they do not use libp2p.</summary>
+    internal int OrleansMessageBytes { get; set; }
+}

@@ -1,0 +1,215 @@
+using System.Collections.Concurrent;
+using System.Net;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Messaging;
+using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Model;
+using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Network.Transport;
+using Orleans.Replication.Providers.Clustering.Connections;
+using Orleans.Replication.Rpc;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.Clustering.Gateways;
+
+/// <summary>
+/// Gets the gateways of a cluster from its silos. Each request uses a new identity, and closes its connections. When the first silo does not answer at once, other silos are asked in parallel. The
+/// client remembers the members that the silos report, so it does not depend on its seeds. The client accepts an older version of the table only when all known silos have an older one, for example
+/// after a backup was restored. When no silo answers, the client keeps its last list.
+/// </summary>
+internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
+{
+    private const int MaxParallelRequests = 3;
+
+    /// <summary>The time after which the next silo is asked in parallel.</summary>
+    private static readonly TimeSpan Stagger = TimeSpan.FromMilliseconds(250);
+
+    private readonly RaftGatewayListOptions _options;
+    private readonly string _cluster;
+    private readonly ILoggerFactory _loggers;
+    private readonly ILogger _logger;
+    private readonly TimeProvider _time;
+    private readonly Lazy<KnownMembers> _members;
+
+    /// <summary>Null when Orleans' connections do not use libp2p.</summary>
+    private readonly AccessClient? _access;
+    private GatewayList? _last;
+
+    public RaftGatewayListProvider(
+        IOptions<RaftGatewayListOptions> options,
+        IOptions<ClusterOptions> cluster,
+        IOptions<GatewayOptions> gateways,
+        TimeProvider time,
+        ILoggerFactory loggers,
+        ClientConnections? connections = null)
+    {
+        _options = options.Value;
+        _cluster = cluster.Value.ClusterId;
+        MaxStaleness = gateways.Value.GatewayListRefreshPeriod;
+        _time = time;
+        _loggers = loggers;
+        _logger = loggers.CreateLogger(LogCategories.RaftGatewayListProvider);
+        _access = connections?.Access;
+        _members = new(() => _access?.Members ?? new KnownMembers(_options.Seeds)); // After the options were validated.
+    }
+
+    /// <inheritdoc/>
+    public TimeSpan MaxStaleness { get; }
+
+    /// <inheritdoc/>
+    public bool IsUpdatable => true;
+
+    /// <inheritdoc/>
+    public Task InitializeGatewayListProvider() => InitializeGatewayListProviderAsync(CancellationToken.None);
+
+    /// <summary>Does nothing: Orleans requests the first list next.</summary>
+    public Task InitializeGatewayListProviderAsync(CancellationToken cancellationToken = default) => Task.CompletedTask;
+
+    /// <inheritdoc/>
+    public Task<IList<Uri>> GetGateways() => GetGatewaysAsync(CancellationToken.None);
+
+    /// <summary>Requests the gateways from the silos.</summary>
+    /// <exception cref="SiloUnavailableException">No silo has ever answered. The message contains each address with the reason.</exception>
+    public async Task<IList<Uri>> GetGatewaysAsync(CancellationToken cancellationToken = default)
+    {
+        var failures = new ConcurrentQueue<string>();
+        var transport = Libp2pTransport.CreateClient(_options.RequestTimeout, _options.RequestTimeout, maxMessageBytes: 0, _loggers);
+        await using (transport.ConfigureAwait(false))
+        {
+            if (await AskAsync(transport, failures, cancellationToken).ConfigureAwait(false) is { } list)
+                Volatile.Write(ref _last, list);
+            else if (_last is null)
+                throw NoGateways(string.Join(" ", failures));
+            else
+                LogNobodyAnswered(_cluster, string.Join(" ", failures));
+        }
+
+        return [.. _last!.Gateways];
+    }
+
+    /// <summary>
+    /// Returns the first list that is at least as new as the last one. Without such a list, returns the newest list if all silos have answered, else null. A list from another incarnation of the cluster
+    /// is used only when no silo of the known incarnation answers, because the list may come from a copy that was restored for tests.
+    /// </summary>
+    private async Task<GatewayList?> AskAsync(Libp2pTransport transport, ConcurrentQueue<string> failures, CancellationToken cancellationToken)
+    {
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        var waiting = new Queue<(string Peer, IReadOnlyList<string> Addresses)>(_members.Value.InOrder());
+        var asked = new List<Task<GatewayList?>>();
+        GatewayList? newest = null;
+        var silent = false;
+        var last = _last;
+        while ((waiting.Count > 0 || asked.Count > 0) && !IsAsNewAsLast(newest))
+        {
+            if (waiting.Count > 0 && asked.Count < MaxParallelRequests)
+                asked.Add(TryAskAsync(transport, waiting.Dequeue(), failures, stop.Token));
+            var next = Task.WhenAny(asked);
+            if (waiting.Count > 0 && asked.Count < MaxParallelRequests)
+                await Task.WhenAny(next, Task.Delay(Stagger, _time, stop.Token)).ConfigureAwait(false);
+            else
+                await next.ConfigureAwait(false);
+            if (!next.IsCompleted)
+                continue;
+
+            var answer = await next.ConfigureAwait(false);
+            asked.Remove(answer);
+            var list = await answer.ConfigureAwait(false);
+            silent |= list is null;
+            newest = new[] { newest, list }.OfType<GatewayList>().MaxBy(found => (last?.IsOfSameClusterAs(found) ?? true, found.TableVersion));
+        }
+
+        await stop.CancelAsync().ConfigureAwait(false);
+        await Task.WhenAll(asked).ConfigureAwait(false);
+        cancellationToken.ThrowIfCancellationRequested();
+        return silent && newest is not null && last is not null && last.IsOfSameClusterAs(newest) && newest.TableVersion < last.TableVersion ? null : newest;
+
+        bool IsAsNewAsLast(GatewayList? list) => list is not null && (last is null || (last.IsOfSameClusterAs(list) && list.TableVersion >= last.TableVersion));
+    }
+
+    /// <summary>Requests the gateways from one silo. Does not throw: on failure, returns null and adds the reason to <paramref name="failures"/>.</summary>
+    private async Task<GatewayList?> TryAskAsync(
+        Libp2pTransport transport, (string Peer, IReadOnlyList<string> Addresses) member, ConcurrentQueue<string> failures, CancellationToken cancellationToken)
+    {
+        using var deadline = new CancellationTokenSource(_options.RequestTimeout, _time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
+        try
+        {
+            await transport.PrepareAsync(member.Peer, member.Addresses, either.Token).ConfigureAwait(false);
+            var exchange = await transport.OpenAsync<GatewayReply>(member.Peer, either.Token).ConfigureAwait(false);
+            await using (exchange.ConfigureAwait(false))
+            {
+                var hello = new Hello { Version = Hello.CurrentVersion, Cluster = _cluster };
+                var reply = await exchange.AskAsync(_access?.Token, hello, new GatewayRequest(), either.Token).ConfigureAwait(false);
+                if (reply.Failure is { } failure)
+                {
+                    throw new InvalidDataException(failure.Kind == FailureKind.NotAllowed && _access is null
+                        ? $"The silo serves only clients with its {nameof(RaftReplicationOptions.AccessToken)}. Set {nameof(RaftClusteringOptions)}.{nameof(RaftClusteringOptions.ServeGateways)} on the silos."
+                        : failure.Message);
+                }
+
+                _members.Value.Learn(member.Peer, reply.Members);
+                var list = reply.Gateways.Count > 0 ? GatewayList.Read(reply) : throw new InvalidDataException("No silo of the cluster is active and has a gateway port.");
+                return list.UsesLibp2p == _access is not null
+                    ? list
+                    : throw new InvalidDataException(list.UsesLibp2p
+                        ? "The gateways use libp2p. Call UseLibp2pTransport() on the client."
+                        : "The gateways do not use libp2p. Call UseLibp2pTransport() on the silos, or remove it from the client.");
+            }
+        }
+        catch (Exception error) when (error is IOException or FormatException or InvalidDataException or OperationCanceledException)
+        {
+            failures.Enqueue($"{member.Addresses[0]}: {Explain(error)}");
+            LogFailed(error, member.Peer);
+            return null;
+        }
+    }
+
+    /// <summary>Logs the error as well, because the runtime retries for more than a minute before the program receives the exception.</summary>
+    private SiloUnavailableException NoGateways(string failures)
+    {
+        LogNoGateways(_cluster, failures);
+        return new SiloUnavailableException($"No silo returned the gateways of cluster '{_cluster}'. {failures}");
+    }
+
+    private string Explain(Exception error) => error switch
+    {
+        OperationCanceledException => $"The silo did not answer within {_options.RequestTimeout}, or another silo answered first.",
+        ServiceRefusedException => $"{error.Message} Set {nameof(RaftClusteringOptions)}.{nameof(RaftClusteringOptions.ServeGateways)} on the silos to accept connections from clients.",
+        _ => error.Message,
+    };
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "Peer {Peer} did not return the gateways")]
+    private partial void LogFailed(Exception exception, string peer);
+
+    [LoggerMessage(Level = LogLevel.Warning, Message = "This client cannot connect yet: no silo returned the gateways of cluster '{Cluster}'. {Failures}")]
+    private partial void LogNoGateways(string cluster, string failures);
+
+    [LoggerMessage(Level = LogLevel.Warning, Message = "No silo returned a current list of the gateways of cluster '{Cluster}'. The client keeps using its last list. {Failures}")]
+    private partial void LogNobodyAnswered(string cluster, string failures);
+}
+
+/// <summary>The gateways in one version of the membership table, of one incarnation of the cluster.</summary>
+internal sealed record GatewayList(string Incarnation, long TableVersion, IReadOnlyList<Uri> Gateways)
+{
+    /// <summary>Whether Orleans' connections to the gateways use libp2p.</summary>
+    public bool UsesLibp2p => Gateways.Any(gateway => IPAddress.TryParse(gateway.Host, out var address) && PeerAddress.IsPeer(address));
+
+    /// <summary>False when one cluster was restored from the other. Then the versions of their tables cannot be compared.</summary>
+    public bool IsOfSameClusterAs(GatewayList other) => Incarnation == other.Incarnation || Incarnation.Length == 0 || other.Incarnation.Length == 0;
+
+    /// <summary>Decodes a successful reply.</summary>
+    /// <exception cref="FormatException">The address of a gateway is invalid.</exception>
+    public static GatewayList Read(GatewayReply reply)
+    {
+        try
+        {
+            return new GatewayList(reply.Incarnation, reply.TableVersion, [.. reply.Gateways.Select(gateway => SiloAddress.FromParsableString(gateway).ToGatewayUri())]);
+        }
+        catch (Exception error) when (error is ArgumentException or OverflowException)
+        {
+            throw new FormatException("The silo returned a gateway with an invalid address.", error);
+        }
+    }
+}

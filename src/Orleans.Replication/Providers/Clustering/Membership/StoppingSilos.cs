@@ -1,0 +1,125 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.Clustering.Membership;
+
+/// <summary>
+/// Keeps this silo's replicas running while other silos are stopping. When all silos stop at the same time, the last ones still need a majority: their grains save their state during deactivation,
+/// and each silo writes its own final status. <see cref="RaftReplicationOptions.PeerShutdownTimeout"/> limits the waiting.
+/// </summary>
+internal sealed partial class StoppingSilos(
+    IOptions<RaftReplicationOptions> options,
+    IOptions<RaftClusteringOptions> clustering,
+    IOptions<ClusterOptions> cluster,
+    ILocalSiloDetails self,
+    TimeProvider time,
+    ILoggerFactory loggers,
+    IReplicationHost? host = null,
+    ISiloTransport? transport = null) : ILifecycleParticipant<ISiloLifecycle>
+{
+    /// <summary>Stops after all other parts of the silo, and before the replicas.</summary>
+    private const int Stage = ReplicationStages.Host + 1;
+
+    private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
+
+    private readonly ILogger _logger = loggers.CreateLogger(LogCategories.StoppingSilos);
+    private readonly MembershipKeys _keys = new(cluster.Value.ClusterId);
+
+    /// <inheritdoc/>
+    public void Participate(ISiloLifecycle observer)
+    {
+        ArgumentNullException.ThrowIfNull(observer);
+        if (host is not null)
+            observer.Subscribe(nameof(StoppingSilos), Stage, static _ => Task.CompletedTask, WaitAsync);
+    }
+
+    [SuppressMessage("Design", "CA1031", Justification = "An error must not prevent this silo from stopping.")]
+    private async Task WaitAsync(CancellationToken cancellationToken)
+    {
+        var limit = options.Value.PeerShutdownTimeout;
+        using var timeout = new CancellationTokenSource(limit, time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
+        var stopping = new List<SiloAddress>();
+        try
+        {
+            while ((stopping = Find()).Count > 0)
+                await Task.Delay(PollInterval, time, either.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException)
+        {
+            LogGaveUp(limit, string.Join(", ", stopping));
+        }
+        catch (Exception error)
+        {
+            LogFailed(error);
+        }
+    }
+
+    /// <summary>Finds the other silos that are stopping and still run. Reads this silo's own replica.</summary>
+    private List<SiloAddress> Find()
+    {
+        using var snapshot = host!.GetGroup(clustering.Value.Group).OpenSnapshot(MembershipStateTable.TableName);
+        return [.. MembershipStateTable.ReadRows(_keys, snapshot)
+            .Select(row => row.Entry)
+            .Where(entry => entry.Status is SiloStatus.ShuttingDown or SiloStatus.Stopping && !entry.SiloAddress.Equals(self.SiloAddress))
+            .Where(entry => MembershipStateTable.ReadPeer(_keys, entry.SiloAddress, snapshot) is not { } peer || transport!.IsConnected(peer))
+            .Select(entry => entry.SiloAddress)];
+    }
+
+    [LoggerMessage(
+        Level = LogLevel.Warning,
+        Message = "This silo stops its replicas now, although other silos are still stopping after {Limit}: {Silos}. Without a majority, the grains of these silos cannot save their state. "
+            + "To wait longer, raise RaftReplicationOptions.PeerShutdownTimeout and HostOptions.ShutdownTimeout.")]
+    private partial void LogGaveUp(TimeSpan limit, string silos);
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "Could not check whether other silos are stopping. The replicas stop now.")]
+    private partial void LogFailed(Exception exception);
+}
+
+/// <summary>
+/// Shortens Orleans' retries while the silo stops. Without it, Orleans would retry after an error for a minute to write <see cref="SiloStatus.ShuttingDown"/>, and for another minute to write
+/// <see cref="SiloStatus.Dead"/>.
+/// </summary>
+internal sealed class StatusRetries : ILifecycleParticipant<ISiloLifecycle>
+{
+    // Orleans writes the status when it stops stage 19999 (ShuttingDown) and stage 2001 (Dead). After a failed start, only the stages that had started are stopped.
+    private const int BeforeDeadIsWritten = ServiceLifecycleStage.RuntimeInitialize + 2;
+
+    private static readonly TimeSpan OnlyOnce = TimeSpan.FromTicks(1);
+
+    private readonly ShutdownLimit _limit;
+    private readonly IOptions<ClusterMembershipOptions> _membership;
+
+    public StatusRetries(ShutdownLimit limit, IOptions<ClusterMembershipOptions> membership)
+    {
+        (_limit, _membership) = (limit, membership);
+        limit.MajorityLost += () => RetryFor(OnlyOnce);
+    }
+
+    /// <inheritdoc/>
+    public void Participate(ISiloLifecycle lifecycle)
+    {
+        lifecycle.Subscribe(nameof(StatusRetries), ServiceLifecycleStage.Last, static _ => Task.CompletedTask, BeginAsync);
+        lifecycle.Subscribe(nameof(StatusRetries), BeforeDeadIsWritten, static _ => Task.CompletedTask, BeginAsync);
+    }
+
+    private Task BeginAsync(CancellationToken cancellationToken)
+    {
+        // One attempt is enough: RaftMembershipTable.UpdateRowAsync handles conflicts with other silos that stop at the same time.
+        RetryFor(_limit.Timeout);
+        return Task.CompletedTask;
+    }
+
+    // While the silo stops, no other code uses this option.
+    private void RetryFor(TimeSpan limit)
+    {
+        if (_membership.Value.MaxJoinAttemptTime > limit)
+            _membership.Value.MaxJoinAttemptTime = limit;
+    }
+}

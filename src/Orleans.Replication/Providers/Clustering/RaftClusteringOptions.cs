@@ -1,0 +1,24 @@
+using Orleans.Replication;
+
+namespace Orleans.Configuration;
+
+/// <summary>Options for the membership table in a Raft group.</summary>
+public sealed class RaftClusteringOptions
+{
+    /// <summary>The group that stores the table. Must be the same on every silo of the cluster. Default: <c>"default"</c>.</summary>
+    public string Group { get; set; } = ReplicationGroups.Default;
+
+    /// <summary>
+    /// Whether this silo votes at once against a silo whose process has exited, without waiting for missed probes. A process has exited if its replica is disconnected and its silo address refuses
+    /// connections. The number of votes needed does not change (<see cref="ClusterMembershipOptions.NumVotesForDeathDeclaration"/>). Orleans' probes detect processes that hang and machines that fail.
+    /// Default: true.
+    /// </summary>
+    public bool VoteAgainstLostProcesses { get; set; } = true;
+
+    /// <summary>
+    /// Whether this silo sends the addresses of the gateways to clients. Then a client needs only a seed (<c>clientBuilder.UseRaftClustering(…)</c>). Any peer can connect to the silo's libp2p port and
+    /// use this read-only protocol: up to 32 peers at once, each for up to 10 seconds, without taking connections from members. Default: false, which allows only members and administrators. Set it on
+    /// every silo.
+    /// </summary>
+    public bool ServeGateways { get; set; }
+}

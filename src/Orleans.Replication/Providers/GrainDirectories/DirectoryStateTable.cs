@@ -1,0 +1,196 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Tables;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.GrainDirectories;
+
+/// <summary>
+/// The grain directories of a group: an entry for each grain, and a list of the grains on each silo. With this list, the entries of a dead silo are found without a search. A registration, with its
+/// condition, is one command. So when two silos activate a grain at the same time, both receive the same address.
+/// </summary>
+internal sealed class DirectoryStateTable() : ProviderTable<DirectoryCommand>(TableName), IRemoteTable
+{
+    /// <summary>The table's name.</summary>
+    public const string TableName = "grain-directory";
+
+    private const byte EntryKind = 1;
+    private const byte OnSiloKind = 2;
+
+    /// <summary>The content of the records in the lists. Only their keys matter.</summary>
+    private static readonly byte[] OnSiloRecord = [FieldWriter.Format];
+
+    /// <inheritdoc/>
+    /// <remarks>The table contains activations on the silos of one cluster.</remarks>
+    public override bool DescribesCluster => true;
+
+    /// <summary>Gives every group this table.</summary>
+    public static void Register(IServiceCollection services) =>
+        GroupTables.Register(services, (_, _) => new DirectoryStateTable());
+
+    /// <summary>The prefix of all keys of a directory.</summary>
+    public static byte[] Directory(string name) => FieldWriter.Key().Text(name).ToKey();
+
+    /// <summary>The key of a grain's entry.</summary>
+    /// <exception cref="ArgumentException">The names are too long.</exception>
+    public static byte[] Entry(string name, GrainId grain) => FieldWriter.Key().Text(name).Byte(EntryKind).Grain(grain).ToKey();
+
+    /// <summary>The prefix of the keys that list the grains on a silo. The rest of each key has the same fields as <see cref="Entry"/>.</summary>
+    /// <param name="directory">The prefix of all keys of the directory.</param>
+    /// <param name="silo">The silo.</param>
+    public static byte[] OnSilo(ReadOnlySpan<byte> directory, SiloAddress silo) => FieldWriter.Key().Rest(directory).Byte(OnSiloKind).Silo(silo).ToArray();
+
+    /// <inheritdoc/>
+    protected override DirectoryCommand Decode(ref FieldReader payload) => DirectoryCommand.Decode(ref payload);
+
+    /// <inheritdoc/>
+    protected override bool Validate(in DirectoryCommand command, FieldReader key)
+    {
+        key.Skip();
+        if (command is DirectoryCommand.UnregisterSilos)
+            return key.IsEnd;
+        if (key.Byte() != EntryKind)
+            return false;
+        key.SkipGrain();
+        return key.IsEnd && command is not DirectoryCommand.Register { Entry.Activation.IsDefault: true };
+    }
+
+    /// <inheritdoc/>
+    protected override CommandOutcome Apply(in DirectoryCommand command, in CommandContext context, IStateTransaction state)
+    {
+        DirectoryEntry? current = state.TryGet(context.Key, out var record) ? DirectoryEntry.Decode(record.Value) : null;
+        switch (command)
+        {
+            case DirectoryCommand.Register register when current is null || Matches(current, register.Previous):
+                if (current is not null)
+                    state.Delete(OnSiloKey(context.Key, current.Silo));
+                var entry = register.Entry.Encode();
+                state.Put(context.Key, entry);
+                state.Put(OnSiloKey(context.Key, register.Entry.Silo), OnSiloRecord);
+                return CommandOutcome.Ok(entry);
+            case DirectoryCommand.Register:
+                return CommandOutcome.Ok(record.Value);
+            case DirectoryCommand.Unregister unregister when unregister.Activation == current?.Activation:
+                state.Delete(context.Key);
+                state.Delete(OnSiloKey(context.Key, current.Silo));
+                return CommandOutcome.Ok();
+            case DirectoryCommand.UnregisterSilos unregister:
+                foreach (var silo in unregister.Silos)
+                    RemoveSilo(context.Key, silo, state);
+                return CommandOutcome.Ok();
+            default:
+                return CommandOutcome.Ok();
+        }
+    }
+
+    /// <inheritdoc/>
+    /// <remarks>Without registrations, no grain can be activated, not even to be read.</remarks>
+    protected override bool RunsOnFullDisk(in DirectoryCommand command) => true;
+
+    private static bool Matches(DirectoryEntry current, DirectoryEntry? previous) =>
+        previous is not null && current.Silo.Equals(previous.Silo) && (previous.Activation.IsDefault || previous.Activation == current.Activation);
+
+    private static void RemoveSilo(ReadOnlySpan<byte> directory, SiloAddress silo, IStateTransaction state)
+    {
+        var prefix = OnSilo(directory, silo);
+
+        // The scan must be complete before records are deleted.
+        foreach (var (key, _) in state.Scan(prefix).ToList())
+        {
+            state.Delete(key.Span);
+            state.Delete(FieldWriter.Key().Rest(directory).Byte(EntryKind).Rest(key.Span[prefix.Length..]).ToArray());
+        }
+    }
+
+    /// <summary>Returns the key that lists a grain under a silo.</summary>
+    private static byte[] OnSiloKey(ReadOnlySpan<byte> entry, SiloAddress silo)
+    {
+        var reader = FieldReader.Key(entry);
+        reader.Skip();
+        return [.. OnSilo(entry[..^reader.Left], silo), .. entry[^(reader.Left - 1)..]];
+    }
+}
+
+/// <summary>The record of a grain's entry: the location of its activation.</summary>
+internal sealed record DirectoryEntry(SiloAddress Silo, ActivationId Activation, long MembershipVersion)
+{
+    /// <summary>Encodes the record.</summary>
+    public byte[] Encode() => Write(FieldWriter.Record()).ToArray();
+
+    /// <summary>Writes the fields of the entry.</summary>
+    public FieldWriter Write(FieldWriter writer) => writer.Silo(Silo).Text(Activation.ToParsableString()).Int64(MembershipVersion);
+
+    /// <summary>Decodes the record.</summary>
+    /// <exception cref="UnreadableStateException">The record has another format.</exception>
+    public static DirectoryEntry Decode(ReadOnlyMemory<byte> record)
+    {
+        var reader = FieldReader.Record(record);
+        return Read(ref reader);
+    }
+
+    /// <summary>Reads the fields of an entry.</summary>
+    public static DirectoryEntry Read(ref FieldReader reader) => new(reader.Silo(), ActivationId.FromParsableString(reader.Text()), reader.Int64());
+}
+
+/// <summary>A change of a directory: <c>format | kind | fields</c>.</summary>
+internal abstract record DirectoryCommand
+{
+    private const byte RegisterKind = 1;
+    private const byte UnregisterKind = 2;
+    private const byte UnregisterSilosKind = 3;
+
+    /// <summary>Registers an entry if the grain has no entry, or has the previous one. The answer is the entry that is registered after the command.</summary>
+    /// <param name="Entry">The entry.</param>
+    /// <param name="Previous">The entry that may be replaced; null to replace none. With the default activation id, any activation on the silo matches.</param>
+    public sealed record Register(DirectoryEntry Entry, DirectoryEntry? Previous) : DirectoryCommand;
+
+    /// <summary>Removes the entry of a grain if the entry has this activation.</summary>
+    public sealed record Unregister(ActivationId Activation) : DirectoryCommand;
+
+    /// <summary>Removes the entries of all grains on these silos.</summary>
+    public sealed record UnregisterSilos(IReadOnlyList<SiloAddress> Silos) : DirectoryCommand;
+
+    /// <summary>Encodes the command.</summary>
+    public byte[] Encode()
+    {
+        var writer = FieldWriter.Record();
+        switch (this)
+        {
+            case Register register:
+                register.Entry.Write(writer.Byte(RegisterKind)).Byte(register.Previous is null ? (byte)0 : (byte)1);
+                register.Previous?.Write(writer);
+                break;
+            case Unregister unregister:
+                writer.Byte(UnregisterKind).Text(unregister.Activation.ToParsableString());
+                break;
+            case UnregisterSilos unregister:
+                writer.Byte(UnregisterSilosKind).Count(unregister.Silos.Count);
+                foreach (var silo in unregister.Silos)
+                    writer.Silo(silo);
+                break;
+        }
+
+        return writer.ToArray();
+    }
+
+    /// <summary>Decodes a command.</summary>
+    public static DirectoryCommand Decode(ref FieldReader reader)
+    {
+        switch (reader.Byte())
+        {
+            case RegisterKind:
+                return new Register(DirectoryEntry.Read(ref reader), reader.Byte() == 0 ? null : DirectoryEntry.Read(ref reader));
+            case UnregisterKind:
+                return new Unregister(ActivationId.FromParsableString(reader.Text()));
+            case UnregisterSilosKind:
+                var silos = new SiloAddress[reader.Count()];
+                for (var i = 0; i < silos.Length; i++)
+                    silos[i] = reader.Silo();
+                return new UnregisterSilos(silos);
+            case var kind:
+                throw new UnreadableStateException($"A directory command has the unknown kind {kind}.");
+        }
+    }
+}

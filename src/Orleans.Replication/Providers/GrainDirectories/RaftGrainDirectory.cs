@@ -1,0 +1,107 @@
+using Orleans.GrainDirectory;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Raft;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.GrainDirectories;
+
+/// <summary>
+/// A grain directory in a Raft group or a shard set. Lookups are linearizable, and read a replica. Each activation and each deactivation proposes one command.
+/// </summary>
+/// <param name="name">The directory's name, which is part of every key.</param>
+/// <param name="groupOf">Returns the group with the entry of a grain. Not called before the first operation, because replication starts after the services are created.</param>
+/// <param name="groups">Returns all groups with entries.</param>
+/// <param name="shutdown">Limits the duration of accesses while the silo stops.</param>
+internal sealed class RaftGrainDirectory(string name, Func<GrainId, IGroupClient> groupOf, Func<IReadOnlyList<IGroupClient>> groups, ShutdownLimit shutdown) : IGrainDirectory
+{
+    /// <inheritdoc/>
+    public Task<GrainAddress?> Register(GrainAddress address) => Register(address, null, CancellationToken.None);
+
+    /// <inheritdoc/>
+    public Task<GrainAddress?> Register(GrainAddress address, CancellationToken cancellationToken) => Register(address, null, cancellationToken);
+
+    /// <inheritdoc/>
+    public Task<GrainAddress?> Register(GrainAddress address, GrainAddress? previousAddress) => Register(address, previousAddress, CancellationToken.None);
+
+    /// <inheritdoc/>
+    public Task Unregister(GrainAddress address) => Unregister(address, CancellationToken.None);
+
+    /// <inheritdoc/>
+    public Task<GrainAddress?> Lookup(GrainId grainId) => Lookup(grainId, CancellationToken.None);
+
+    /// <inheritdoc/>
+    public Task UnregisterSilos(List<SiloAddress> siloAddresses) => UnregisterSilos(siloAddresses, CancellationToken.None);
+
+    /// <summary>
+    /// Registers an address if the grain has no address, or has <paramref name="previousAddress"/>. Addresses match if they have the same silo, and the same activation if the previous address has one.
+    /// </summary>
+    /// <returns>The address that is registered after the call. It can be the address of another activation.</returns>
+    /// <exception cref="ArgumentException">The address has no silo or no activation.</exception>
+    public async Task<GrainAddress?> Register(GrainAddress address, GrainAddress? previousAddress, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(address);
+        if (!address.IsComplete)
+            throw new ArgumentException($"{address.ToFullString()} cannot be registered: the address must have a grain, a silo and an activation.", nameof(address));
+
+        // A previous address without a silo, or of another grain, never matches.
+        var previous = previousAddress is { SiloAddress: not null } && previousAddress.GrainId == address.GrainId ? ToEntry(previousAddress) : null;
+        var registered = await ChangeAsync(groupOf(address.GrainId), DirectoryStateTable.Entry(name, address.GrainId), new DirectoryCommand.Register(ToEntry(address), previous), cancellationToken).ConfigureAwait(false);
+        return ToAddress(address.GrainId, registered);
+    }
+
+    /// <summary>Removes a grain's entry if the entry has the same activation.</summary>
+    public async Task Unregister(GrainAddress address, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(address);
+        // An address without an activation is never registered.
+        if (address.ActivationId.IsDefault)
+            return;
+        await ChangeAsync(groupOf(address.GrainId), DirectoryStateTable.Entry(name, address.GrainId), new DirectoryCommand.Unregister(address.ActivationId), cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <inheritdoc/>
+    public async Task<GrainAddress?> Lookup(GrainId grainId, CancellationToken cancellationToken) =>
+        await groupOf(grainId).FindAsync(DirectoryStateTable.TableName, DirectoryStateTable.Entry(name, grainId), cancellationToken).ConfigureAwait(false) is { } record
+            ? ToAddress(grainId, record.Value)
+            : null;
+
+    /// <summary>
+    /// Removes the entries of all grains on these silos. Every silo calls this method after another silo has died. Only the first one finds entries and proposes a command.
+    /// </summary>
+    public async Task UnregisterSilos(List<SiloAddress> siloAddresses, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(siloAddresses);
+        var directory = DirectoryStateTable.Directory(name);
+        await groups().ForEachAsync(
+            async (group, stop) =>
+            {
+                var silos = await FindOccupiedAsync(group, directory, siloAddresses, stop).ConfigureAwait(false);
+                if (silos.Count > 0)
+                    await ChangeAsync(group, directory, new DirectoryCommand.UnregisterSilos(silos), stop).ConfigureAwait(false);
+            },
+            cancellationToken).ConfigureAwait(false);
+    }
+
+    private static DirectoryEntry ToEntry(GrainAddress address) => new(address.SiloAddress!, address.ActivationId, address.MembershipVersion.Value);
+
+    private static GrainAddress ToAddress(GrainId grainId, ReadOnlyMemory<byte> record)
+    {
+        var entry = DirectoryEntry.Decode(record);
+        return new() { GrainId = grainId, SiloAddress = entry.Silo, ActivationId = entry.Activation, MembershipVersion = new(entry.MembershipVersion) };
+    }
+
+    private static async Task<List<SiloAddress>> FindOccupiedAsync(IGroupClient group, byte[] directory, List<SiloAddress> silos, CancellationToken cancellationToken)
+    {
+        var distinct = silos.Distinct().ToList();
+        var ranges = distinct.ConvertAll(silo => RecordRange.Prefix(DirectoryStateTable.OnSilo(directory, silo)) with { MaxRecords = 1 });
+        using var snapshot = await group.ReadAsync(DirectoryStateTable.TableName, ranges, cancellationToken).ConfigureAwait(false);
+        return [.. distinct.Where((_, i) => snapshot.ScanRange(ranges[i].First, ranges[i].End).Any())];
+    }
+
+    private async Task<ReadOnlyMemory<byte>> ChangeAsync(IGroupClient group, byte[] key, DirectoryCommand change, CancellationToken cancellationToken)
+    {
+        var command = new Command(DirectoryStateTable.TableName, key, change.Encode());
+        var result = await shutdown.LimitAsync(group, command, static (access, command, token) => access.ProposeAsync(command, token), cancellationToken).ConfigureAwait(false);
+        return result.Payload;
+    }
+}

@@ -1,0 +1,94 @@
+using System.Runtime.CompilerServices;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.GrainDirectory;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Providers;
+using Orleans.Replication.Providers.GrainDirectories;
+using Orleans.Runtime.Hosting;
+
+namespace Orleans.Hosting;
+
+public static partial class RaftReplicationExtensions
+{
+    /// <summary>Stores the default grain directory in a Raft group. Grains without a <see cref="GrainDirectoryAttribute"/> use it. Each activation then waits for two round trips to the group.</summary>
+    /// <param name="builder">The silo.</param>
+    /// <param name="configureOptions">Configures the options; null for the defaults.</param>
+    public static ISiloBuilder UseRaftGrainDirectoryAsDefault(this ISiloBuilder builder, Action<RaftGrainDirectoryOptions>? configureOptions = null) =>
+        builder.AddRaftGrainDirectory(GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, configureOptions);
+
+    /// <summary>Stores a named grain directory in a Raft group. Grains select it with <see cref="GrainDirectoryAttribute"/>.</summary>
+    /// <param name="builder">The silo.</param>
+    /// <param name="name">The directory's name. Directories with different names are separate.</param>
+    /// <param name="configureOptions">Configures the options; null for the defaults.</param>
+    public static ISiloBuilder AddRaftGrainDirectory(this ISiloBuilder builder, string name, Action<RaftGrainDirectoryOptions>? configureOptions = null)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        builder.Services.AddRaftGrainDirectory(name, configureOptions);
+        return builder;
+    }
+
+    /// <inheritdoc cref="UseRaftGrainDirectoryAsDefault(ISiloBuilder, Action{RaftGrainDirectoryOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static ISiloBuilder UseRaftGrainDirectoryAsDefault(
+        this ISiloBuilder builder, Action<OptionsBuilder<RaftGrainDirectoryOptions>>? configureOptions) =>
+        builder.AddRaftGrainDirectory(GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, configureOptions);
+
+    /// <inheritdoc cref="AddRaftGrainDirectory(ISiloBuilder, string, Action{RaftGrainDirectoryOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static ISiloBuilder AddRaftGrainDirectory(
+        this ISiloBuilder builder, string name, Action<OptionsBuilder<RaftGrainDirectoryOptions>>? configureOptions)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        builder.Services.AddRaftGrainDirectory(name, configureOptions);
+        return builder;
+    }
+}
+
+/// <summary>Adds a grain directory to the services of a silo.</summary>
+public static class RaftGrainDirectoryServiceCollectionExtensions
+{
+    /// <inheritdoc cref="RaftReplicationExtensions.UseRaftGrainDirectoryAsDefault(ISiloBuilder, Action{RaftGrainDirectoryOptions})"/>
+    public static IServiceCollection UseRaftGrainDirectoryAsDefault(
+        this IServiceCollection services, Action<RaftGrainDirectoryOptions>? configureOptions = null) =>
+        services.AddRaftGrainDirectory(GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, configureOptions);
+
+    /// <inheritdoc cref="RaftReplicationExtensions.UseRaftGrainDirectoryAsDefault(ISiloBuilder, Action{RaftGrainDirectoryOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static IServiceCollection UseRaftGrainDirectoryAsDefault(
+        this IServiceCollection services, Action<OptionsBuilder<RaftGrainDirectoryOptions>>? configureOptions) =>
+        services.AddRaftGrainDirectory(GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, configureOptions);
+
+    /// <inheritdoc cref="RaftReplicationExtensions.AddRaftGrainDirectory(ISiloBuilder, string, Action{RaftGrainDirectoryOptions})"/>
+    public static IServiceCollection AddRaftGrainDirectory(
+        this IServiceCollection services, string name, Action<RaftGrainDirectoryOptions>? configureOptions = null)
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        services.AddProviderOptions("Grain directory", name, configureOptions, options => options.Group, canShard: true);
+        ShutdownLimit.AddTo(services);
+        services.AddGrainDirectory(name, CreateGrainDirectory);
+        return services;
+    }
+
+    /// <inheritdoc cref="RaftReplicationExtensions.AddRaftGrainDirectory(ISiloBuilder, string, Action{RaftGrainDirectoryOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static IServiceCollection AddRaftGrainDirectory(
+        this IServiceCollection services, string name, Action<OptionsBuilder<RaftGrainDirectoryOptions>>? configureOptions)
+    {
+        services.AddRaftGrainDirectory(name);
+        configureOptions?.Invoke(services.AddOptions<RaftGrainDirectoryOptions>(name));
+        return services;
+    }
+
+    private static RaftGrainDirectory CreateGrainDirectory(IServiceProvider services, string name)
+    {
+        var options = services.GetRequiredService<IOptionsMonitor<RaftGrainDirectoryOptions>>().Get(name);
+        return new RaftGrainDirectory(
+            name, grain => services.GetGroupClient(options.Group, grain), () => services.GetGroupClients(options.Group), services.GetRequiredService<ShutdownLimit>());
+    }
+}

@@ -1,0 +1,378 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Runtime.ExceptionServices;
+using Orleans.EventSourcing;
+using Orleans.EventSourcing.Common;
+using Orleans.Replication.Groups.States;
+using Orleans.Runtime;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Providers.Journals;
+
+/// <summary>
+/// The view that one activation has of its journal. The base class queues the raised events, and runs one read or write at a time. This class implements the reads and writes. All code runs on the
+/// activation's scheduler.
+/// </summary>
+/// <remarks>
+/// If a read fails, for example because this silo's code cannot deserialize an event, the view is incomplete. Until a read succeeds, the grain receives the exception instead of the
+/// view, and cannot raise events. <c>Synchronize</c> does not throw, because JournaledGrain calls it on activation: if the activation failed, the grain could not call
+/// <see cref="ClearLogAsync"/>, which does not need a view.
+/// </remarks>
+/// <typeparam name="TView">The grain's view of the journal.</typeparam>
+/// <typeparam name="TEvent">The common base type of the events.</typeparam>
+internal sealed class RaftLogViewAdaptor<TView, TEvent>(
+    ILogViewAdaptorHost<TView, TEvent> host,
+    TView initialState,
+    ILogConsistencyProtocolServices services,
+    Journal journal,
+    IGrainStorageSerializer serializer,
+    int maxCommandBytes) : PrimaryBasedLogViewAdaptor<TView, TEvent, JournalSubmission<TEvent>>(host, initialState, services), ILogViewAdaptor<TView, TEvent>
+    where TView : class, new()
+    where TEvent : class
+{
+    private readonly IGrainContext? _activation = (host as IGrainBase)?.GrainContext;
+    private readonly int _maxEventBytes = maxCommandBytes - journal.Key.Length - JournalCommand.HeaderBytes - JournalCommand.EventHeaderBytes;
+    private TView _view = initialState;
+    private JournalPosition _position;
+
+    // _seen: the index of the last change that this view contains. _noticed: the index of the last change that this activation was notified of.
+    private long _seen;
+    private long _noticed;
+    private bool _busy;
+
+    // The error of the last read or write, after which the view may be incomplete. Null after a successful read.
+    private ExceptionDispatchInfo? _failure;
+
+    /// <inheritdoc/>
+    TView ILogViewRead<TView, TEvent>.ConfirmedView => Complete().ConfirmedView;
+
+    /// <inheritdoc/>
+    TView ILogViewRead<TView, TEvent>.TentativeView => Complete().TentativeView;
+
+    /// <inheritdoc/>
+    int ILogViewRead<TView, TEvent>.ConfirmedVersion => Complete().ConfirmedVersion;
+
+    /// <summary>Subscribes to changes of the journal until the activation ends.</summary>
+    public override Task PreOnActivate()
+    {
+        if (_activation is { } activation)
+        {
+            var subscription = journal.Watch(index => activation.Scheduler.QueueAction(() => Notice(index)));
+            _ = activation.Deactivated.ContinueWith(_ => subscription.Dispose(), CancellationToken.None, TaskContinuationOptions.None, TaskScheduler.Default);
+        }
+
+        return base.PreOnActivate();
+    }
+
+    /// <inheritdoc/>
+    void ILogViewUpdate<TEvent>.Submit(TEvent entry) => Complete().Submit(entry);
+
+    /// <inheritdoc/>
+    void ILogViewUpdate<TEvent>.SubmitRange(IEnumerable<TEvent> entries) => Complete().SubmitRange(entries);
+
+    /// <inheritdoc/>
+    Task<bool> ILogViewUpdate<TEvent>.TryAppend(TEvent entry) => Complete().TryAppend(entry);
+
+    /// <inheritdoc/>
+    Task<bool> ILogViewUpdate<TEvent>.TryAppendRange(IEnumerable<TEvent> entries) => Complete().TryAppendRange(entries);
+
+    /// <inheritdoc/>
+    async Task ILogViewUpdate<TEvent>.ConfirmSubmittedEntries()
+    {
+        await ConfirmSubmittedEntries().ConfigureAwait(true);
+        Complete();
+    }
+
+    /// <summary>Reads confirmed events.</summary>
+    /// <param name="fromVersion">The index of the first event.</param>
+    /// <param name="toVersion">The index after the last event. The base class calls this parameter a length, but the interface defines it as an index.</param>
+    [SuppressMessage("Naming", "CA1725", Justification = "The base class calls it 'length', but it is an index: see ILogViewRead.")]
+    public override async Task<IReadOnlyList<TEvent>> RetrieveLogSegment(int fromVersion, int toVersion)
+    {
+        var events = await journal.ReadAsync(_position, fromVersion, toVersion).ConfigureAwait(true);
+        return [.. events.Select((stored, i) => Deserialize(stored.Bytes, fromVersion + i))];
+    }
+
+    /// <summary>Clears the journal, and discards unconfirmed events.</summary>
+    public override async Task ClearLogAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            await base.ClearLogAsync(cancellationToken).ConfigureAwait(true);
+        }
+        finally
+        {
+            // Must run after the base class has finished, because the base class ignores requests to refresh while it clears.
+            EndWork();
+        }
+    }
+
+    /// <inheritdoc/>
+    protected override void InitializeConfirmedView(TView initialstate) => (_view, _position, _failure) = (initialstate, default, null);
+
+    /// <inheritdoc/>
+    protected override TView LastConfirmedView() => _view;
+
+    /// <inheritdoc/>
+    protected override int GetConfirmedVersion() => (int)_position.Count;
+
+    /// <inheritdoc/>
+    /// <exception cref="ArgumentException">The event is too large, or its objects are nested too deeply.</exception>
+    protected override JournalSubmission<TEvent> MakeSubmissionEntry(TEvent entry)
+    {
+        var bytes = Nesting.Serialize(serializer, entry, "The event").ToMemory();
+        return bytes.Length <= _maxEventBytes
+            ? new() { Entry = entry, Bytes = bytes }
+            : throw new ArgumentException(
+                $"The event has {bytes.Length} bytes; the maximum is {_maxEventBytes}. Raise smaller events, or increase RaftReplicationOptions.MaxCommandBytes.",
+                nameof(entry));
+    }
+
+    /// <inheritdoc/>
+    protected override async Task ClearPrimaryLogAsync(CancellationToken cancellationToken)
+    {
+        _busy = true;
+        await journal.ClearAsync(cancellationToken).ConfigureAwait(true);
+    }
+
+    /// <inheritdoc/>
+    [SuppressMessage("Design", "CA1031", Justification = "The base class would ignore the exception, and treat the view as complete. Fail stores the exception.")]
+    protected override async Task ReadAsync()
+    {
+        _busy = true;
+        try
+        {
+            await RetryAsync(() => FollowAsync(null)).ConfigureAwait(true);
+        }
+        catch (Exception error)
+        {
+            Fail(error);
+        }
+        finally
+        {
+            EndWork();
+        }
+    }
+
+    /// <inheritdoc/>
+    [SuppressMessage("Design", "CA1031", Justification = "The base class would ignore the exception, and treat the view as complete. Fail stores the exception.")]
+    protected override async Task<int> WriteAsync()
+    {
+        _busy = true;
+        var written = 0;
+        var pending = GetCurrentBatchOfUpdates();
+        try
+        {
+            while (written < pending.Length)
+            {
+                var batch = TakeBatch(pending.AsSpan(written));
+                if (await AppendAsync(batch).ConfigureAwait(true))
+                    written += batch.Length;
+                else if (written == 0)
+                    break;
+                else if (IsAnyConditional(pending.AsSpan(written)))
+                {
+                    // The base class must check conditional events again, after this write. It treats this write as successful.
+                    _ = RefreshAsync();
+                    break;
+                }
+            }
+
+            return written;
+        }
+        catch (Exception error)
+        {
+            Fail(error);
+            foreach (var submission in pending.AsSpan(written))
+            {
+                submission.ResultPromise?.TrySetException(error);
+                submission.ResultPromise = null;
+            }
+
+            // The base class removes the events from its queue as if they were written. ConfirmSubmittedEntries throws the exception.
+            return pending.Length;
+        }
+        finally
+        {
+            EndWork();
+        }
+    }
+
+    private static bool IsAnyConditional(ReadOnlySpan<JournalSubmission<TEvent>> pending)
+    {
+        foreach (var submission in pending)
+        {
+            if (submission.ConditionalPosition >= 0)
+                return true;
+        }
+
+        return false;
+    }
+
+    /// <summary>Takes as many events as fit into one command.</summary>
+    private JournalSubmission<TEvent>[] TakeBatch(ReadOnlySpan<JournalSubmission<TEvent>> pending)
+    {
+        var (count, room) = (0, _maxEventBytes + JournalCommand.EventHeaderBytes);
+        while (count < pending.Length && pending[count].Bytes.Length + JournalCommand.EventHeaderBytes <= room)
+            room -= pending[count++].Bytes.Length + JournalCommand.EventHeaderBytes;
+        return pending[..count].ToArray();
+    }
+
+    /// <summary>Appends events at the position of this view. Returns false if the journal has another position. Then the view was updated to that position.</summary>
+    private Task<bool> AppendAsync(JournalSubmission<TEvent>[] batch)
+    {
+        // All attempts have the same id and position, so at most one can succeed. The position does not change until the outcome is known.
+        var id = Guid.NewGuid();
+        ReadOnlyMemory<byte>[] events = [.. batch.Select(submission => submission.Bytes)];
+        return RetryAsync(async () =>
+        {
+            if (await journal.AppendAsync(_position, id, events).ConfigureAwait(true) is not { } next)
+                return await FollowAsync(id).ConfigureAwait(true);
+            foreach (var submission in batch)
+                UpdateView(submission.Entry!);
+            _position = next;
+            _seen = Math.Max(_seen, next.Version);
+            return true;
+        });
+    }
+
+    /// <summary>Updates this view to the position of the journal.</summary>
+    /// <returns>True when the first new event belongs to <paramref name="batch"/>: an earlier attempt appended the batch, but its answer was lost.</returns>
+    private async Task<bool> FollowAsync(Guid? batch)
+    {
+        var noticed = _noticed;
+        using var reading = await journal.OpenAsync(_position).ConfigureAwait(true);
+        if (reading.Restarted)
+        {
+            InitializeConfirmedView(InitialState);
+            // The base class compares versions, but the new journal may have the same version as the old one. This call makes it drop the tentative state of the old journal.
+            _ = CopyTentativeState();
+        }
+
+        bool? own = null;
+        foreach (var stored in reading.Events)
+        {
+            own ??= !reading.Restarted && batch is not null && stored.Batch == batch;
+            UpdateView(Deserialize(stored.Bytes, _position.Count));
+            // Keep the old version until the end. If a later event is unreadable, this view is incomplete, and with the old version no append can succeed.
+            _position = new(reading.Position.Incarnation, _position.Count + 1, _position.Version);
+        }
+
+        _position = reading.Position;
+        _failure = null;
+        _seen = Math.Max(Math.Max(_seen, noticed), reading.Position.Version);
+        return own ?? false;
+    }
+
+    /// <summary>Retries until the group answers, as the base class requires, or until the activation ends.</summary>
+    private async Task<T> RetryAsync<T>(Func<Task<T>> attempt)
+    {
+        while (true)
+        {
+            try
+            {
+                var result = await attempt().ConfigureAwait(true);
+                LastPrimaryIssue.Resolve(Host, Services);
+                return result;
+            }
+            catch (ReplicationException error) when (
+                error is ReplicationUnavailableException or ReplicationOutcomeUnknownException && _activation?.Deactivated.IsCompleted != true)
+            {
+                LastPrimaryIssue.Record(new JournalUnavailable { Exception = error }, Host, Services);
+            }
+
+            await LastPrimaryIssue.DelayBeforeRetry().ConfigureAwait(true);
+        }
+    }
+
+    [SuppressMessage("Design", "CA1031", Justification = "UpdateView is application code. It fails in the same way on every instance, so the event is skipped.")]
+    private void UpdateView(TEvent entry)
+    {
+        try
+        {
+            Host.UpdateView(_view, entry);
+        }
+        catch (Exception error)
+        {
+            Services.CaughtUserCodeException("UpdateView", nameof(UpdateView), error);
+        }
+    }
+
+    private TEvent Deserialize(ReadOnlyMemory<byte> bytes, long place)
+    {
+        try
+        {
+            return serializer.Deserialize<TEvent>(new BinaryData(bytes)) ?? throw new InvalidDataException("The event is null.");
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            throw new UnreadableRecordException($"event {place + 1} in the journal of grain {Services.GrainId}", null, error);
+        }
+    }
+
+    /// <summary>Returns this adaptor if its view is complete. Otherwise throws, and deactivates the grain after the current call, so that the next call reads the journal again.</summary>
+    private RaftLogViewAdaptor<TView, TEvent> Complete()
+    {
+        if (_failure is { } failure)
+        {
+            _activation?.Deactivate(new(DeactivationReasonCode.ApplicationError, failure.SourceException, "The journal could not be read or written."));
+            failure.Throw();
+        }
+
+        return this;
+    }
+
+    private void Fail(Exception error)
+    {
+        _failure = ExceptionDispatchInfo.Capture(error);
+        // Retry only after a new change of the journal.
+        _seen = Math.Max(_seen, _noticed);
+        Services.CaughtException("Reading or writing the journal", error);
+    }
+
+    private void Notice(long index)
+    {
+        _noticed = Math.Max(_noticed, index);
+        RefreshIfBehind();
+    }
+
+    private void EndWork()
+    {
+        _busy = false;
+        RefreshIfBehind();
+    }
+
+    // The activation is also notified of its own writes. These notifications need no refresh, because _seen already contains the writes.
+    private void RefreshIfBehind()
+    {
+        if (!_busy && _noticed > _seen)
+            _ = RefreshAsync();
+    }
+
+    [SuppressMessage("Design", "CA1031", Justification = "Nothing awaits this task. The next notification, or the next call that synchronizes, retries.")]
+    private async Task RefreshAsync()
+    {
+        try
+        {
+            await Synchronize().ConfigureAwait(true);
+        }
+        catch (Exception error)
+        {
+            Services.CaughtException(nameof(RefreshAsync), error);
+        }
+    }
+}
+
+/// <summary>A raised event that is not yet confirmed.</summary>
+internal sealed class JournalSubmission<TEvent> : SubmissionEntry<TEvent>
+{
+    /// <summary>The serialized event. It is serialized when it is raised, so the grain may change the object afterwards.</summary>
+    public required ReadOnlyMemory<byte> Bytes { get; init; }
+}
+
+/// <summary>Reports to <c>OnConnectionIssue</c> of a grain that the group did not answer. The request will be retried.</summary>
+[Serializable, GenerateSerializer, Alias("Orleans.Replication.JournalUnavailable")]
+internal sealed class JournalUnavailable : PrimaryOperationFailed
+{
+    /// <inheritdoc/>
+    public override string ToString() => $"The replication group of the journal is unavailable: {Exception?.Message}";
+}

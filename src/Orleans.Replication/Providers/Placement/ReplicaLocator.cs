@@ -1,0 +1,100 @@
+using System.Collections.Concurrent;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Metadata;
+using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Placement;
+using Orleans.Replication.Raft;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.Placement;
+
+/// <summary>Finds the silos with a replica of a grain's group. The class of the grain names the group, or a shard set. Then the group is the shard of the grain.</summary>
+internal interface IReplicaLocator
+{
+    /// <summary>True when this silo has such a replica, and it is in service.</summary>
+    bool IsHere(GrainId grain);
+
+    /// <summary>Returns one of the silos that has such a replica: always the same one for the same grain, until the replicas move. Null if this silo knows none.</summary>
+    /// <exception cref="ReplicationConfigurationException">The grain is in a shard set, and this silo cannot find other silos.</exception>
+    SiloAddress? FindReplica(GrainId grain, IEnumerable<SiloAddress> silos);
+
+    /// <summary>Returns the silo that leads the group. Null if it is unknown, or not one of the silos.</summary>
+    SiloAddress? FindLeader(GrainId grain, IEnumerable<SiloAddress> silos);
+}
+
+/// <inheritdoc/>
+/// <remarks>Knows the replicas from the shard map, or from the replica of this silo.</remarks>
+internal sealed class ReplicaLocator(
+    ILocalReplicas host,
+    ShardReplicas shards,
+    GrainPropertiesResolver properties,
+    IOptions<RaftReplicationOptions> options,
+    ISiloPeers? peers = null) : IReplicaLocator
+{
+    private readonly ConcurrentDictionary<GrainType, string> _groups = [];
+
+    /// <inheritdoc/>
+    public bool IsHere(GrainId grain)
+    {
+        var group = GroupOf(grain);
+        return ShardSets.IsShard(options.Value, group)
+            ? shards.FindServing(group) is { Role: not RaftRole.Learner }
+            : host.Find(group)?.GetStatus() is { Fault: null, Quarantine: null, Role: not (RaftRole.Stopped or RaftRole.Removed) };
+    }
+
+    /// <inheritdoc/>
+    public SiloAddress? FindReplica(GrainId grain, IEnumerable<SiloAddress> silos)
+    {
+        var group = GroupOf(grain);
+        if (Find(group, silos) is { Count: > 0 } found)
+            return found[(int)(grain.GetUniformHashCode() % (uint)found.Count)].Silo;
+        return peers is null && ShardSets.IsShard(options.Value, group) && silos.Any()
+            ? throw new ReplicationConfigurationException($"This silo cannot find the silos with a replica of shard '{group}', so it cannot call {grain}. Call UseRaftClustering() on every silo.")
+            : null;
+    }
+
+    /// <inheritdoc/>
+    public SiloAddress? FindLeader(GrainId grain, IEnumerable<SiloAddress> silos)
+    {
+        var group = GroupOf(grain);
+        var leader = host.Find(group) is { } replica ? replica.GetStatus().Leader : shards.FindPlacement(group)?.Leader;
+        return Find(group, silos).Find(found => found.Peer == leader).Silo;
+    }
+
+    private string GroupOf(GrainId grain) => ShardSets.GroupOf(options.Value, _groups.GetOrAdd(grain.Type, FindGroup), grain);
+
+    private string FindGroup(GrainType grainType) =>
+        properties.TryGetGrainProperties(grainType, out var found) && found.Properties.TryGetValue(ReplicatedPlacement.GroupProperty, out var group) ? group : ReplicationGroups.Default;
+
+    /// <summary>Returns those of the silos that have a replica. Their order depends only on the members of the group.</summary>
+    private List<(string Peer, SiloAddress Silo)> Find(string group, IEnumerable<SiloAddress> silos)
+    {
+        IEnumerable<string> members = shards.FindPlacement(group)?.Silos ?? host.Find(group)?.GetStatus().Members.Select(member => member.Id) ?? [];
+        return peers?.Identify(silos) is { } addresses
+            ? [.. members.SelectMany(member => addresses[member].Select(silo => (member, silo)))]
+            : [];
+    }
+}
+
+/// <summary>Finds the silos that can run a grain class.</summary>
+internal static class GrainClassSilos
+{
+    /// <summary>Returns the active silos that have the class.</summary>
+    public static IEnumerable<SiloAddress> FindSilos(this IClusterManifestProvider manifest, GrainType grainClass, ISiloStatusOracle silos) =>
+        manifest.Current.Silos.Where(silo => silo.Value.Grains.ContainsKey(grainClass) && silos.GetApproximateSiloStatus(silo.Key) == SiloStatus.Active).Select(silo => silo.Key);
+}
+
+/// <summary>For a silo without replicas, which does not know where the replicas are.</summary>
+internal sealed class NoReplicas : IReplicaLocator
+{
+    /// <inheritdoc/>
+    public bool IsHere(GrainId grain) => false;
+
+    /// <inheritdoc/>
+    public SiloAddress? FindReplica(GrainId grain, IEnumerable<SiloAddress> silos) => null;
+
+    /// <inheritdoc/>
+    public SiloAddress? FindLeader(GrainId grain, IEnumerable<SiloAddress> silos) => null;
+}

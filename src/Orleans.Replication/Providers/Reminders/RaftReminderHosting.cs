@@ -1,0 +1,77 @@
+using System.Runtime.CompilerServices;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Providers;
+using Orleans.Replication.Providers.Reminders;
+
+namespace Orleans.Hosting;
+
+public static partial class RaftReplicationExtensions
+{
+    /// <summary>Adds reminders, and stores them in a Raft group. Can be called several times: all calls of <paramref name="configureOptions"/> are applied.</summary>
+    /// <param name="builder">The silo.</param>
+    /// <param name="configureOptions">Configures the options; null for the defaults.</param>
+    public static ISiloBuilder UseRaftReminderService(this ISiloBuilder builder, Action<RaftReminderOptions>? configureOptions = null)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        builder.Services.UseRaftReminderService(configureOptions);
+        return builder;
+    }
+
+    /// <inheritdoc cref="UseRaftReminderService(ISiloBuilder, Action{RaftReminderOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static ISiloBuilder UseRaftReminderService(
+        this ISiloBuilder builder, Action<OptionsBuilder<RaftReminderOptions>>? configureOptions)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        builder.Services.UseRaftReminderService(configureOptions);
+        return builder;
+    }
+}
+
+/// <summary>Adds reminders to the services of a silo.</summary>
+public static class RaftReminderServiceCollectionExtensions
+{
+    /// <inheritdoc cref="RaftReplicationExtensions.UseRaftReminderService(ISiloBuilder, Action{RaftReminderOptions})"/>
+    public static IServiceCollection UseRaftReminderService(
+        this IServiceCollection services, Action<RaftReminderOptions>? configureOptions = null)
+    {
+        ArgumentNullException.ThrowIfNull(services);
+        if (configureOptions is not null)
+            services.Configure(configureOptions);
+        if (services.Any(descriptor => descriptor.ServiceType == typeof(RaftReminderTable)))
+            return services;
+
+        services.AddReminders();
+        services.ConfigureFormatter<RaftReminderOptions>();
+        services.AddTransient<IConfigurationValidator, RaftReminderOptionsValidator>();
+        services.AddTransient<IConfigurationValidator>(provider =>
+            new ProviderGroupValidator("The reminder service", provider.GetRequiredService<IOptions<RaftReminderOptions>>().Value.Group, provider, canShard: true));
+        services.AddSingleton(CreateReminderTable);
+        services.AddSingleton<IReminderTable>(provider => provider.GetRequiredService<RaftReminderTable>());
+        return services;
+    }
+
+    /// <inheritdoc cref="RaftReplicationExtensions.UseRaftReminderService(ISiloBuilder, Action{RaftReminderOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static IServiceCollection UseRaftReminderService(
+        this IServiceCollection services, Action<OptionsBuilder<RaftReminderOptions>>? configureOptions)
+    {
+        services.UseRaftReminderService();
+        configureOptions?.Invoke(services.AddOptions<RaftReminderOptions>());
+        return services;
+    }
+
+    private static RaftReminderTable CreateReminderTable(IServiceProvider services)
+    {
+        var options = services.GetRequiredService<IOptions<RaftReminderOptions>>();
+        return new RaftReminderTable(
+            services.GetRequiredService<IOptions<ClusterOptions>>(),
+            grain => services.GetGroupClient(options.Value.Group, grain),
+            () => services.GetGroupClients(options.Value.Group));
+    }
+}

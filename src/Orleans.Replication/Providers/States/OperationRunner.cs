@@ -1,0 +1,221 @@
+using System.Buffers;
+using System.Collections.Concurrent;
+using System.Reflection;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Tables;
+using Orleans.Serialization;
+using Orleans.Serialization.Buffers;
+using Orleans.Serialization.Codecs;
+
+namespace Orleans.Replication.Providers.States;
+
+/// <summary>Runs operations on states, on the leader. An exception in an operation rejects only this operation.</summary>
+internal sealed class OperationRunner(IServiceProvider services)
+{
+    private readonly Serializer _serializer = services.GetRequiredService<Serializer>();
+    private readonly ConcurrentDictionary<Type, OperationType> _types = new();
+
+    /// <summary>See <see cref="OperationContext.Version"/>.</summary>
+    public int Version { get; } = services.GetService<IOptions<RaftReplicationOptions>>()?.Value.OperationsVersion ?? 1;
+
+    /// <summary>Runs an operation, and writes the state if it has changed.</summary>
+    /// <param name="operation">The operation, serialized by Orleans as an object.</param>
+    /// <param name="context">The context of the operation.</param>
+    /// <param name="key">The key of the state (<see cref="StateKey"/>).</param>
+    /// <param name="states">Reads and writes the states.</param>
+    /// <param name="large">The cache of large states; null to always read the record.</param>
+    /// <returns>The result, serialized by Orleans. If the operation was rejected, the <see cref="Rejection"/>.</returns>
+    public CommandOutcome Run(ReadOnlyMemory<byte> operation, in OperationContext context, ReadOnlySpan<byte> key, IStateTransaction states, LargeStates? large)
+    {
+        var (before, version) = states.TryGet(key, out var record) ? (record.Pieces, record.Version) : default;
+        (ReadOnlyMemory<byte> Result, ReadOnlyMemory<byte> After, object? State) outcome;
+        try
+        {
+            var read = Read(operation, key);
+            outcome = _types.GetOrAdd(read.GetType(), CreateType).Run(read, key, before, large?.Take(key, version), context);
+        }
+        catch (Exception error)
+        {
+            return CommandOutcome.Rejected(Rejection.Encode(error));
+        }
+
+        if (!outcome.After.IsEmpty)
+            states.Put(key, outcome.After.Span);
+        large?.Keep(key, outcome.After.IsEmpty ? version : context.Index, outcome.State, Math.Max(outcome.After.Length, (int)before.Length));
+        return CommandOutcome.Ok(outcome.Result);
+    }
+
+    /// <summary>Returns the type name of a serialized operation. The type does not need to exist on this silo.</summary>
+    public string TypeOf(ReadOnlyMemory<byte> operation)
+    {
+        using var session = _serializer.SessionPool.GetSession();
+        try
+        {
+            var reader = Reader.Create(operation, session);
+            return reader.ReadFieldHeaderForAnalysis().Type;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return "of an unknown type";
+        }
+    }
+
+    /// <summary>True for an operation that is accepted when a disk is nearly full (<see cref="FreesSpaceAttribute"/>). Does not throw.</summary>
+    public bool FreesSpace(ReadOnlyMemory<byte> operation)
+    {
+        try
+        {
+            return Read(operation, key: default).GetType().IsDefined(typeof(FreesSpaceAttribute), inherit: false);
+        }
+        catch (Exception error) when (error is ArgumentException or OperationNotYetAvailableException)
+        {
+            return false;
+        }
+    }
+
+    private object Read(ReadOnlyMemory<byte> operation, ReadOnlySpan<byte> key)
+    {
+        Nesting.Check(operation.Span, "An operation on", key);
+        try
+        {
+            return _serializer.Deserialize<object>(operation) ?? throw new InvalidOperationException("The operation is null.");
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            throw new OperationNotYetAvailableException(TypeOf(operation), error.Message);
+        }
+    }
+
+    private OperationType CreateType(Type operation)
+    {
+        if (operation.GetCustomAttribute<SinceVersionAttribute>() is { } since && since.Version > Version)
+            throw new OperationNotYetAvailableException(operation.ToString(), since.Version, Version);
+        var contracts = operation.GetInterfaces()
+            .Where(contract => contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IReplicatedOperation<,>))
+            .ToArray();
+        return contracts.Length == 1
+            ? (OperationType)ActivatorUtilities.CreateInstance(services, typeof(OperationType<,>).MakeGenericType(contracts[0].GetGenericArguments()))
+            : throw new ArgumentException($"{operation} implements {typeof(IReplicatedOperation<,>).Name} {contracts.Length} times. An operation must implement it exactly once.");
+    }
+}
+
+/// <summary>Runs the operations of one type.</summary>
+internal abstract class OperationType
+{
+    /// <summary>Runs an operation. An exception rejects it.</summary>
+    /// <param name="operation">The operation.</param>
+    /// <param name="key">The key of the state (<see cref="StateKey"/>).</param>
+    /// <param name="before">The record of the state (<see cref="StateFormat"/>); empty when the state does not exist.</param>
+    /// <param name="kept">The state, if it is in the cache.</param>
+    /// <param name="context">The context of the operation.</param>
+    /// <returns>The serialized result, the new record and the new state. The record is empty if the state has not changed, and valid until the next operation on this thread.</returns>
+    public abstract (ReadOnlyMemory<byte> Result, ReadOnlyMemory<byte> After, object? State) Run(object operation, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, object? kept, in OperationContext context);
+}
+
+/// <inheritdoc/>
+internal sealed class OperationType<TState, TResult>(StateSerializer<TState> states, Serializer<TResult> results) : OperationType
+{
+    [ThreadStatic]
+    private static FieldWriter? _scratch;
+
+    /// <inheritdoc/>
+    public override (ReadOnlyMemory<byte> Result, ReadOnlyMemory<byte> After, object? State) Run(object operation, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, object? kept, in OperationContext context)
+    {
+        var state = kept is TState known ? known : Read(key, before);
+        var unchanged = before.IsEmpty ? new(Write(state, key).ToArray()) : before;
+        var (after, result) = ((IReplicatedOperation<TState, TResult>)operation).Apply(state, context);
+
+        using var answer = new FieldWriter();
+        Nesting.Serialize(results, result, answer, "The result of an operation on", key);
+        var record = Write(after, key);
+
+        // The state may have changed even if the object is the same: an operation may change the object that it receives, and return it.
+        var isSame = ReferenceEquals(state, after) && unchanged.Length == record.Length && unchanged.Whole().Span.SequenceEqual(record.Span);
+        return (answer.WrittenMemory.ToArray(), isSame ? default : record, after);
+    }
+
+    private TState Read(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before)
+    {
+        try
+        {
+            return before.IsEmpty ? states.CreateInitial() : states.Deserialize(before);
+        }
+        catch (UnreadableStateException error)
+        {
+            throw new UnreadableStateException(
+                $"The leader's silo cannot read {StateKey.Describe(key)} for the operation. {error.Message} Nothing was written. If an upgrade is in progress, complete it. To change the type of the state, clear the state first.", error);
+        }
+    }
+
+    private ReadOnlyMemory<byte> Write(TState state, ReadOnlySpan<byte> key)
+    {
+        var scratch = _scratch ??= new();
+        scratch.Clear();
+        states.Serialize(state, scratch, key);
+        return scratch.WrittenMemory;
+    }
+}
+
+/// <summary>
+/// Caches large states on the leader, as returned by the last operation. Reading such a state from its record would cost more than the next operation itself.
+/// </summary>
+internal sealed class LargeStates
+{
+    private const string CacheKey = "large";
+    private const int MinStateBytes = 16 << 10;
+    private const long MaxBytes = 64 << 20;
+
+    /// <summary>Counts the size of the records. The objects need several times as much.</summary>
+    private static readonly HeapBudget AllGroups = new(() => HeapBudget.HeapBytes / 32);
+
+    private readonly HeapBudget.Share _share = AllGroups.Join();
+    private readonly Dictionary<byte[], (long Version, object State, int Bytes)> _states = new(ByteKeyComparer.Instance);
+    private long _bytes;
+
+    /// <summary>Returns the cache in <see cref="CommandContext.Cache"/>. Creates it if it does not exist.</summary>
+    public static LargeStates In(IDictionary<string, object> cache)
+    {
+        if (cache.TryGetValue(CacheKey, out var found))
+            return (LargeStates)found;
+        var created = new LargeStates();
+        cache.Add(CacheKey, created);
+        return created;
+    }
+
+    /// <summary>Removes a state from the cache and returns it. The state must not stay in the cache, because an operation that throws may have changed the object.</summary>
+    /// <returns>Null if this version of the state is not in the cache.</returns>
+    public object? Take(ReadOnlySpan<byte> key, long version)
+    {
+        if (!_states.GetAlternateLookup<ReadOnlySpan<byte>>().Remove(key, out _, out var found))
+            return null;
+        _bytes -= found.Bytes;
+        return found.Version == version ? found.State : null;
+    }
+
+    /// <summary>Adds a state to the cache, if it is large. Removes all other states when the cache is full.</summary>
+    public void Keep(ReadOnlySpan<byte> key, long version, object? state, int bytes)
+    {
+        if (state is null || bytes < MinStateBytes)
+            return;
+        var limit = Math.Min(MaxBytes, _share.Limit);
+        if (_bytes + bytes > limit)
+        {
+            _states.Clear();
+            _bytes = 0;
+        }
+
+        if (bytes <= limit)
+        {
+            _states[key.ToArray()] = (version, state, bytes);
+            _bytes += bytes;
+        }
+
+        _share.Set(_bytes);
+    }
+}

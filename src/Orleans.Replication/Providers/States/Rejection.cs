@@ -1,0 +1,79 @@
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Tables;
+using Orleans.Serialization;
+
+namespace Orleans.Replication.Providers.States;
+
+/// <summary>The reason why the leader rejected an operation, for the caller: <c>format | kind | type name | message</c>.</summary>
+internal static class Rejection
+{
+    /// <summary>Maximum length of the message. Longer messages are truncated, because every replica stores the message until the caller has received it.</summary>
+    public const int MaxMessageChars = 1_024;
+
+    private const int MaxTypeChars = 512;
+
+    /// <summary>The operation threw an exception, or is invalid. The type name is the type of the exception.</summary>
+    private const byte Thrown = 1;
+
+    /// <summary>
+    /// The leader does not know the operation. The type name is the type of the operation. For an operation with a
+    /// <see cref="SinceVersionAttribute"/>, its version and the leader's follow. A reader may ignore them.
+    /// </summary>
+    private const byte Unknown = 2;
+
+    /// <summary>The leader cannot read the state as the type that the operation needs.</summary>
+    private const byte Unreadable = 3;
+
+    public static byte[] Encode(Exception error) => error switch
+    {
+        OperationNotYetAvailableException { RequiredVersion: > 0 } early =>
+            Begin(Unknown, early.Operation, early.Reason).Int64(early.RequiredVersion).Int64(early.VersionInForce).ToArray(),
+        OperationNotYetAvailableException early => Encode(Unknown, early.Operation, early.Reason),
+        UnreadableStateException => Encode(Unreadable, string.Empty, error.Message),
+        _ => Encode(Thrown, error.GetType().FullName ?? error.GetType().Name, MessageOf(error)),
+    };
+
+    /// <summary>Creates the exception for the caller: an <see cref="OperationRejectedException"/> when the operation itself was rejected.</summary>
+    public static ReplicationException Decode(ReadOnlyMemory<byte> rejection)
+    {
+        try
+        {
+            var reader = FieldReader.Record(rejection);
+            var (kind, type, message) = (reader.Byte(), reader.Text(), reader.Text());
+            return kind switch
+            {
+                Thrown => new OperationRejectedException(message, type),
+                Unknown when !reader.IsEnd => new OperationNotYetAvailableException(type, (int)reader.Int64(), (int)reader.Int64()),
+                Unknown => new OperationNotYetAvailableException(type, message),
+                Unreadable => new ReplicationConfigurationException(message),
+                _ => Malformed(),
+            };
+        }
+        catch (UnreadableStateException)
+        {
+            return Malformed();
+        }
+    }
+
+    private static OperationRejectedException Malformed() => new("The operation was rejected, in a format that this silo cannot read. Nothing was written.");
+
+    private static string MessageOf(Exception error)
+    {
+        // Message may be implemented by the application, and may throw.
+        try
+        {
+            return error is CodecNotFoundException missing ? MissingSerializer.Explain(missing) : error.Message ?? string.Empty;
+        }
+        catch (Exception)
+        {
+            return string.Empty;
+        }
+    }
+
+    private static byte[] Encode(byte kind, string errorType, string message) => Begin(kind, errorType, message).ToArray();
+
+    private static FieldWriter Begin(byte kind, string errorType, string message) =>
+        FieldWriter.Record().Byte(kind).Text(errorType[..Math.Min(errorType.Length, MaxTypeChars)])
+            .Text(message[..Math.Min(message.Length, MaxMessageChars)]);
+}

@@ -1,0 +1,73 @@
+using System.Globalization;
+using System.Reflection;
+using Orleans.Replication.Groups;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.States;
+
+/// <summary>
+/// Creates the arguments for constructor parameters with a <see cref="ReplicatedStateAttribute"/>. Orleans requests a factory once for each grain class, and calls
+/// the factory for each activation.
+/// </summary>
+internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper<ReplicatedStateAttribute>
+{
+    private static readonly MethodInfo CreateMethod =
+        typeof(ReplicatedStateAttributeMapper).GetMethod(nameof(Create), BindingFlags.Static | BindingFlags.NonPublic)!;
+
+    /// <inheritdoc/>
+    /// <exception cref="ReplicationConfigurationException">The parameter has another type, or the name is empty or used twice.</exception>
+    public Factory<IGrainContext, object> GetFactory(ParameterInfo parameter, ReplicatedStateAttribute metadata)
+    {
+        Check(parameter, metadata);
+        var create = CreateMethod.MakeGenericMethod(parameter.ParameterType.GetGenericArguments())
+            .CreateDelegate<Func<IGrainContext, ReplicatedStateAttribute, bool, object>>();
+        var isReplicatedGrain = parameter.Member.DeclaringType!.IsDefined(typeof(ReplicatedAttribute), inherit: true);
+        return context => create(context, metadata, isReplicatedGrain);
+    }
+
+    private static ReplicatedState<TState> Create<TState>(IGrainContext context, ReplicatedStateAttribute metadata, bool isReplicatedGrain)
+    {
+        var group = context.ActivationServices.GetGroupClient(metadata.Group, context.GrainId);
+        var reference = new StateReference<TState>(context.GrainId, metadata.StateName, metadata.Group);
+        var state = new ReplicatedState<TState>(
+            group, reference, context.GrainId, context.ActivationServices, metadata.Consistency, MaxStalenessOf(metadata), isReplicatedGrain);
+
+        // This stage is before GrainLifecycleStage.Activate, which calls OnActivateAsync.
+        context.ObservableLifecycle.Subscribe(nameof(ReplicatedStateAttribute), GrainLifecycleStage.SetupState, state.LoadAsync);
+        return state;
+    }
+
+    private static TimeSpan? MaxStalenessOf(ReplicatedStateAttribute metadata) =>
+        TimeSpan.TryParse(metadata.MaxStaleness, CultureInfo.InvariantCulture, out var limit) ? limit : null;
+
+    private static void Check(ParameterInfo parameter, ReplicatedStateAttribute metadata)
+    {
+        var where = $"Parameter '{parameter.Name}' of {parameter.Member.DeclaringType} has [ReplicatedState(\"{metadata.StateName}\")]";
+        if (string.IsNullOrEmpty(metadata.StateName) || string.IsNullOrEmpty(metadata.Group))
+            throw new ReplicationConfigurationException($"{where} with an empty name. Specify a name for the state and for the group.");
+
+        if (!parameter.ParameterType.IsGenericType || parameter.ParameterType.GetGenericTypeDefinition() != typeof(IReplicatedState<>))
+            throw new ReplicationConfigurationException($"{where}, but its type is {parameter.ParameterType}. Change the type to IReplicatedState<TState>.");
+
+        if (!Enum.IsDefined(metadata.Consistency))
+            throw new ReplicationConfigurationException($"{where} with an unknown {nameof(metadata.Consistency)}: {metadata.Consistency}.");
+        if (metadata.MaxStaleness is not null && metadata.Consistency != ReadConsistency.Stale)
+        {
+            throw new ReplicationConfigurationException(
+                $"{where} with {nameof(metadata.MaxStaleness)}, but its {nameof(metadata.Consistency)} is {metadata.Consistency}. Set {nameof(metadata.Consistency)} = {nameof(ReadConsistency)}.{nameof(ReadConsistency.Stale)} too.");
+        }
+
+        if (metadata.MaxStaleness is not null && !(MaxStalenessOf(metadata) >= TimeSpan.Zero))
+        {
+            throw new ReplicationConfigurationException(
+                $"{where} with {nameof(metadata.MaxStaleness)} '{metadata.MaxStaleness}', which is not a valid duration. Write hours, minutes and seconds, for example \"00:00:05\".");
+        }
+
+        // Two parameters could use different types for the same record. Then a write of one would make the record unreadable for the other.
+        var namesakes = ((MethodBase)parameter.Member).GetParameters()
+            .Select(other => other.GetCustomAttribute<ReplicatedStateAttribute>())
+            .Count(other => other?.StateName == metadata.StateName && other.Group == metadata.Group);
+        if (namesakes > 1)
+            throw new ReplicationConfigurationException($"{where}, and another parameter of the same constructor uses the same state. Give each state a different name.");
+    }
+}

@@ -1,0 +1,193 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+using Orleans.Runtime;
+using Orleans.Serialization;
+
+namespace Orleans.Replication.Providers.States;
+
+/// <inheritdoc cref="IReplicationGroup"/>
+/// <remarks>
+/// Created with the services of the process. Finds its group at the first use, because replication starts later. The name may be that of a shard set: then the grain decides the group.
+/// </remarks>
+internal sealed class ReplicationGroup(string name, IServiceProvider services) : IReplicationGroup
+{
+    private readonly IGrainContextAccessor? _caller = services.GetService<IGrainContextAccessor>();
+
+    /// <inheritdoc/>
+    public string Name => name;
+
+    /// <inheritdoc/>
+    public int OperationsVersion => services.GetService<AccessClient>()?.OperationsVersion ?? Options.OperationsVersion;
+
+    private RaftReplicationOptions Options => services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
+
+    /// <summary>The calling grain; null for a client. A call from a client also has a grain context, but no grain.</summary>
+    private GrainId? Caller => _caller?.GrainContext?.GrainId is { } grain && !grain.IsClient() ? grain : null;
+
+    /// <inheritdoc/>
+    public async ValueTask<TransactionResult> TransactAsync(GroupTransaction transaction, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(transaction);
+        if (transaction.Parts is 0 or > GroupTransaction.MaxParts)
+        {
+            throw new ArgumentException(
+                $"A transaction must have 1 to {GroupTransaction.MaxParts} conditions and steps, but this one has {transaction.Parts}. Nothing was proposed.", nameof(transaction));
+        }
+
+        var encoder = new TransactionEncoder(name, services);
+        transaction.Accept(encoder);
+        var group = FindGroup(encoder.Grains);
+        var command = encoder.Encode(OriginFormat.Encode(new(group.PeerId, Caller)));
+        var result = await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
+        return encoder.Decode(TransactionAnswer.Parse(result.Payload));
+    }
+
+    /// <inheritdoc/>
+    public IReplicatedState<TState> GetState<TState>(StateReference<TState> state)
+    {
+        Check(state, name);
+        return new ReplicatedState<TState>(FindGroup(state.Grain), state, Caller, services);
+    }
+
+    /// <inheritdoc/>
+    public IAsyncEnumerable<GroupChange> WatchAsync(long? fromVersion, CancellationToken cancellationToken)
+    {
+        if (fromVersion < 0)
+            throw new ArgumentOutOfRangeException(nameof(fromVersion), fromVersion, "A version cannot be negative.");
+        if (Options.Shards.TryGetValue(name, out var set))
+        {
+            throw new NotSupportedException(
+                $"'{name}' is a shard set, and each of its shards has its own versions. Watch each shard: get an IReplicationGroup with the key '{ShardSets.GroupOf(name, 0)}', "
+                + $"and so on to '{ShardSets.GroupOf(name, set.Count - 1)}'.");
+        }
+
+        // The references to the states of a shard have the name of the set.
+        var changes = services.GetRequiredKeyedService<IGroupClient>(name).WatchStates(state: null, fromVersion);
+        return ChangeReader.ToGroupChangesAsync(changes, ShardSets.SetOf(Options, name) ?? name, cancellationToken);
+    }
+
+    /// <inheritdoc/>
+    public StateChange<TState> Read<TState>(GroupChange change) => ChangeReader.Read<TState>(change, services);
+
+    /// <summary>Returns the group with the states of a grain.</summary>
+    /// <exception cref="ArgumentException">This is one shard of a set.</exception>
+    private IGroupClient FindGroup(GrainId grain) => ShardSets.SetOf(Options, name) is { } set
+        ? throw new ArgumentException($"'{name}' is a shard of '{set}', and can only be watched. Use the IReplicationGroup with the key '{set}'. It finds the shard of each grain. Nothing was proposed.")
+        : services.GetGroupClient(name, grain);
+
+    /// <summary>Returns the group with the states of all grains of a transaction.</summary>
+    /// <exception cref="ArgumentException">The grains are in several shards.</exception>
+    private IGroupClient FindGroup(IReadOnlyList<GrainId> grains)
+    {
+        var group = FindGroup(grains[0]);
+        if (Options.Shards.ContainsKey(name) && grains.FirstOrDefault(grain => ShardSets.GroupOf(Options, name, grain) != group.Name) is { IsDefault: false } other)
+        {
+            throw new ArgumentException(
+                $"{grains[0]} is in shard '{group.Name}', and {other} in '{ShardSets.GroupOf(Options, name, other)}'. A transaction is atomic within one shard only. Give the keys of these grains the same part in "
+                + "braces, for example '{customer-7}/cart' and '{customer-7}/orders', or use a separate transaction for each grain. Nothing was proposed.");
+        }
+
+        return group;
+    }
+
+    /// <summary>Checks that a reference is complete, and refers to a state of a group.</summary>
+    /// <exception cref="ArgumentException">The reference has no grain or no state name, or refers to another group.</exception>
+    public static void Check<TState>(in StateReference<TState> state, string group)
+    {
+        if (state.Grain.IsDefault || string.IsNullOrEmpty(state.StateName))
+            throw new ArgumentException("A state reference has no grain or no state name. Use IReplicatedState.Reference, or set both.", nameof(state));
+        if (state.Group != group)
+        {
+            throw new ArgumentException(
+                $"State {state} is in group '{state.Group}', but this is group '{group}'. A transaction is atomic within one group only. Store the states in the same group, "
+                + "or use a separate transaction for each group. Nothing was proposed.",
+                nameof(state));
+        }
+    }
+}
+
+/// <summary>Encodes a transaction as a <see cref="TransactionBody"/>, and decodes its answer.</summary>
+internal sealed class TransactionEncoder(string group, IServiceProvider services) : ITransactionVisitor
+{
+    private readonly Serializer _serializer = services.GetRequiredService<Serializer>();
+    private readonly List<TransactionBody.Condition> _conditions = [];
+    private readonly List<TransactionBody.Step> _steps = [];
+    private readonly List<(GrainId Grain, string StateName, long? Version)> _required = [];
+    private readonly List<(GrainId Grain, string StateName)> _changed = [];
+    private readonly List<(int Step, Func<ReadOnlyMemory<byte>, object?> Read)> _results = [];
+
+    /// <summary>The grains whose states the transaction uses.</summary>
+    public IReadOnlyList<GrainId> Grains => [.. _required.Select(state => state.Grain), .. _changed.Select(state => state.Grain)];
+
+    /// <inheritdoc/>
+    public void Require<TState>(in StateReference<TState> state, long? version)
+    {
+        _conditions.Add(new(KeyOf(state), version));
+        _required.Add((state.Grain, state.StateName, version));
+    }
+
+    /// <inheritdoc/>
+    public void Write<TState>(in StateReference<TState> state, TState value)
+    {
+        var record = new FieldWriter();
+        services.GetRequiredService<StateSerializer<TState>>().Serialize(value, record, KeyOf(state));
+        AddStep(StateCommandKind.Write, state, record.WrittenMemory);
+    }
+
+    /// <inheritdoc/>
+    public void Clear<TState>(in StateReference<TState> state) => AddStep(StateCommandKind.Clear, state, default);
+
+    /// <inheritdoc/>
+    public void Apply<TState, TResult>(in StateReference<TState> state, IReplicatedOperation<TState, TResult> operation)
+    {
+        var body = new FieldWriter();
+        Nesting.Serialize(_serializer.GetSerializer<object>(), operation, body, "An operation on", KeyOf(state));
+        _results.Add((_steps.Count, result => _serializer.Deserialize<TResult>(result)));
+        AddStep(StateCommandKind.Apply, state, body.WrittenMemory);
+    }
+
+    /// <summary>Encodes the whole command.</summary>
+    public Command Encode(ReadOnlySpan<byte> origin)
+    {
+        var payload = StateCommand.Begin(StateCommandKind.Transact, origin);
+        new TransactionBody(_conditions, _steps).Write(payload);
+        return new Command(StatesTable.TableName, default, payload.WrittenMemory);
+    }
+
+    /// <summary>Creates the result for the caller.</summary>
+    /// <exception cref="TransactionRejectedException">An operation was rejected.</exception>
+    public TransactionResult Decode(TransactionAnswer answer)
+    {
+        if (answer.Rejected is { } rejected)
+        {
+            var (grain, name) = _changed[rejected.Step];
+            var reason = Rejection.Decode(rejected.Rejection);
+            throw reason is OperationRejectedException operation ? new TransactionRejectedException(grain, name, operation.Message, operation.ErrorType) : reason;
+        }
+
+        return answer.Conflicts.Count > 0
+            ? TransactionResult.Refused([.. answer.Conflicts.Select(conflict => ToConflict(_required[conflict.Condition], conflict.Version))])
+            : TransactionResult.Of(answer.Version, [.. _results.Select(result => result.Read(answer.Results[result.Step]))]);
+    }
+
+    private static TransactionConflict ToConflict((GrainId Grain, string StateName, long? Version) required, long found) =>
+        new(required.Grain, required.StateName, required.Version, found);
+
+    private void AddStep<TState>(StateCommandKind kind, in StateReference<TState> state, ReadOnlyMemory<byte> body)
+    {
+        _steps.Add(new(kind, KeyOf(state), body));
+        _changed.Add((state.Grain, state.StateName));
+    }
+
+    private byte[] KeyOf<TState>(in StateReference<TState> state)
+    {
+        ReplicationGroup.Check(state, group);
+        return StateKey.Encode(state.Grain, state.StateName);
+    }
+}

@@ -1,0 +1,146 @@
+using System.Buffers;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Tables;
+
+namespace Orleans.Replication.Providers.States;
+
+/// <summary>
+/// The replicated states of grains, one record for each state. Only the leader runs an operation, and the log contains the new state. So silos with different builds store the same bytes, and
+/// application code cannot stop a replica. If the leader is lost before the commit, the next leader may run the operation again.
+/// </summary>
+internal sealed class StatesTable(OperationRunner operations) : ProviderTable<StateCommand>(TableName), IStatesTable
+{
+    /// <summary>The table's name.</summary>
+    public const string TableName = IStatesTable.TableName;
+
+    private const int MaxStepsDescribed = 5;
+
+    /// <summary>The distance between the seeds of two steps of a transaction: odd, so that no two steps get the same.</summary>
+    private const ulong SeedDistance = 0x9E3779B97F4A7C15;
+
+    private static readonly byte[] Existed = [1];
+    private static readonly byte[] Missing = [0];
+
+    /// <inheritdoc/>
+    public StateHistory History { get; init; } = new();
+
+    /// <summary>Gives every group this table.</summary>
+    public static void Register(IServiceCollection services) =>
+        GroupTables.Register(services, (provider, _) => new StatesTable(provider.GetRequiredService<OperationRunner>()));
+
+    /// <inheritdoc/>
+    public override string Describe(in Command command)
+    {
+        try
+        {
+            var parsed = StateCommand.Parse(command.Payload);
+            return parsed.Kind == StateCommandKind.Transact
+                ? $"transaction of {string.Join(", ", TransactionBody.Parse(parsed.Body).Steps.Take(MaxStepsDescribed).Select(Describe))}"
+                : Describe(new(parsed.Kind, command.Key, parsed.Body));
+        }
+        catch (UnreadableStateException)
+        {
+            return "malformed command";
+        }
+    }
+
+    /// <inheritdoc/>
+    public override void Changed(in RecordChange change) => History.Add(change);
+
+    /// <inheritdoc/>
+    public override void Reset() => History.Reset();
+
+    /// <inheritdoc/>
+    public override void Applied(long lastCommand) => History.Publish(lastCommand);
+
+    /// <inheritdoc/>
+    protected override StateCommand Decode(ref FieldReader payload) => StateCommand.Decode(ref payload);
+
+    /// <inheritdoc/>
+    protected override bool Validate(in StateCommand command, FieldReader key) =>
+        command.Kind == StateCommandKind.Transact || (Enum.IsDefined(command.Kind) && StateKey.IsKey(key) && (command.Kind != StateCommandKind.Clear || command.Body.IsEmpty));
+
+    /// <inheritdoc/>
+    /// <exception cref="ArgumentException">A state or an operation in the command is invalid.</exception>
+    protected override CommandOutcome Apply(in StateCommand command, in CommandContext context, IStateTransaction state)
+    {
+        var outcome = command.Kind == StateCommandKind.Transact
+            ? Transact(TransactionBody.Parse(command.Body), context, state)
+            : Run(new(command.Kind, default, command.Body), context.Key, context, state, LargeStates.In(context.Cache));
+        return outcome with { Note = command.Origin.ToArray() };
+    }
+
+    /// <inheritdoc/>
+    protected override bool RunsOnFullDisk(in StateCommand command) => command.Kind == StateCommandKind.Transact
+        ? TransactionBody.Parse(command.Body).Steps.All(step => FreesSpace(step.Kind, step.Body))
+        : FreesSpace(command.Kind, command.Body);
+
+    private bool FreesSpace(StateCommandKind kind, ReadOnlyMemory<byte> body) =>
+        kind == StateCommandKind.Clear || (kind == StateCommandKind.Apply && operations.FreesSpace(body));
+
+    private string Describe(TransactionBody.Step step) =>
+        $"{(step.Kind == StateCommandKind.Apply ? $"operation {operations.TypeOf(step.Body)}" : step.Kind)} on {StateKey.Describe(step.Key.Span)}";
+
+    private CommandOutcome Run(
+        in TransactionBody.Step step, ReadOnlySpan<byte> key, in CommandContext context, IStateTransaction states, LargeStates? large, int number = 0)
+    {
+        switch (step.Kind)
+        {
+            case StateCommandKind.Apply:
+                var place = new OperationContext
+                {
+                    Index = context.Index,
+                    Timestamp = context.Timestamp,
+                    GrainId = StateKey.GrainOf(key),
+                    Seed = unchecked(context.Seed + ((ulong)number * SeedDistance)),
+                    Version = operations.Version,
+                };
+                return operations.Run(step.Body, place, key, states, large);
+            case StateCommandKind.Write:
+                Nesting.Check(StateFormat.Body(new ReadOnlySequence<byte>(step.Body)).FirstSpan, "The value of", key);
+                states.Put(key, step.Body.Span);
+                return CommandOutcome.Ok();
+            default:
+                var exists = states.TryGet(key, out _);
+                states.Delete(key);
+                return CommandOutcome.Ok(exists ? Existed : Missing);
+        }
+    }
+
+    /// <summary>Runs a transaction. If a step is rejected, the group discards the changes of the earlier steps.</summary>
+    private CommandOutcome Transact(TransactionBody transaction, in CommandContext context, IStateTransaction states)
+    {
+        if (transaction.Conditions.Count + transaction.Steps.Count is 0 or > GroupTransaction.MaxParts)
+            throw new ArgumentException($"A transaction must have 1 to {GroupTransaction.MaxParts} conditions and steps.");
+
+        var conflicts = new List<(int Condition, long Version)>();
+        for (var i = 0; i < transaction.Conditions.Count; i++)
+        {
+            var (key, expected) = transaction.Conditions[i];
+            var version = states.TryGet(key.Span, out var record) ? record.Version : 0;
+            if (expected is null ? version == 0 : version != expected)
+                conflicts.Add((i, version));
+        }
+
+        if (conflicts.Count > 0)
+            return TransactionAnswer.Conflicting(conflicts);
+
+        var results = new ReadOnlyMemory<byte>[transaction.Steps.Count];
+        for (var i = 0; i < results.Length; i++)
+        {
+            var step = transaction.Steps[i];
+            if (!StateKey.IsKey(FieldReader.Key(step.Key.Span)))
+                throw new UnreadableStateException("The key in a step of a transaction is not the key of a state.");
+            var outcome = Run(step, step.Key.Span, context, states, large: null, number: i);
+            if (!outcome.Accepted)
+                return TransactionAnswer.Refused(i, outcome.Payload);
+            results[i] = step.Kind == StateCommandKind.Apply ? outcome.Payload : default;
+        }
+
+        return TransactionAnswer.Committed(context.Index, results);
+    }
+}

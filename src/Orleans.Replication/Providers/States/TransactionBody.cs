@@ -1,0 +1,123 @@
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Tables;
+
+namespace Orleans.Replication.Providers.States;
+
+/// <summary>The body of a <see cref="StateCommandKind.Transact"/> command: <c>number of conditions | conditions | number of steps | steps</c>.</summary>
+/// <param name="Conditions">The conditions, which are checked before the steps.</param>
+/// <param name="Steps">The steps, in the order in which they run.</param>
+internal sealed record TransactionBody(IReadOnlyList<TransactionBody.Condition> Conditions, IReadOnlyList<TransactionBody.Step> Steps)
+{
+    private const long Exists = -1;
+
+    /// <summary>A condition for one state: <c>key | version</c>.</summary>
+    /// <param name="Key">The key of the state.</param>
+    /// <param name="Version">The required version, or 0 if the state must not exist; null if the state must exist, with any version.</param>
+    public readonly record struct Condition(ReadOnlyMemory<byte> Key, long? Version);
+
+    /// <summary>A change of one state: <c>kind | key | body</c>. The kind and the body are the same as in a command that changes only this state.</summary>
+    public readonly record struct Step(StateCommandKind Kind, ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Body);
+
+    /// <summary>Appends the body to a command.</summary>
+    public void Write(FieldWriter writer)
+    {
+        writer.Count(Conditions.Count);
+        foreach (var (key, version) in Conditions)
+            writer.Bytes(key.Span).Int64(version ?? Exists);
+        writer.Count(Steps.Count);
+        foreach (var (kind, key, body) in Steps)
+            writer.Byte((byte)kind).Bytes(key.Span).Bytes(body.Span);
+    }
+
+    /// <summary>Decodes a body. The result shares the memory of <paramref name="body"/>.</summary>
+    /// <exception cref="UnreadableStateException">The body is malformed, or was written by a newer version.</exception>
+    public static TransactionBody Parse(ReadOnlyMemory<byte> body)
+    {
+        var reader = FieldReader.Body(body);
+        var conditions = new Condition[reader.Count()];
+        for (var i = 0; i < conditions.Length; i++)
+        {
+            var (key, version) = (reader.Bytes(), reader.Int64());
+            conditions[i] = version >= Exists ? new(key, version == Exists ? null : version) : throw new UnreadableStateException("A condition of a transaction is malformed.");
+        }
+
+        var steps = new Step[reader.Count()];
+        for (var i = 0; i < steps.Length; i++)
+        {
+            steps[i] = new((StateCommandKind)reader.Byte(), reader.Bytes(), reader.Bytes());
+            if (steps[i].Kind is not (StateCommandKind.Apply or StateCommandKind.Write or StateCommandKind.Clear))
+                throw new UnreadableStateException($"A transaction has a step of kind {(byte)steps[i].Kind}, which this silo does not know. Update this silo.");
+        }
+
+        return reader.IsEnd ? new(conditions, steps) : throw new UnreadableStateException("A transaction is malformed: bytes follow its last step.");
+    }
+}
+
+/// <summary>The answer to a transaction: <c>format | kind | fields</c>.</summary>
+internal sealed record TransactionAnswer
+{
+    private const byte CommittedKind = 1;
+    private const byte ConflictsKind = 2;
+    private const byte RejectedKind = 3;
+
+    /// <summary>The new version of the changed states; 0 if the transaction was not committed.</summary>
+    public long Version { get; private init; }
+
+    /// <summary>The result of each step; empty if the step is not an operation.</summary>
+    public IReadOnlyList<ReadOnlyMemory<byte>> Results { get; private init; } = [];
+
+    /// <summary>The conditions that were not met: the index of each condition, and the actual version of the state.</summary>
+    public IReadOnlyList<(int Condition, long Version)> Conflicts { get; private init; } = [];
+
+    /// <summary>The index of the step whose operation was rejected, and its <see cref="Providers.States.Rejection"/>.</summary>
+    public (int Step, ReadOnlyMemory<byte> Rejection)? Rejected { get; private init; }
+
+    /// <summary>Encodes the answer to a committed transaction.</summary>
+    public static CommandOutcome Committed(long version, IReadOnlyList<ReadOnlyMemory<byte>> results)
+    {
+        var answer = FieldWriter.Record().Byte(CommittedKind).Int64(version).Count(results.Count);
+        foreach (var result in results)
+            answer.Bytes(result.Span);
+        return CommandOutcome.Ok(answer.ToArray());
+    }
+
+    /// <summary>Encodes the answer when conditions are not met. Nothing was written.</summary>
+    public static CommandOutcome Conflicting(IReadOnlyList<(int Condition, long Version)> conflicts)
+    {
+        var answer = FieldWriter.Record().Byte(ConflictsKind).Count(conflicts.Count);
+        foreach (var (condition, version) in conflicts)
+            answer.Int64(condition).Int64(version);
+        return CommandOutcome.Rejected(answer.ToArray());
+    }
+
+    /// <summary>Encodes the answer when an operation was rejected. Nothing was written.</summary>
+    public static CommandOutcome Refused(int step, ReadOnlyMemory<byte> rejection) =>
+        CommandOutcome.Rejected(FieldWriter.Record().Byte(RejectedKind).Int64(step).Bytes(rejection.Span).ToArray());
+
+    /// <summary>Decodes an answer.</summary>
+    /// <exception cref="UnreadableStateException">The answer was written by another version.</exception>
+    public static TransactionAnswer Parse(ReadOnlyMemory<byte> answer)
+    {
+        var reader = FieldReader.Record(answer);
+        switch (reader.Byte())
+        {
+            case CommittedKind:
+                var version = reader.Int64();
+                var results = new ReadOnlyMemory<byte>[reader.Count()];
+                for (var i = 0; i < results.Length; i++)
+                    results[i] = reader.Bytes();
+                return new() { Version = version, Results = results };
+            case ConflictsKind:
+                var conflicts = new (int, long)[reader.Count()];
+                for (var i = 0; i < conflicts.Length; i++)
+                    conflicts[i] = ((int)reader.Int64(), reader.Int64());
+                return new() { Conflicts = conflicts };
+            case RejectedKind:
+                return new() { Rejected = ((int)reader.Int64(), reader.Bytes()) };
+            default:
+                throw new UnreadableStateException("The answer to a transaction has a format that this silo does not know.");
+        }
+    }
+}

@@ -1,0 +1,234 @@
+using System.Runtime.InteropServices;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Providers;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
+using Orleans.Replication.Raft;
+using Orleans.Runtime;
+using Orleans.Serialization.Buffers.Adaptors;
+using Orleans.Serialization.Serializers;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Providers.Storage;
+
+/// <summary>
+/// Stores grain states in a Raft group. Reads are linearizable: the leader confirms a read index, then a replica answers. A write is one command, which expects the version of the record that the
+/// activation knows. This version is the etag.
+/// </summary>
+/// <param name="name">The provider's name, which is part of every key.</param>
+/// <param name="options">The provider's options.</param>
+/// <param name="group">Returns the group with the data of a grain. Not called before the first operation, because replication starts after the services are created.</param>
+/// <param name="activators">Creates the initial values of states without a record.</param>
+/// <param name="logger">Logs conflicts. Orleans logs all other failures.</param>
+/// <param name="shutdown">Limits the duration of operations while the silo stops. Used only for the states of Orleans itself; null for the states of the application.</param>
+internal sealed partial class RaftGrainStorage(
+    string name,
+    RaftGrainStorageOptions options,
+    Func<GrainId, IGroupClient> group,
+    IActivatorProvider activators,
+    ILogger logger,
+    ShutdownLimit? shutdown = null) : IGrainStorage
+{
+    /// <summary>Creates the provider with a name.</summary>
+    public static RaftGrainStorage Create(IServiceProvider services, string name)
+    {
+        var options = services.GetRequiredService<IOptionsMonitor<RaftGrainStorageOptions>>().Get(name);
+        return new RaftGrainStorage(
+            name,
+            options,
+            grain => services.GetGroupClient(options.Group, grain),
+            services.GetRequiredService<IActivatorProvider>(),
+            services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RaftGrainStorage),
+            name == ProviderConstants.DEFAULT_PUBSUB_PROVIDER_NAME ? services.GetRequiredService<ShutdownLimit>() : null);
+    }
+
+    /// <inheritdoc/>
+    public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
+        ReadStateAsync(stateName, grainId, grainState, CancellationToken.None);
+
+    /// <inheritdoc/>
+    public Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
+        WriteStateAsync(stateName, grainId, grainState, CancellationToken.None);
+
+    /// <inheritdoc/>
+    public Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
+        ClearStateAsync(stateName, grainId, grainState, CancellationToken.None);
+
+    /// <inheritdoc/>
+    /// <exception cref="UnreadableRecordException">The record exists, but cannot be deserialized. To clear it, pass the exception's etag to <see cref="ClearStateAsync{T}(string, GrainId, IGrainState{T})"/>.</exception>
+    /// <exception cref="RaftGrainStorageException">The group did not answer.</exception>
+    public async Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var record = await FindAsync(grainId, stateName, cancellationToken).ConfigureAwait(false);
+            if (record is { } found && GrainRecord.Decode(found.Value) is { Kind: GrainRecordKind.State, State: var bytes })
+            {
+                grainState.State = await DeserializeAsync<T>(stateName, grainId, bytes, found.Version, cancellationToken).ConfigureAwait(false);
+                grainState.RecordExists = true;
+            }
+            else
+            {
+                grainState.State = CreateState<T>();
+                grainState.RecordExists = false;
+            }
+            grainState.ETag = ETagOf(record?.Version ?? 0);
+        }
+        catch (Exception e) when (e is not (UnreadableRecordException or OperationCanceledException))
+        {
+            throw Failed("read", stateName, grainId, e);
+        }
+    }
+
+    /// <inheritdoc/>
+    public async Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var record = await GrainStateSerializer.WriteAsync(options.GrainStorageSerializer, grainState.State, cancellationToken).ConfigureAwait(false);
+            var version = await ChangeAsync("write", stateName, grainId, record, grainState.ETag, cancellationToken).ConfigureAwait(false);
+            grainState.ETag = ETagOf(version);
+            grainState.RecordExists = true;
+        }
+        catch (Exception e) when (e is not (InconsistentStateException or OperationCanceledException))
+        {
+            throw Failed("write", stateName, grainId, e);
+        }
+    }
+
+    /// <inheritdoc/>
+    public async Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var fresh = CreateState<T>();
+            var record = options.DeleteStateOnClear ? GrainRecord.Deletion : GrainRecord.Tombstone;
+            var version = await ChangeAsync("clear", stateName, grainId, record, grainState.ETag, cancellationToken).ConfigureAwait(false);
+            grainState.ETag = ETagOf(version);
+            grainState.RecordExists = false;
+            grainState.State = fresh;
+        }
+        catch (Exception e) when (e is not (InconsistentStateException or OperationCanceledException))
+        {
+            throw Failed("clear", stateName, grainId, e);
+        }
+    }
+
+    private async ValueTask<T?> DeserializeAsync<T>(string stateName, GrainId grainId, ReadOnlyMemory<byte> state, long version, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await GrainStateSerializer.ReadAsync<T>(options.GrainStorageSerializer, state, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
+        {
+            throw new UnreadableRecordException($"state '{stateName}' of grain {grainId} in storage '{name}'", ETagOf(version), error);
+        }
+    }
+
+    private ValueTask<StateRecord?> FindAsync(GrainId grainId, string stateName, CancellationToken cancellationToken)
+    {
+        var key = GrainStorageTable.Key(name, grainId, stateName);
+        return shutdown is null
+            ? group(grainId).FindAsync(GrainStorageTable.TableName, key, cancellationToken)
+            : shutdown.LimitAsync(group(grainId), key, static (access, key, stop) => access.FindAsync(GrainStorageTable.TableName, key, stop), cancellationToken);
+    }
+
+    private ValueTask<CommandResult> ProposeAsync(GrainId grainId, Command command, CancellationToken cancellationToken) => shutdown is null
+        ? group(grainId).ProposeAsync(command, cancellationToken)
+        : shutdown.LimitAsync(group(grainId), command, static (access, command, stop) => access.ProposeAsync(command, stop), cancellationToken);
+
+    private async Task<long> ChangeAsync(
+        string operation, string stateName, GrainId grainId, ReadOnlyMemory<byte> record, string? etag, CancellationToken cancellationToken)
+    {
+        var expected = 0L;
+        if (etag is not null && (!VersionETag.TryParse(etag, out expected) || expected == 0))
+        {
+            // No record can have this etag. A proposal would only add a useless entry to the log.
+            var stored = await FindAsync(grainId, stateName, cancellationToken).ConfigureAwait(false);
+            throw Conflict(operation, stateName, grainId, stored?.Version ?? 0, etag);
+        }
+
+        var command = new Command(GrainStorageTable.TableName, GrainStorageTable.Key(name, grainId, stateName), record, expected);
+        var result = await ProposeAsync(grainId, command, cancellationToken).ConfigureAwait(false);
+        return result.Status == CommandStatus.Ok ? result.Version : throw Conflict(operation, stateName, grainId, result.Version, etag);
+    }
+
+    private InconsistentStateException Conflict(string operation, string stateName, GrainId grainId, long storedVersion, string? etag)
+    {
+        var stored = ETagOf(storedVersion);
+        LogConflict(operation, stateName, grainId, name, stored, etag);
+        return new InconsistentStateException(
+            $"Cannot {operation} state '{stateName}' of grain {grainId} in storage '{name}': the record has etag {stored ?? "(no record)"}, but the "
+            + $"activation has {etag ?? "(none)"}. Another activation, or an earlier write with an unknown outcome, has changed the record.",
+            stored,
+            etag);
+    }
+
+    private RaftGrainStorageException Failed(string operation, string stateName, GrainId grainId, Exception cause) =>
+        new($"Failed to {operation} state '{stateName}' of grain {grainId} in storage '{name}': {cause.Message}", cause);
+
+    // A record that does not exist has version 0 and no etag.
+    private static string? ETagOf(long version) => version == 0 ? null : VersionETag.Format(version);
+
+    private T CreateState<T>() => activators.GetActivator<T>().Create();
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "Conflict: cannot {Operation} state {StateName} of {GrainId} in storage {Storage}: stored etag {Stored}, activation's etag {ETag}")]
+    private partial void LogConflict(string operation, string stateName, GrainId grainId, string storage, string? stored, string? etag);
+}
+
+/// <summary>
+/// Serializes grain states to records, and deserializes them, with the serializer of a provider. If it supports streams, it writes large states to a pooled buffer, so that they are not also held in
+/// memory as text. For small states, a stream costs more than it saves. The resulting bytes are the same.
+/// </summary>
+internal static class GrainStateSerializer
+{
+    private const int LargeBytes = 16 << 10;
+
+    /// <summary>Encodes the record of a state.</summary>
+    public static async ValueTask<ReadOnlyMemory<byte>> WriteAsync<T>(IGrainStorageSerializer serializer, T state, CancellationToken cancellationToken)
+    {
+        // The states of one type usually have similar sizes.
+        if (serializer is not IGrainStorageStreamingSerializer streaming || Volatile.Read(ref Last<T>.Bytes) < LargeBytes)
+        {
+            var encoded = GrainRecord.Encode(Nesting.Serialize(serializer, state, "The state").ToMemory().Span);
+            Volatile.Write(ref Last<T>.Bytes, encoded.Length);
+            return encoded;
+        }
+
+        var stream = PooledBufferStream.Rent();
+        try
+        {
+            stream.Write(GrainRecord.StateHeader);
+            await streaming.SerializeAsync(state, stream, cancellationToken).ConfigureAwait(false);
+            var record = stream.ToArray();
+            Volatile.Write(ref Last<T>.Bytes, record.Length);
+            Nesting.Check(serializer, record.AsSpan(GrainRecord.HeaderBytes), "The state");
+            return record;
+        }
+        finally
+        {
+            PooledBufferStream.Return(stream);
+        }
+    }
+
+    /// <summary>Deserializes the state of a record.</summary>
+    public static async ValueTask<T?> ReadAsync<T>(IGrainStorageSerializer serializer, ReadOnlyMemory<byte> state, CancellationToken cancellationToken)
+    {
+        if (serializer is not IGrainStorageStreamingSerializer streaming || !MemoryMarshal.TryGetArray(state, out var bytes))
+            return serializer.Deserialize<T>(new BinaryData(state));
+        using var stream = new MemoryStream(bytes.Array!, bytes.Offset, bytes.Count, writable: false);
+        return await streaming.DeserializeAsync<T>(stream, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>The size of the last record of a type.</summary>
+    private static class Last<T>
+    {
+        public static int Bytes;
+    }
+}

@@ -1,0 +1,152 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.Logging;
+using Orleans.Configuration;
+using Orleans.Providers.Streams.Common;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Raft;
+using Orleans.Runtime;
+using Orleans.Streams;
+
+namespace Orleans.Replication.Providers.Streams;
+
+/// <summary>
+/// Notifies a pulling agent which streams of its queue have new events, and saves the position of the subscribers in the group. The cursors of the cache read the events themselves.
+/// </summary>
+internal sealed partial class HistoryReceiver(
+    string provider,
+    QueueId queue,
+    IStreamQueueMapper mapper,
+    RaftGroup group,
+    HistoryCache cache,
+    RaftStreamOptions options,
+    TimeProvider time,
+    ILogger logger) : IQueueAdapterReceiver
+{
+    private readonly StreamPositions _positions = new(provider, options.Queues, group);
+    private readonly StateHistory _history = group.Tables.OfType<IStatesTable>().Single().History;
+    private GroupFeed? _feed;
+    private long _saved;
+    private long _delivered;
+    private long _savedAt = time.GetTimestamp();
+    private Task _saving = Task.CompletedTask;
+
+    /// <inheritdoc/>
+    /// <remarks>Does nothing. Orleans calls this method only once, but opening the queue may need retries, so the first read opens it.</remarks>
+    public Task Initialize(TimeSpan timeout) => Task.CompletedTask;
+
+    /// <inheritdoc/>
+    public Task<IList<IBatchContainer>> GetQueueMessagesAsync(int maxCount) => GetQueueMessagesAsync(maxCount, CancellationToken.None);
+
+    /// <inheritdoc/>
+    public async Task<IList<IBatchContainer>> GetQueueMessagesAsync(int maxCount, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var feed = _feed ??= await OpenAsync(cancellationToken).ConfigureAwait(true);
+            if (cache.EndInterruption())
+                feed = _feed = new GroupFeed(group, _history, cache.DeliveredUpTo(feed.SafeStart));
+
+            // Must be set before the next messages are read, because subscribers can be added until the agent has received these messages.
+            cache.Given = feed.SafeStart;
+            SaveWhenDue(feed);
+            return Read(feed);
+        }
+        catch (RaftException error)
+        {
+            cache.Interrupt();
+            LogUnavailable(error, provider, queue, group.Name);
+            return [];
+        }
+    }
+
+    /// <inheritdoc/>
+    /// <remarks>Never called, because the cache is never purged.</remarks>
+    public Task MessagesDeliveredAsync(IList<IBatchContainer> messages) => Task.CompletedTask;
+
+    /// <inheritdoc/>
+    /// <remarks>Saves nothing: the agent has already disposed its cursors, so the positions of the subscribers are unknown.</remarks>
+    public Task Shutdown(TimeSpan timeout) => Task.CompletedTask;
+
+    private async Task<GroupFeed> OpenAsync(CancellationToken cancellationToken)
+    {
+        await group.ReadBarrierAsync(cancellationToken).ConfigureAwait(true);
+        await _positions.BeginAsync([queue], cancellationToken).ConfigureAwait(true);
+        _saved = _delivered = _positions.Find(queue) ?? 0;
+        LogOpened(provider, queue, group.Name, _saved);
+        return new GroupFeed(group, _history, _saved);
+    }
+
+    /// <summary>Returns the streams of this queue that have new events.</summary>
+    private List<IBatchContainer> Read(GroupFeed feed)
+    {
+        var streams = new HashSet<StreamId>();
+        long position;
+        do
+        {
+            position = feed.Position;
+            foreach (var change in feed.Next())
+            {
+                var (grain, stateName) = ChangeReader.ReadKey(change);
+                if (!grain.Key.AsSpan().IsEmpty && StateStreams.IdOf(grain, stateName) is var stream && mapper.GetQueueForStream(stream).Equals(queue))
+                    streams.Add(stream);
+            }
+        }
+        while (streams.Count == 0 && feed.Position > position);
+        return [.. streams.Select(stream => new StreamNews(stream, cache.Given))];
+    }
+
+    /// <summary>
+    /// Saves the position from one interval ago, not the current one: a new subscriber has no cursor until the agent has asked it for its start position.
+    /// </summary>
+    private void SaveWhenDue(GroupFeed feed)
+    {
+        if (!_saving.IsCompleted || time.GetElapsedTime(_savedAt) < options.CheckpointInterval)
+            return;
+        _savedAt = time.GetTimestamp();
+        (var delivered, _delivered) = (_delivered, cache.DeliveredUpTo(feed.SafeStart));
+        if (delivered > _saved)
+            _saving = SaveAsync(delivered);
+    }
+
+    [SuppressMessage("Design", "CA1031", Justification = "The save is retried. If the position is not saved, some events are delivered again.")]
+    private async Task SaveAsync(long delivered)
+    {
+        try
+        {
+            await _positions.SaveAsync(queue, delivered, CancellationToken.None).ConfigureAwait(false);
+            _saved = delivered;
+        }
+        catch (Exception error)
+        {
+            LogNotSaved(error, provider, queue);
+        }
+    }
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "Queue {Queue} of stream provider '{Provider}' starts after version {Version} of group '{Group}'.")]
+    private partial void LogOpened(string provider, QueueId queue, string group, long version);
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "Could not read queue {Queue} of stream provider '{Provider}' from group '{Group}'. Retrying.")]
+    private partial void LogUnavailable(Exception error, string provider, QueueId queue, string group);
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "Could not save the position of queue {Queue} of stream provider '{Provider}'. If this silo fails before the next save, more events are delivered again.")]
+    private partial void LogNotSaved(Exception error, string provider, QueueId queue);
+}
+
+/// <summary>Notifies an agent that a stream has new events after a version. The cursor of each subscriber reads the events.</summary>
+internal sealed class StreamNews(StreamId streamId, long after) : IBatchContainer
+{
+    /// <inheritdoc/>
+    public StreamId StreamId => streamId;
+
+    /// <inheritdoc/>
+    /// <remarks>
+    /// The start position of new subscribers. It is not the version of the change, because a compacted change replaces earlier changes, and the cursor must start before them to report it.
+    /// </remarks>
+    public StreamSequenceToken SequenceToken { get; } = new EventSequenceTokenV2(after + 1);
+
+    /// <inheritdoc/>
+    public IEnumerable<Tuple<T, StreamSequenceToken>> GetEvents<T>() => [];
+
+    /// <inheritdoc/>
+    public bool ImportRequestContext() => false;
+}

@@ -1,0 +1,96 @@
+using System.Runtime.CompilerServices;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication;
+using Orleans.Replication.Providers;
+using Orleans.Replication.Providers.Streams;
+using Orleans.Runtime;
+using Orleans.Streams;
+
+namespace Orleans.Hosting;
+
+public static partial class RaftReplicationExtensions
+{
+    private const string StreamsNeedReplica =
+        "Remove the provider from this silo and use IReplicationGroup.WatchAsync instead, or give the silo a replica. Every silo with the provider needs a replica, because Orleans' default balancer divides the queues among all silos of the cluster.";
+
+    /// <summary>
+    /// Publishes the changes of each replicated state of a group as an Orleans stream, for grains and clients (<see cref="GetStream{TState}"/>). Requires <c>AddRaftReplication()</c>. Each change of a state is one event. Other events cannot be
+    /// published. Every subscriber receives every change at least once, in the order of the versions, even when silos leave or fail.
+    /// </summary>
+    /// <remarks>
+    /// Each replica keeps only the latest changes since its start. A subscriber that needs older changes receives the current state instead (<see cref="StateChangeKind.Compacted"/>), and
+    /// continues from there. Subscribers do not delay each other. If a subscriber fails to process an event, Orleans retries for <see cref="StreamPullingAgentOptions.MaxEventDeliveryTime"/>, 1 minute, and then skips
+    /// the event. A new subscriber without a version may receive a few earlier changes. Explicit subscriptions need storage named <c>PubSubStore</c>: <c>AddRaftGrainStorage("PubSubStore")</c>.
+    /// </remarks>
+    /// <param name="builder">The silo.</param>
+    /// <param name="name">The provider's name. A provider with a new name starts its streams at the current version.</param>
+    /// <param name="configureOptions">Configures the options; null for the defaults.</param>
+    /// <param name="configureStream">Configures how Orleans delivers the events: the agents, their load balancing, and the kinds of subscriptions.</param>
+    public static ISiloBuilder AddRaftStreams(
+        this ISiloBuilder builder, string name, Action<RaftStreamOptions>? configureOptions = null, Action<ISiloPersistentStreamConfigurator>? configureStream = null)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        ArgumentException.ThrowIfNullOrEmpty(name);
+
+        RaftStreamAdapterFactory.AddOptions(builder.Services, name, configureOptions);
+        builder.Services.AddTransient<IConfigurationValidator>(services =>
+            new ProviderGroupValidator($"Stream provider '{name}'", services.GetRequiredService<IOptionsMonitor<RaftStreamOptions>>().Get(name).Group, services, StreamsNeedReplica));
+        return builder.AddPersistentStreams(name, RaftStreamAdapterFactory.Create, configureStream ?? (_ => { }));
+    }
+
+    /// <inheritdoc cref="AddRaftStreams(ISiloBuilder, string, Action{RaftStreamOptions}, Action{ISiloPersistentStreamConfigurator})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static ISiloBuilder AddRaftStreams(
+        this ISiloBuilder builder,
+        string name,
+        Action<OptionsBuilder<RaftStreamOptions>>? configureOptions,
+        Action<ISiloPersistentStreamConfigurator>? configureStream = null)
+    {
+        builder.AddRaftStreams(name, configureStream: configureStream);
+        configureOptions?.Invoke(builder.Services.AddOptions<RaftStreamOptions>(name));
+        return builder;
+    }
+
+    /// <summary>Lets the client subscribe to the streams of the changes of replicated states, from the provider that has the same name on the silos.</summary>
+    /// <param name="builder">The client.</param>
+    /// <param name="name">The provider's name, the same as on the silos.</param>
+    /// <param name="configureOptions">Configures the options, with the same values as on the silos; null for the defaults.</param>
+    public static IClientBuilder AddRaftStreams(this IClientBuilder builder, string name, Action<RaftStreamOptions>? configureOptions = null)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        ArgumentException.ThrowIfNullOrEmpty(name);
+
+        RaftStreamAdapterFactory.AddOptions(builder.Services, name, configureOptions);
+        return builder.AddPersistentStreams(name, RaftStreamAdapterFactory.Create, null);
+    }
+
+    /// <inheritdoc cref="AddRaftStreams(IClientBuilder, string, Action{RaftStreamOptions})"/>
+    /// <param name="configureOptions">Configures the options, also from services or a configuration section.</param>
+    [OverloadResolutionPriority(-1)]
+    public static IClientBuilder AddRaftStreams(
+        this IClientBuilder builder, string name, Action<OptionsBuilder<RaftStreamOptions>>? configureOptions)
+    {
+        builder.AddRaftStreams(name);
+        configureOptions?.Invoke(builder.Services.AddOptions<RaftStreamOptions>(name));
+        return builder;
+    }
+
+    /// <summary>
+    /// Returns the id of the stream with a state's changes. The namespace is <c>grain type/state name</c>, for example <c>stock/stock</c>. Use this namespace in an
+    /// <see cref="ImplicitStreamSubscriptionAttribute"/>. The key is the key of the grain. In the grain type, all characters except letters, digits, '-', '.', '_' and '~' are percent-encoded.
+    /// </summary>
+    public static StreamId GetStreamId<TState>(this StateReference<TState> state) => StateStreams.IdOf(state.Grain, state.StateName);
+
+    /// <summary>
+    /// Returns the stream with a state's changes, from a provider that was added with <c>AddRaftStreams</c>. The stream is read-only. The
+    /// <see cref="StreamSequenceToken.SequenceNumber"/> of an event is its version. A subscription with a token receives the changes from this version on, if they are still kept.
+    /// </summary>
+    public static IAsyncStream<StateChange<TState>> GetStream<TState>(this IStreamProvider provider, StateReference<TState> state)
+    {
+        ArgumentNullException.ThrowIfNull(provider);
+        return provider.GetStream<StateChange<TState>>(state.GetStreamId());
+    }
+}

@@ -1,0 +1,151 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+using Orleans.Runtime;
+using Orleans.Serialization;
+using Orleans.Storage;
+using Orleans.Transactions;
+using Orleans.Transactions.Abstractions;
+
+namespace Orleans.Replication.Providers.Transactions;
+
+/// <summary>
+/// One transactional state in a Raft group. <see cref="Store"/> proposes one command, which expects the version of the header that the caller knows. This version is the etag. Nothing is cached: after a
+/// failed <see cref="Store"/>, <see cref="Load"/> reads the state from the group.
+/// </summary>
+/// <typeparam name="TState">The type of the state.</typeparam>
+/// <param name="name">The description of the state in error messages.</param>
+/// <param name="key">The key of the state's header.</param>
+/// <param name="group">Returns the group.</param>
+/// <param name="states">Serializes the states.</param>
+/// <param name="serializer">Serializes the metadata of the transaction protocol.</param>
+internal sealed class RaftTransactionalStateStorage<TState>(
+    string name, byte[] key, Func<IGroupClient> group, IGrainStorageSerializer states, Serializer serializer) : ITransactionalStateStorage<TState>
+    where TState : class, new()
+{
+    private readonly RecordRange[] _all =
+    [
+        RecordRange.Key(key), RecordRange.Key(TransactionStateTable.Committed(key)), new(TransactionStateTable.Prepared(key, 0), TransactionStateTable.EndOfPrepared(key)),
+    ];
+
+    /// <summary>Reads the state, linearizably, from one snapshot of a replica.</summary>
+    /// <exception cref="UnreadableRecordException">The state exists, but cannot be deserialized.</exception>
+    /// <exception cref="ReplicationException">The group did not answer.</exception>
+    public async Task<TransactionalStorageLoadResponse<TState>> Load()
+    {
+        using var snapshot = await group().ReadAsync(TransactionStateTable.TableName, _all, CancellationToken.None).ConfigureAwait(false);
+        if (!snapshot.TryGet(key, out var record))
+            return new TransactionalStorageLoadResponse<TState>();
+
+        var header = TransactionalHeader.Decode(record.Value);
+        var committed = snapshot.TryGet(TransactionStateTable.Committed(key), out var stored) ? Read(FieldReader.Record(stored.Value).Rest()) : new TState();
+        var metadata = serializer.Deserialize<TransactionalStateMetaData>(header.Metadata.Span) ?? throw new InvalidDataException($"The metadata of {name} is null.");
+        var pending = snapshot.ScanRange(TransactionStateTable.Prepared(key, 0), TransactionStateTable.EndOfPrepared(key)).Select(ToPending).ToList();
+        return new(VersionETag.Format(record.Version), committed, header.Committed, metadata, pending);
+    }
+
+    /// <summary>Makes all changes, atomically.</summary>
+    /// <returns>The new etag.</returns>
+    /// <exception cref="InconsistentStateException">The state has another etag. Nothing was changed.</exception>
+    /// <exception cref="InvalidOperationException">The state to commit was never prepared. Nothing was changed.</exception>
+    /// <exception cref="ReplicationUnavailableException">Nothing was changed.</exception>
+    /// <exception cref="ReplicationOutcomeUnknownException">The changes may have been made. Call <see cref="Load"/> to find out.</exception>
+    public async Task<string> Store(
+        string? expectedETag, TransactionalStateMetaData metadata, List<PendingTransactionState<TState>>? statesToPrepare, long? commitUpTo, long? abortAfter)
+    {
+        var expected = 0L;
+        if (expectedETag is not null && (!VersionETag.TryParse(expectedETag, out expected) || expected == 0))
+            throw Conflict(expectedETag, null);
+
+        // Must be encoded before the first await, because the caller may change its metadata afterwards.
+        var change = new TransactionalChange(serializer.SerializeToArray(metadata), [.. (statesToPrepare ?? []).Select(ToPrepared)], commitUpTo, abortAfter);
+        var command = new Command(TransactionStateTable.TableName, key, change.Encode(), expected);
+        var result = await group().ProposeAsync(command, CancellationToken.None).ConfigureAwait(false);
+        return result.Status switch
+        {
+            CommandStatus.Ok => VersionETag.Format(result.Version),
+            CommandStatus.VersionMismatch => throw Conflict(expectedETag, result.Version == 0 ? null : VersionETag.Format(result.Version)),
+            _ => throw new InvalidOperationException($"Cannot commit {name} up to {commitUpTo}: no state with this sequence number was prepared."),
+        };
+    }
+
+    private PreparedState ToPrepared(PendingTransactionState<TState> pending) => new(
+        pending.SequenceId,
+        serializer.SerializeToArray(new PreparedTransaction(pending.TransactionId, pending.TimeStamp, pending.TransactionManager)),
+        Nesting.Serialize(states, pending.State, "The state").ToMemory());
+
+    private PendingTransactionState<TState> ToPending(KeyValuePair<ReadOnlyMemory<byte>, StateRecord> pair)
+    {
+        var prepared = PreparedState.Decode(pair.Value.Value);
+        var transaction = serializer.Deserialize<PreparedTransaction>(prepared.Transaction.Span)
+            ?? throw new InvalidDataException($"A prepared state of {name} does not contain its transaction.");
+        return new()
+        {
+            SequenceId = prepared.Sequence,
+            TransactionId = transaction.TransactionId,
+            TimeStamp = transaction.TimeStamp,
+            TransactionManager = transaction.TransactionManager,
+            State = Read(prepared.State),
+        };
+    }
+
+    private TState Read(ReadOnlyMemory<byte> state)
+    {
+        try
+        {
+            return states.Deserialize<TState>(new BinaryData(state)) ?? throw new InvalidDataException("The state is null.");
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            throw new UnreadableRecordException(name, null, error);
+        }
+    }
+
+    private InconsistentStateException Conflict(string? expected, string? stored) => new(
+        $"Cannot store {name}: it has etag {stored ?? "(unknown or none)"}, but the activation has {expected ?? "(none)"}. Another activation has changed the state.",
+        stored,
+        expected);
+}
+
+/// <summary>A named provider. Creates the storage of transactional states.</summary>
+internal sealed class RaftTransactionalStateStorageFactory(
+    string name, RaftTransactionalStateOptions options, Func<GrainId, IGroupClient> group, Serializer serializer) : ITransactionalStateStorageFactory
+{
+    /// <summary>Creates the provider with a name.</summary>
+    public static RaftTransactionalStateStorageFactory Create(IServiceProvider services, string name)
+    {
+        var options = services.GetRequiredService<IOptionsMonitor<RaftTransactionalStateOptions>>().Get(name);
+        return new(
+            name,
+            options,
+            grain => services.GetGroupClient(options.Group, grain),
+            services.GetRequiredService<Serializer>());
+    }
+
+    /// <inheritdoc/>
+    public ITransactionalStateStorage<TState> Create<TState>(string stateName, IGrainContext context)
+        where TState : class, new()
+    {
+        ArgumentNullException.ThrowIfNull(context);
+        return Create<TState>(stateName, context.GrainId);
+    }
+
+    /// <summary>Creates the storage of a grain's state.</summary>
+    public RaftTransactionalStateStorage<TState> Create<TState>(string stateName, GrainId grainId)
+        where TState : class, new()
+        => new(
+            $"transactional state '{stateName}' of grain {grainId} in storage '{name}'",
+            TransactionStateTable.Header(name, grainId, stateName),
+            () => group(grainId),
+            options.GrainStorageSerializer,
+            serializer);
+}
+
+/// <summary>The transaction that prepared a state. Stored on disk.</summary>
+[GenerateSerializer, Immutable, Alias("Orleans.Replication.PreparedTransaction")]
+internal sealed record PreparedTransaction(
+    [property: Id(0)] string TransactionId, [property: Id(1)] DateTime TimeStamp, [property: Id(2)] ParticipantId TransactionManager);

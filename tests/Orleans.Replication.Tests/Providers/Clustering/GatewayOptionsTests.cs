@@ -1,0 +1,93 @@
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Hosting;
+using Orleans.Messaging;
+using Orleans.Replication.Providers.Clustering.Gateways;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Tests.Providers.Clustering;
+
+/// <summary>How a client is told where to ask for the gateways, in code and from configuration. It is built but not started.</summary>
+public sealed class GatewayOptionsTests
+{
+    private const string Seed = "/ip4/10.0.0.1/tcp/4001/p2p/12D3KooWNbzK1jjyQKGrN42tiQ7xjidK7GwNj9BzVPk6T7DWBiTD";
+
+    [Fact]
+    public void Seeds_in_code_register_the_provider()
+    {
+        using var host = Build(client => client.UseRaftClustering(Seed));
+
+        Assert.IsType<RaftGatewayListProvider>(host.Services.GetRequiredService<IGatewayListProvider>());
+        Validate(host);
+    }
+
+    [Fact]
+    public void Seeds_in_the_configuration_alone_register_the_provider()
+    {
+        using var host = Build(
+            _ => { },
+            ("Orleans:Clustering:ProviderType", "Raft"),
+            ("Orleans:Clustering:Seeds:0", Seed),
+            ("Orleans:Clustering:RequestTimeout", "00:00:02"));
+
+        Assert.IsType<RaftGatewayListProvider>(host.Services.GetRequiredService<IGatewayListProvider>());
+        var options = host.Services.GetRequiredService<IOptions<RaftGatewayListOptions>>().Value;
+        Assert.Equal([Seed], options.Seeds);
+        Assert.Equal(TimeSpan.FromSeconds(2), options.RequestTimeout);
+        Validate(host);
+    }
+
+    [Fact]
+    public void Registering_twice_gives_one_provider_with_the_seeds_of_both_calls()
+    {
+        using var host = Build(client => client.UseRaftClustering(Seed).UseRaftClustering(Seed.Replace("10.0.0.1", "10.0.0.2", StringComparison.Ordinal)));
+
+        Assert.Single(host.Services.GetServices<IGatewayListProvider>());
+        Assert.Equal(2, host.Services.GetRequiredService<IOptions<RaftGatewayListOptions>>().Value.Seeds.Count);
+    }
+
+    [Theory]
+    [InlineData(null, "RaftGatewayListOptions.Seeds is empty. Add the address and peer id of at least one silo, such as /ip4/10.0.0.1/tcp/4001/p2p/12D3Koo…")]
+    [InlineData("/ip4/10.0.0.1/tcp/4001", "Append /p2p/ and the peer id")]
+    [InlineData("10.0.0.1:4001", "RaftGatewayListOptions.Seeds cannot be read")]
+    [InlineData("/p2p/12D3KooWNbzK1jjyQKGrN42tiQ7xjidK7GwNj9BzVPk6T7DWBiTD", "RaftGatewayListOptions.Seeds cannot be read")]
+    public void Invalid_seeds_are_refused_with_the_correct_form(string? seed, string said)
+    {
+        using var host = Build(client => client.UseRaftClustering(seed is null ? [] : [seed]));
+
+        Assert.Contains(said, Assert.Throws<OrleansConfigurationException>(() => Validate(host)).Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_timeout_out_of_range_is_refused_with_the_valid_range()
+    {
+        using var host = Build(client => client.UseRaftClustering(Seed).Configure<RaftGatewayListOptions>(options => options.RequestTimeout = TimeSpan.Zero));
+
+        Assert.Contains("must be from 00:00:00.1000000 to 00:01:00", Assert.Throws<OrleansConfigurationException>(() => Validate(host)).Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_silo_serves_gateways_only_when_the_option_is_set()
+    {
+        Assert.False(new RaftClusteringOptions().ServeGateways);
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration.AddInMemoryCollection([new("Orleans:Clustering:ProviderType", "Raft"), new("Orleans:Clustering:ServeGateways", "true")]);
+        builder.UseOrleans(_ => { });
+        using var host = builder.Build();
+        Assert.True(host.Services.GetRequiredService<IOptions<RaftClusteringOptions>>().Value.ServeGateways);
+    }
+
+    private static void Validate(IHost host) =>
+        host.Services.GetServices<IConfigurationValidator>().OfType<RaftGatewayListOptionsValidator>().Single().ValidateConfiguration();
+
+    private static IHost Build(Action<IClientBuilder> configure, params (string Key, string Value)[] settings)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration.AddInMemoryCollection(settings.Select(s => KeyValuePair.Create(s.Key, (string?)s.Value)));
+        builder.UseOrleansClient(configure);
+        return builder.Build();
+    }
+}

@@ -1,0 +1,6 @@
+using Orleans.Replication.Tests.Groups;
+
+namespace Orleans.Replication.Tests.Providers.Clustering;
+
+/// <inheritdoc cref="MembershipTableContract"/>
+public sealed class MembershipTableWhileLeadersAreLostTests(GroupThatLosesLeaders group) : MembershipTableContract(group), IClassFixture<GroupThatLosesLeaders>;

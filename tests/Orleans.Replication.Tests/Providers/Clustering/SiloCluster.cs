@@ -1,0 +1,173 @@
+using System.Net;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using Orleans.Configuration;
+using Orleans.Hosting;
+using Orleans.Replication.Raft.Tests.Cluster;
+using Orleans.Replication.Tests.Silos;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Tests.Providers.Clustering;
+
+/// <summary>Real silos in this process, each with its own host, ports and data folder, whose peers speak libp2p over loopback.</summary>
+internal sealed class SiloCluster : IAsyncDisposable
+{
+    private readonly TestFolder _folder = new();
+    private readonly Member[] _members;
+    private IHost? _client;
+
+    public SiloCluster(int silos, Action<ISiloBuilder>? configure = null)
+    {
+        _members = [.. Enumerable.Range(0, silos).Select(i => new Member(_folder.Sub($"silo-{i}"), configure))];
+    }
+
+    public int Count => _members.Length;
+
+    public static async Task<SiloCluster> CreateAsync(int silos, Action<ISiloBuilder>? configure = null)
+    {
+        var cluster = new SiloCluster(silos, configure);
+        // At once: a silo alone waits for a majority.
+        await Task.WhenAll(Enumerable.Range(0, silos).Select(cluster.StartAsync));
+        return cluster;
+    }
+
+    public bool IsRunning(int silo) => _members[silo].Host is not null;
+
+    public IServiceProvider Services(int silo) => Host(silo).Services;
+
+    public SiloAddress Address(int silo) => Services(silo).GetRequiredService<ILocalSiloDetails>().SiloAddress;
+
+    public IGrainFactory Grains(int silo) => Services(silo).GetRequiredService<IGrainFactory>();
+
+    public IMembershipTable Table(int silo) => Services(silo).GetRequiredService<IMembershipTable>();
+
+    public IReminderTable Reminders(int silo) => Services(silo).GetRequiredService<IReminderTable>();
+
+    public Task<MembershipTableData> ReadTableAsync(int silo) => Table(silo).ReadAllAsync();
+
+    /// <summary>What a silo's runtime believes of a silo.</summary>
+    public SiloStatus StatusSeenBy(int observer, SiloAddress silo) =>
+        Services(observer).GetRequiredService<ISiloStatusOracle>().GetApproximateSiloStatus(silo);
+
+    public async Task StartAsync(int silo)
+    {
+        var host = _members[silo].Build(_members);
+        _members[silo].Host = host;
+        try
+        {
+            await host.StartInTimeAsync();
+        }
+        catch
+        {
+            _members[silo].Host = null;
+            await FailedStart.StopAsync(host.Services);
+            throw;
+        }
+    }
+
+    public async Task StopAsync(int silo)
+    {
+        if (_members[silo].Host is not { } host)
+            return;
+        _members[silo].Host = null;
+        await host.StopInTimeAsync();
+        await host.DisposeInTimeAsync();
+    }
+
+    /// <summary>A silo's libp2p address, with its peer id.</summary>
+    public string Peer(int silo) => _members[silo].Peer;
+
+    /// <summary>A silo's data folder.</summary>
+    public string Folder(int silo) => _members[silo].Folder;
+
+    public int GatewayPort(int silo) => _members[silo].GatewayPort;
+
+    /// <summary>Gives a stopped silo new Orleans addresses, as a pod has after a restart. Its data folder stays.</summary>
+    public void Move(int silo) => _members[silo].Move();
+
+    /// <summary>A client outside the silos, which knows nothing but a static list of their gateways.</summary>
+    public Task<IClusterClient> ConnectClientAsync() =>
+        ConnectClientAsync(client => client.UseStaticClustering([.. _members.Select(m => new IPEndPoint(IPAddress.Loopback, m.GatewayPort))]));
+
+    /// <summary>A client outside the silos.</summary>
+    public async Task<IClusterClient> ConnectClientAsync(Action<IClientBuilder> configure)
+    {
+        var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
+        builder.UseOrleansClient(configure);
+        _client = builder.Build();
+        await _client.StartInTimeAsync();
+        return _client.Services.GetRequiredService<IClusterClient>();
+    }
+
+    /// <summary>Waits until all running silos see a status. For an active silo, also until they can place grains on it.</summary>
+    public Task WaitUntilAllSeeAsync(SiloAddress silo, SiloStatus status) => Eventually.TrueAsync(
+        $"every running silo to see {silo} as {status}",
+        () => Enumerable.Range(0, Count).Where(i => _members[i].Host is not null)
+            .All(i => StatusSeenBy(i, silo) == status && (status != SiloStatus.Active || HasManifestOf(i, silo))));
+
+    public async ValueTask DisposeAsync()
+    {
+        if (_client is not null)
+        {
+            await _client.StopInTimeAsync();
+            await _client.DisposeInTimeAsync();
+        }
+        // One after the other, since silos that stop at once get in each other's way in the membership table and try again seconds later.
+        for (var i = 0; i < Count; i++)
+            await StopAsync(i);
+        _folder.Dispose();
+    }
+
+    private bool HasManifestOf(int observer, SiloAddress silo) =>
+        Services(observer).GetRequiredService<IClusterManifestProvider>().Current.Silos.ContainsKey(silo);
+
+    private IHost Host(int silo) => _members[silo].Host ?? throw new InvalidOperationException($"Silo {silo} is not running.");
+
+    private sealed class Member
+    {
+        private readonly string _folder;
+        private int _siloPort;
+        private readonly Action<ISiloBuilder>? _configure;
+
+        public Member(string folder, Action<ISiloBuilder>? configure)
+        {
+            (_folder, _configure) = (folder, configure);
+            Peer = ThreeSilos.MakePeer(folder, FreePorts.Take(1)[0]);
+            Move();
+        }
+
+        public int GatewayPort { get; private set; }
+
+        public string Peer { get; }
+
+        public string Folder => _folder;
+
+        public IHost? Host { get; set; }
+
+        public void Move() => (_siloPort, GatewayPort) = FreePorts.Take(2) is [var silo, var gateway] ? (silo, gateway) : default;
+
+        public IHost Build(IEnumerable<Member> all)
+        {
+            var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
+            builder.Logging.SetMinimumLevel(LogLevel.Information).AddProvider(TestLog.Instance);
+            builder.UseOrleans(silo => Configure(silo.UseSmallCaches(), all));
+            return builder.Build();
+        }
+
+        private void Configure(ISiloBuilder silo, IEnumerable<Member> all)
+        {
+            silo.ConfigureEndpoints(IPAddress.Loopback, _siloPort, GatewayPort)
+                .Configure<ClusterMembershipOptions>(options => options.ProbeTimeout = options.TableRefreshTimeout = TimeSpan.FromSeconds(1))
+                .AddRaftReplication(options =>
+                {
+                    options.DataDirectory = _folder;
+                    foreach (var member in all)
+                        options.Peers.Add(member.Peer);
+                })
+                .UseRaftClustering()
+                .AddRaftGrainStorageAsDefault();
+            _configure?.Invoke(silo);
+        }
+    }
+}

@@ -1,0 +1,6 @@
+using Orleans.Replication.Tests.Groups;
+
+namespace Orleans.Replication.Tests.Providers.Journals;
+
+/// <inheritdoc cref="JournalContract"/>
+public sealed class JournalWhileLeadersAreLostTests(GroupThatLosesLeaders group) : JournalContract(group), IClassFixture<GroupThatLosesLeaders>;

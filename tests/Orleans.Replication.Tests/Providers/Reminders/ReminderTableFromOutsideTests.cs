@@ -1,0 +1,6 @@
+using Orleans.Replication.Tests.Groups;
+
+namespace Orleans.Replication.Tests.Providers.Reminders;
+
+/// <inheritdoc cref="ReminderTableContract"/>
+public sealed class ReminderTableFromOutsideTests(GroupFromOutside group) : ReminderTableContract(group), IClassFixture<GroupFromOutside>;

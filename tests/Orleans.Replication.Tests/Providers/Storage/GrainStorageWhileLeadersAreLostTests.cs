@@ -1,0 +1,6 @@
+using Orleans.Replication.Tests.Groups;
+
+namespace Orleans.Replication.Tests.Providers.Storage;
+
+/// <inheritdoc cref="GrainStorageContract"/>
+public sealed class GrainStorageWhileLeadersAreLostTests(GroupThatLosesLeaders group) : GrainStorageContract(group), IClassFixture<GroupThatLosesLeaders>;
