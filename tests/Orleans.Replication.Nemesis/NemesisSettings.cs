@@ -11,6 +11,9 @@ internal static class NemesisSettings
     /// <summary>How long random faults go on: <c>NEMESIS_MINUTES</c>, 25 seconds when it is not set.</summary>
     public static TimeSpan Duration { get; } = Read("NEMESIS_MINUTES", 0) is > 0 and var minutes ? TimeSpan.FromMinutes(minutes) : TimeSpan.FromSeconds(25);
 
+    /// <summary>True if the environment asks for more than the short version. Then all variants of a drill run, at full load.</summary>
+    public static bool IsLong { get; } = Kills > 1 || Read("NEMESIS_MINUTES", 0) > 0;
+
     /// <summary>Where the random choices begin: <c>NEMESIS_SEED</c>, drawn anew for each run when it is not set, and printed when a test fails.</summary>
     public static int Seed { get; } = Read("NEMESIS_SEED", Random.Shared.Next(1, 1_000_000));
 

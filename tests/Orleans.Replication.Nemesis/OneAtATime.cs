@@ -1,5 +1,5 @@
 using Xunit.Sdk;
 using Xunit.v3;
 
-// Each drill takes all of the machine: two at once would wait for one another's processes.
+// In a long run, each drill takes all of the machine. build/test.sh runs the short versions, several at a time.
 [assembly: Parallelization(Mode = ParallelMode.None)]

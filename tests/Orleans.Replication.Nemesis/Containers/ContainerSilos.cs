@@ -134,7 +134,8 @@ internal sealed class ContainerSilos : IAsyncDisposable
         {
             try
             {
-                await Eventually.HoldsAsync(token => IsReadyAsync(silo, token), $"{All[silo]} to be ready", cancellationToken);
+                await Eventually.PollAsync(
+                    async token => await All[silo].Client.GetHealthAsync("ready", token) == 200, $"{All[silo]} to be ready", cancellationToken);
             }
             catch (TimeoutException error)
             {
@@ -144,7 +145,7 @@ internal sealed class ContainerSilos : IAsyncDisposable
     }
 
     /// <summary>Waits until the first silo reports this number of voters.</summary>
-    public Task WaitForVotersAsync(int count, CancellationToken cancellationToken) => Eventually.HoldsAsync(
+    public Task WaitForVotersAsync(int count, CancellationToken cancellationToken) => Eventually.PollAsync(
         async token => (await All[0].Client.GetStatusAsync(token))?.Voters.Count == count, $"{count} voters", cancellationToken);
 
     public async ValueTask DisposeAsync()
@@ -158,14 +159,6 @@ internal sealed class ContainerSilos : IAsyncDisposable
             _folder.Delete(recursive: true);
         else
             await Console.Out.WriteLineAsync($"The data and the logs are in {_folder.FullName}.");
-    }
-
-    private async Task<bool> IsReadyAsync(int silo, CancellationToken cancellationToken)
-    {
-        if (await All[silo].Client.GetHealthAsync("ready", cancellationToken) == 200)
-            return true;
-        await Task.Delay(100, cancellationToken);
-        return false;
     }
 
     private string VolumeOf(int silo) => Path.Combine(_folder.FullName, $"volume{silo}");

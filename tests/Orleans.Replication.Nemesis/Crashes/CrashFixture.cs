@@ -24,8 +24,8 @@ public sealed class CrashFixture : IAsyncLifetime
     }
 }
 
-/// <summary>One cluster, one fault at a time.</summary>
-[CollectionDefinition(Name)]
+/// <summary>One cluster, one fault at a time. Its load is never paced, so no other drill runs beside it.</summary>
+[CollectionDefinition(Name, DisableParallelization = true)]
 public sealed class CrashCollection : ICollectionFixture<CrashFixture>
 {
     public const string Name = "crashes";

@@ -62,10 +62,10 @@ public sealed class CrashTests(CrashFixture fixture, ITestOutputHelper output) :
         for (var round = 0; round < NemesisSettings.Kills; round++)
         {
             var writes = new UniqueWrites($"leader-{round}");
-            var increments = new Increments($"leader-{round}");
+            var increments = new Increments($"leader-{round}", interval: TimeSpan.Zero);
             using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
             var load = Task.WhenAll(
-                writes.RunAsync(Cluster.Silos, NemesisSettings.Writers / 2, stop.Token),
+                writes.RunAsync(Cluster.Silos, NemesisSettings.Writers / 2, stop.Token, TimeSpan.Zero),
                 increments.RunAsync(Cluster.Silos, NemesisSettings.Writers / 2, stop.Token));
             await writes.WaitForAsync(RandomMoment, Cancelled);
 
@@ -89,7 +89,7 @@ public sealed class CrashTests(CrashFixture fixture, ITestOutputHelper output) :
     [Fact]
     public async Task No_linearizable_read_is_stale_after_an_ordinary_failover()
     {
-        var increments = new Increments("failover");
+        var increments = new Increments("failover", interval: TimeSpan.Zero);
         var watch = new StaleReadWatch("failover", increments);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
         var load = Task.WhenAll(
@@ -117,7 +117,7 @@ public sealed class CrashTests(CrashFixture fixture, ITestOutputHelper output) :
     [Fact]
     public async Task No_read_by_lease_is_stale_when_a_paused_leader_continues_after_another_election()
     {
-        var increments = new Increments("lease");
+        var increments = new Increments("lease", interval: TimeSpan.Zero);
         var watch = new StaleReadWatch("lease", increments, "lease");
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
         var load = Task.WhenAll(

@@ -66,7 +66,7 @@ public sealed class SnapshotCrashTests(ITestOutputHelper output)
         await wiped.StartAsync();
 
         // Before that it has no vote, and the two that are left with it would be no majority (SAFETY 12).
-        await Eventually.HoldsAsync(
+        await Eventually.PollAsync(
             async token => await wiped.Client.GetStatusAsync(token) is { Role: "follower" }, $"{wiped} to have taken the snapshot and to vote again", Cancelled);
         var best = await FindBestAsync(others);
         Parallel.ForEach((KeyValueSilo[])[leader, best], silo => silo.Kill());

@@ -79,7 +79,7 @@ internal sealed class ChangingCluster : IAsyncDisposable
         {
             if (waited.Elapsed > Patience)
                 throw new TimeoutException($"Waited {Patience.TotalSeconds} s for {what}. {reason} The end of a member's log:\n{members[i % members.Length].LogTail()}");
-            await Workloads.Patiently.PauseAsync(cancellationToken);
+            await Task.Delay(100, cancellationToken);
         }
     }
 }

@@ -4,7 +4,7 @@ using Orleans.Replication.Nemesis.Workloads;
 
 namespace Orleans.Replication.Nemesis.Members;
 
-/// <summary>The life of a cluster under load: it grows from one to five, every member is replaced, and it shrinks to three.</summary>
+/// <summary>The life of a cluster under load: it grows from one to five, and shrinks to three. On the way, every member is replaced.</summary>
 public sealed class MemberDrillTests(ITestOutputHelper output)
 {
     /// <summary>
@@ -35,8 +35,9 @@ public sealed class MemberDrillTests(ITestOutputHelper output)
             registers.RunAsync(cluster.Silos, clients: 4, stop.Token));
 
         await GrowAsync(cluster, registers, to: 3);
+        await ReplaceAllAsync(cluster, registers);
         await GrowAsync(cluster, registers, to: 5);
-        for (var round = 0; round < NemesisSettings.Kills; round++)
+        for (var round = 1; round < NemesisSettings.Kills; round++)
             await ReplaceAllAsync(cluster, registers);
         while (cluster.Silos.Count > 3)
             await PhaseAsync($"{cluster.Silos.Count} to {cluster.Silos.Count - 1}", registers, async () => await cluster.RemoveAsync(await cluster.FindLeaderAsync(Cancelled), Cancelled));

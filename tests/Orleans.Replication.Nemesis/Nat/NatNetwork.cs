@@ -21,7 +21,7 @@ internal sealed class NatNetwork : IDisposable
     /// <summary>The address of the machine in the cloud.</summary>
     public const string CloudAddress = "198.51.100.10";
 
-    private readonly string _prefix = $"nat{Environment.ProcessId}";
+    private readonly string _prefix = $"nat{Guid.NewGuid():N}";
     private readonly List<string> _namespaces = [];
 
     /// <summary>Makes it. Skips the test where that is not possible.</summary>

@@ -26,13 +26,21 @@ public sealed class NatTests(ITestOutputHelper output)
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
+    /// <summary>A short run has one pair for each way to connect: a punched hole, an open port, and the relay.</summary>
+    public static IEnumerable<TheoryDataRow<NatKind, NatKind, bool>> Pairs()
+    {
+        yield return new(NatKind.Cone, NatKind.Cone, true);
+        yield return new(NatKind.FullCone, NatKind.Symmetric, true);
+        yield return new(NatKind.Cone, NatKind.Symmetric, false);
+        if (!NemesisSettings.IsLong)
+            yield break;
+        yield return new(NatKind.Cone, NatKind.FullCone, true);
+        yield return new(NatKind.FullCone, NatKind.FullCone, true);
+        yield return new(NatKind.Symmetric, NatKind.Symmetric, false);
+    }
+
     [Theory]
-    [InlineData(NatKind.Cone, NatKind.Cone, true)]
-    [InlineData(NatKind.Cone, NatKind.FullCone, true)]
-    [InlineData(NatKind.FullCone, NatKind.FullCone, true)]
-    [InlineData(NatKind.Cone, NatKind.Symmetric, false)]
-    [InlineData(NatKind.FullCone, NatKind.Symmetric, true)]
-    [InlineData(NatKind.Symmetric, NatKind.Symmetric, false)]
+    [MemberData(nameof(Pairs))]
     public async Task Silos_behind_NATs_form_one_cluster(NatKind first, NatKind second, bool becomesDirect)
     {
         using var network = new NatNetwork(first, second);

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Orleans.Replication.Nemesis.Processes;
 using Orleans.Replication.Nemesis.Shards;
+using Orleans.Replication.Nemesis.Workloads;
 
 namespace Orleans.Replication.Nemesis.Pauses;
 
@@ -55,6 +56,7 @@ public sealed class ShortPauseTests
             var answer = await response.Content.ReadAsStringAsync(Cancelled);
             if (answer != $"{Interlocked.Increment(ref _calls[counter])}")
                 _failures.Enqueue($"{silo}, call {_calls[counter]} of counter {counter}: {answer}");
+            await Pace.WaitAsync(Pace.Default, stop);
         }
     }
 

@@ -50,7 +50,7 @@ public sealed class StalledDiskTests
         await RequireAsync(silo, live: 200, progress: 200);
     }
 
-    private static Task RequireAsync(KeyValueSilo silo, int live, int progress) => Eventually.HoldsAsync(
+    private static Task RequireAsync(KeyValueSilo silo, int live, int progress) => Eventually.PollAsync(
         async token => await silo.Client.GetHealthAsync("live", token) == live && await silo.Client.GetHealthAsync("progress", token) == progress,
         $"{silo} to answer {live} for 'live' and {progress} for 'progress'",
         Cancelled);

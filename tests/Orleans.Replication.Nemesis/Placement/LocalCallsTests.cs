@@ -25,7 +25,7 @@ public sealed class LocalCallsTests(ITestOutputHelper output)
         foreach (var silo in silos.All)
             await silo.StartAsync();
         await WaitForMoreCallsAsync(silos, [.. silos.All]);
-        foreach (var silo in silos.All)
+        foreach (var silo in silos.All.Where((_, i) => NemesisSettings.IsLong || i == NemesisSettings.Seed % silos.All.Count))
         {
             silo.Kill();
             await ReturnAsync(silos, silo);

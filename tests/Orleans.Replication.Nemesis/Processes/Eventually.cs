@@ -23,6 +23,22 @@ internal static class Eventually
         }
     }
 
+    /// <summary>Waits until a condition holds, and checks it only ten times a second. For conditions that cost a request.</summary>
+    /// <exception cref="TimeoutException">It did not hold within the limit, a minute by default.</exception>
+    public static Task PollAsync(
+        Func<CancellationToken, Task<bool>> condition, string what, CancellationToken cancellationToken, TimeSpan? limit = null) =>
+        HoldsAsync(
+            async token =>
+            {
+                if (await condition(token))
+                    return true;
+                await Task.Delay(100, token);
+                return false;
+            },
+            what,
+            cancellationToken,
+            limit);
+
     /// <summary>Waits until a condition holds.</summary>
     /// <exception cref="TimeoutException">It did not hold within the limit, a minute by default.</exception>
     public static Task HoldsAsync(Func<bool> condition, string what, CancellationToken cancellationToken, TimeSpan? limit = null) =>

@@ -141,7 +141,7 @@ internal sealed class KeyValueCluster : IAsyncDisposable
         string? lack = null;
         try
         {
-            await Eventually.HoldsAsync(
+            await Eventually.PollAsync(
                 async token =>
                 {
                     if (!silo.IsRunning)

@@ -12,6 +12,9 @@ internal static class LoopbackPorts
     private const int First = 15_000;
     private const int End = 32_000;
 
+    /// <summary>The ports are taken in order. So a drill does not get the port of a stopped silo of another drill.</summary>
+    private static int _next = Random.Shared.Next(End - First);
+
     /// <summary>So many ports that were free a moment ago, all different.</summary>
     public static int[] Take(int count)
     {
@@ -20,7 +23,7 @@ internal static class LoopbackPorts
         {
             if (attempt > End - First)
                 throw new InvalidOperationException($"No {count} free ports between {First} and {End} on loopback.");
-            var port = Random.Shared.Next(First, End);
+            var port = First + (Interlocked.Increment(ref _next) % (End - First));
             if (!ports.Contains(port) && IsFree(port))
                 ports.Add(port);
         }

@@ -25,7 +25,8 @@ public sealed class ShardBalanceTests(ITestOutputHelper output)
         // Each counter has one client, so its pauses are those of one key.
         var pauses = new PauseWatch();
         pauses.Begin("before");
-        var counters = Enumerable.Range(0, Counters).Select(i => new Increments($"counter-{i}", pauses, TimeSpan.FromMilliseconds(250))).ToArray();
+        var interval = TimeSpan.FromMilliseconds(NemesisSettings.IsLong ? 250 : 1000);
+        var counters = Enumerable.Range(0, Counters).Select(i => new Increments($"counter-{i}", pauses, interval)).ToArray();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
         var load = Task.WhenAll(counters.Select((counter, i) => counter.RunAsync(cluster.Silos, clients: 1, stop.Token, first: i)).Append(writes.RunAsync(cluster.Silos, writers: 2, stop.Token)));
         var (_, before) = await cluster.WaitUntilSettledAsync(Cancelled);

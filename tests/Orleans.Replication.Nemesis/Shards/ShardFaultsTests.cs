@@ -28,7 +28,7 @@ public sealed class ShardFaultsTests(ITestOutputHelper output)
         var faults = new RandomFaults(network, cluster.Silos, random);
         var writes = new UniqueWrites("unique");
         var registers = new Registers("register", NemesisSettings.Seed);
-        var counters = Enumerable.Range(0, Shards).Select(i => new Increments($"counter-{i}", interval: TimeSpan.FromMilliseconds(20))).ToArray();
+        var counters = Enumerable.Range(0, Shards).Select(i => new Increments($"counter-{i}")).ToArray();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
         var load = Task.WhenAll([
             writes.RunAsync(cluster.Silos, writers: 2, stop.Token),

@@ -28,11 +28,11 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         await cluster.WaitUntilSettledAsync(Cancelled);
         _pauses.Begin("all earlier");
         var writes = new UniqueWrites("upgrade", _pauses);
-        var counters = Enumerable.Range(0, Shards).Select(i => new Increments($"counter-{i}", _pauses, TimeSpan.FromMilliseconds(50))).ToArray();
+        var counters = Enumerable.Range(0, Shards).Select(i => new Increments($"counter-{i}", _pauses)).ToArray();
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
         var load = Task.WhenAll(counters
             .Select((counter, i) => counter.RunAsync(cluster.Silos, clients: 1, stop.Token, first: i))
-            .Append(writes.RunAsync(cluster.Silos, writers: 2, stop.Token)));
+            .Append(writes.RunAsync(cluster.Silos, writers: 4, stop.Token)));
         var silos = cluster.Silos.ToArray();
 
         await ReplaceAsync("upgrade", silos[..2], ShardedSilos.CurrentBuild);

@@ -10,8 +10,8 @@ namespace Orleans.Replication.Nemesis.Workloads;
 /// </summary>
 /// <param name="counter">The counter.</param>
 /// <param name="pauses">Is given every acknowledgement.</param>
-/// <param name="interval">How long a client waits after each acknowledgement.</param>
-internal sealed class Increments(string counter, PauseWatch? pauses = null, TimeSpan interval = default)
+/// <param name="interval">The time from one call of a client to its next; null for <see cref="Pace.Default"/>.</param>
+internal sealed class Increments(string counter, PauseWatch? pauses = null, TimeSpan? interval = null)
 {
     private readonly ConcurrentQueue<long> _answers = new();
     private long _highest;
@@ -42,7 +42,7 @@ internal sealed class Increments(string counter, PauseWatch? pauses = null, Time
 
     private async Task AddAsync(IReadOnlyList<KeyValueSilo> silos, int client, CancellationToken stop)
     {
-        for (var target = client; !stop.IsCancellationRequested;)
+        for (var target = client; !stop.IsCancellationRequested; await Pace.WaitAsync(interval ?? Pace.Default, stop))
         {
             var (outcome, value) = await silos[target % silos.Count].Client.AddAsync(counter, 1, stop);
             if (outcome == CallOutcome.Acknowledged)
@@ -50,8 +50,6 @@ internal sealed class Increments(string counter, PauseWatch? pauses = null, Time
                 _answers.Enqueue(value);
                 RaiseHighest(value);
                 pauses?.Acknowledged($"adder {client} of {counter}");
-                if (interval > TimeSpan.Zero)
-                    await Task.Delay(interval, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 continue;
             }
 

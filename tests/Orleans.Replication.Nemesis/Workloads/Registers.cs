@@ -62,6 +62,7 @@ internal sealed class Registers(string prefix, int seed)
             var key = string.Create(CultureInfo.InvariantCulture, $"{prefix}-{Volatile.Read(ref _era)}-{random.Next(Keys)}");
             if (!await (random.Next(10) < 6 ? ReadAsync(silo, client, key, stop) : WriteAsync(silo, client, key, stop)))
                 await Patiently.PauseAsync(stop);
+            await Pace.WaitAsync(Pace.Default, stop);
         }
     }
 

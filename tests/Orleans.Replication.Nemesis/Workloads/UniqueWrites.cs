@@ -7,7 +7,7 @@ using Orleans.Replication.Nemesis.Processes;
 namespace Orleans.Replication.Nemesis.Workloads;
 
 /// <summary>
-/// Writers that write every key once, as fast as they are answered, and remember which writes were acknowledged. The value follows from the key,
+/// Writers that write every key once, and remember which writes were acknowledged. The value follows from the key,
 /// so that a lost write, a torn one and one under another's key are all noticed.
 /// </summary>
 internal sealed class UniqueWrites
@@ -27,14 +27,16 @@ internal sealed class UniqueWrites
     public int AcknowledgedCount => _acknowledged.Count;
 
     /// <summary>Writes until told to stop, each writer to one of the silos, and to the next when that one fails.</summary>
-    public Task RunAsync(IReadOnlyList<KeyValueSilo> silos, int writers, CancellationToken stop) =>
-        Task.WhenAll(Enumerable.Range(0, writers).Select(writer => Task.Run(() => WriteAsync(silos, writer, stop), CancellationToken.None)));
+    /// <param name="interval">The time from one call of a writer to its next; null for <see cref="Pace.Default"/>.</param>
+    public Task RunAsync(IReadOnlyList<KeyValueSilo> silos, int writers, CancellationToken stop, TimeSpan? interval = null) =>
+        Task.WhenAll(Enumerable.Range(0, writers).Select(
+            writer => Task.Run(() => WriteAsync(silos, writer, interval ?? Pace.Default, stop), CancellationToken.None)));
 
-    /// <summary>Writes, brings the fault about as soon as so many writes were acknowledged, and stops.</summary>
+    /// <summary>Writes at full speed, brings the fault about as soon as so many writes were acknowledged, and stops.</summary>
     public async Task UntilAsync(IReadOnlyList<KeyValueSilo> silos, int acknowledged, Action fault, CancellationToken cancellationToken)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        var running = RunAsync(silos, NemesisSettings.Writers, stop.Token);
+        var running = RunAsync(silos, NemesisSettings.Writers, stop.Token, TimeSpan.Zero);
         await WaitForAsync(acknowledged, cancellationToken);
         fault();
         await stop.CancelAsync();
@@ -61,9 +63,9 @@ internal sealed class UniqueWrites
         return [.. lost];
     }
 
-    private async Task WriteAsync(IReadOnlyList<KeyValueSilo> silos, int writer, CancellationToken stop)
+    private async Task WriteAsync(IReadOnlyList<KeyValueSilo> silos, int writer, TimeSpan interval, CancellationToken stop)
     {
-        for (var target = writer; !stop.IsCancellationRequested;)
+        for (var target = writer; !stop.IsCancellationRequested; await Pace.WaitAsync(interval, stop))
         {
             var key = $"{_prefix}-{Interlocked.Increment(ref _started)}";
             var began = Stopwatch.GetTimestamp();

@@ -5,7 +5,7 @@ namespace Orleans.Replication.Tests.Samples;
 /// <summary>Linux network namespaces on one bridge. For a process in one of them, the others are other machines: 10.99.0.1, 10.99.0.2 and so on.</summary>
 internal sealed class NetworkNamespaces : IDisposable
 {
-    private readonly string _prefix = $"repl{Environment.ProcessId}";
+    private readonly string _prefix = $"repl{Guid.NewGuid():N}";
     private readonly int _count;
 
     /// <summary>Creates the namespaces. Skips the test when this process may not do that, or when a program is missing.</summary>
