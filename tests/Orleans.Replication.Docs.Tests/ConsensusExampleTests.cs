@@ -1,6 +1,7 @@
 namespace Orleans.Replication.Docs.Tests;
 
 /// <summary>Runs the example of the consensus API.</summary>
+[Trait("Takes", "long")]
 public sealed class ConsensusExampleTests
 {
     [Fact]

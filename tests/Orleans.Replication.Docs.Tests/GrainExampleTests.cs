@@ -6,6 +6,7 @@ using Orleans.Replication.Tests.Silos;
 namespace Orleans.Replication.Docs.Tests;
 
 /// <summary>Runs the examples of replicated grains in real silos. Most checks are in the folder <c>Checks</c>.</summary>
+[Trait("Takes", "long")]
 public sealed partial class GrainExampleTests
 {
     private const string GettingStarted = "docs/getting-started.md";

@@ -1,6 +1,7 @@
 namespace Orleans.Replication.Docs.Tests;
 
 /// <summary>Runs the examples of providers and tables. Most checks are in the folder <c>Checks</c>.</summary>
+[Trait("Takes", "long")]
 public sealed class StorageExampleTests
 {
     [Fact]

@@ -6,6 +6,7 @@ namespace Orleans.Replication.Packages.Tests;
 /// Creates a project from the template, outside the repository, and builds it against the packages. Needs no network: all other packages are in the cache of NuGet, since the packages' own
 /// projects were restored.
 /// </summary>
+[Trait("Takes", "long")]
 public sealed class TemplateTests : IDisposable
 {
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("template-");

@@ -8,6 +8,7 @@ namespace Orleans.Replication.Raft.Tests;
 public sealed class FiveVotersTests
 {
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Five_voters_continue_without_two_but_not_without_three()
     {
         await using var cluster = await TestCluster.StartAsync(5, options => options with

@@ -40,6 +40,7 @@ public sealed class LeadershipTransferTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_leader_without_heartbeats_of_its_own_is_replaced_long_before_an_election_timeout()
     {
         await using var cluster = await StartWithLongTimeoutsAsync();

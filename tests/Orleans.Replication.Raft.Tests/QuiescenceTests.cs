@@ -11,6 +11,7 @@ public sealed class QuiescenceTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "long")]
     public async Task An_idle_group_keeps_its_leader_and_its_lease(bool manyGroups)
     {
         await using var cluster = await StartAsync(manyGroups);
@@ -43,6 +44,7 @@ public sealed class QuiescenceTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "long")]
     public async Task An_idle_group_replaces_a_leader_that_hangs(bool manyGroups)
     {
         await using var cluster = await StartAsync(manyGroups);
@@ -70,6 +72,7 @@ public sealed class QuiescenceTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "long")]
     public async Task A_member_that_restarts_finds_the_leader_of_an_idle_group(bool manyGroups)
     {
         await using var cluster = await StartAsync(manyGroups);
@@ -110,6 +113,7 @@ public sealed class QuiescenceTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "long")]
     public async Task A_member_of_an_idle_group_does_not_vote_while_it_receives_heartbeats(bool manyGroups)
     {
         await using var cluster = await StartAsync(manyGroups);

@@ -61,6 +61,7 @@ public sealed class RestartTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "long")]
     public async Task A_wiped_follower_votes_only_after_it_has_caught_up(bool logIsGone)
     {
         await using var cluster = await TestCluster.StartAsync(3, FrequentSnapshots);

@@ -54,6 +54,7 @@ public sealed partial class MigrationTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Stopped_folders_are_migrated_and_restored_in_place_with_every_record()
     {
         var before = Describe("stopped");
@@ -66,6 +67,7 @@ public sealed partial class MigrationTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Killed_folders_are_refused_and_the_given_steps_lose_no_write()
     {
         await AssertRefusedAsync("start all silos once more with the old build", Killed);

@@ -30,6 +30,7 @@ public sealed class StoredDataTests
 
     [Theory]
     [MemberData(nameof(Releases))]
+    [Trait("Takes", "long")]
     public async Task Backups_are_intact_and_have_every_record(string release)
     {
         using var data = new ReleaseData(release);

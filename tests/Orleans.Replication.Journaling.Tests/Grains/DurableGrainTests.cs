@@ -92,6 +92,7 @@ public sealed class DurableGrainTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Journals_on_a_shard_set_are_in_the_shards_of_their_grains_and_are_listed_in_order()
     {
         const int Shards = 3;

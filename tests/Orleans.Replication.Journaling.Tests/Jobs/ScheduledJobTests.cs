@@ -9,6 +9,7 @@ using Orleans.Runtime.Placement;
 namespace Orleans.Replication.Journaling.Tests.Jobs;
 
 /// <summary>Orleans' durable jobs on the provider.</summary>
+[Trait("Takes", "long")]
 public sealed class ScheduledJobTests
 {
     [Fact]

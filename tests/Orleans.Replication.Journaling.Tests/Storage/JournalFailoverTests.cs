@@ -3,6 +3,7 @@ using Orleans.Replication.Journaling.Tests.Groups;
 namespace Orleans.Replication.Journaling.Tests.Storage;
 
 /// <summary>A journal while the leader of its group goes away.</summary>
+[Trait("Takes", "long")]
 public sealed class JournalFailoverTests
 {
     [Fact]

@@ -41,6 +41,7 @@ public sealed class JournalSegmentTableTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public void Malformed_commands_are_refused_and_cause_no_other_error() => CommandMutations.Of(Good).List[1, 40].Sample(
         commands =>
         {

@@ -14,6 +14,7 @@ public sealed class AdversaryTests
 
     [Theory]
     [MemberData(nameof(BrokenLinks))]
+    [Trait("Takes", "long")]
     public async Task Changed_bytes_end_the_connection_and_are_never_returned_to_a_reader(
         SecurityProtocol security, LinkFault fault, bool forth)
     {
@@ -45,6 +46,7 @@ public sealed class AdversaryTests
     [Theory]
     [InlineData(SecurityProtocol.Noise)]
     [InlineData(SecurityProtocol.Tls)]
+    [Trait("Takes", "long")]
     public async Task A_connection_that_is_cut_at_any_byte_of_the_handshake_leaves_no_resources_behind(SecurityProtocol security)
     {
         await using var server = await TestHost.StartEchoAsync();

@@ -96,6 +96,7 @@ public sealed class DialTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Callers_share_the_connection_of_a_dial_that_is_just_ending()
     {
         await using var server = await TestHost.StartAsync();

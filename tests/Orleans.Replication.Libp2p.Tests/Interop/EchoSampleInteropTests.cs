@@ -5,6 +5,7 @@ namespace Orleans.Replication.Libp2p.Tests.Interop;
 
 /// <summary>samples/Echo as a process against js-libp2p, as dialler and as listener.</summary>
 [Collection(JsLibp2pCollection.Name)]
+[Trait("Takes", "long")]
 public sealed class EchoSampleInteropTests(JsPeer js)
 {
     [Theory]

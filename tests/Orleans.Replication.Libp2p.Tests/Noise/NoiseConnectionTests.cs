@@ -46,6 +46,7 @@ public sealed class NoiseConnectionTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Written_data_arrives_for_all_sizes_of_writes_and_segments() =>
         await Gen.Select(Gen.Int[0, 200_000].Array[1, 5], Gen.OneOf(16, 4096, 100_000)).SampleAsync(
             async (sizes, segment) =>

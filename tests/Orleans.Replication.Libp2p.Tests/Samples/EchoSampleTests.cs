@@ -16,6 +16,7 @@ public sealed class EchoSampleTests
     [InlineData("both", "", "tls", "", "/tls/1.0.0", true)]
     [InlineData("noise", "--no-early-muxer", "both", "", "/noise", false)]
     [InlineData("tls", "", "both", "--no-early-muxer", "/tls/1.0.0", false)]
+    [Trait("Takes", "long")]
     public async Task The_dialler_finds_no_errors_in_the_listener(
         string listenerSecurity, string listenerMuxer, string diallerSecurity, string diallerMuxer, string security, bool early)
     {
@@ -32,6 +33,7 @@ public sealed class EchoSampleTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task The_dialler_reports_the_errors_of_a_peer()
     {
         await using var host = await TestHost.StartAsync();

@@ -78,6 +78,7 @@ public sealed class TlsConnectionTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Written_data_arrives_for_all_sizes_of_writes() => await Gen.Int[0, 200_000].Array[1, 5].SampleAsync(
         async sizes =>
         {

@@ -77,6 +77,7 @@ public sealed class EvaluationTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_watch_that_starts_while_an_entry_is_applied_misses_no_change()
     {
         var watches = _state.State.Watches;

@@ -64,6 +64,7 @@ public sealed class BackupTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Verification_finds_any_flipped_bit()
     {
         using var folder = new BackupFolder();
@@ -80,6 +81,7 @@ public sealed class BackupTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Verification_finds_missing_and_additional_bytes()
     {
         using var folder = new BackupFolder();

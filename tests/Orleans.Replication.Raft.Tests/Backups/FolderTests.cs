@@ -39,6 +39,7 @@ public sealed class FolderTests
     [InlineData("state/1/MANIFEST*", "The state")]
     [InlineData("snapshots/*/*.sst", "The snapshot")]
     [InlineData("snapshots/*/snapshot.json", "snapshot.json")]
+    [Trait("Takes", "long")]
     public async Task Verification_names_the_damaged_part_of_a_folder(string pattern, string named)
     {
         await using var cluster = await TestCluster.StartAsync(1);

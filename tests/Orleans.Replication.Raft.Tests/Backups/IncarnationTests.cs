@@ -6,6 +6,7 @@ namespace Orleans.Replication.Raft.Tests.Backups;
 public sealed class IncarnationTests
 {
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_member_that_was_not_restored_cannot_rejoin_or_bring_back_old_data()
     {
         using var folder = new BackupFolder();
@@ -102,6 +103,7 @@ public sealed class IncarnationTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "long")]
     public async Task After_a_change_of_members_a_group_is_recovered_with_the_survivor_only(bool withSnapshot)
     {
         await using var cluster = await TestCluster.StartAsync(3);

@@ -102,6 +102,7 @@ public sealed class RestoreTests
 
     /// <summary>The member would have lost its later promises and acknowledged entries.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_member_that_is_restored_again_alone_votes_only_after_it_has_caught_up()
     {
         using var folder = new BackupFolder();

@@ -169,6 +169,7 @@ public sealed class OpLogConsensusTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_wiped_member_gets_the_revisions_and_the_inconsistent_state_from_a_snapshot()
     {
         await using var cluster = await StartAsync(3, kept: 5);

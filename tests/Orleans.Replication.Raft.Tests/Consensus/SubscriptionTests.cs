@@ -10,6 +10,7 @@ public sealed class SubscriptionTests
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Subscribers_on_all_members_get_every_state_once_in_order()
     {
         await using var cluster = await StartAsync(3, kept: 1000);

@@ -8,6 +8,7 @@ namespace Orleans.Replication.Raft.Tests.Damage;
 /// start with a reason. The results are the table in <c>DamageMatrix.md</c>.
 /// Set the environment variable <c>REPLICATION_WRITE_DAMAGE_TABLE=1</c> to write this file.
 /// </summary>
+[Trait("Takes", "long")]
 public sealed class DamageMatrixTests
 {
     private const string Keys = "key-";

@@ -18,6 +18,7 @@ public sealed class DamageTests
     [InlineData("state/current", DamageKind.Missing, "'current' is missing")]
     [InlineData("state/current", DamageKind.Emptied, "does not contain a number")]
     [InlineData("state/1/CURRENT", DamageKind.Missing, "cannot be opened")]
+    [Trait("Takes", "long")]
     public async Task A_member_with_damaged_files_does_not_start_and_reports_the_reason(string path, DamageKind kind, string why)
     {
         await using var cluster = await TestCluster.StartAsync(1);

@@ -4,6 +4,7 @@ namespace Orleans.Replication.Raft.Tests.Damage;
 public sealed class ManifestFileTests
 {
     [Fact]
+    [Trait("Takes", "long")]
     public void A_flipped_bit_in_the_MANIFEST_is_harmless_or_found_and_never_causes_a_hang()
     {
         var original = Directory.CreateTempSubdirectory("raft-manifest-").FullName;
@@ -54,6 +55,7 @@ public sealed class ManifestFileTests
 
     /// <summary>The file has several blocks of records, as after many flushes.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public void A_MANIFEST_with_several_blocks_is_intact()
     {
         var folder = Directory.CreateTempSubdirectory("raft-manifest-").FullName;

@@ -35,6 +35,7 @@ public sealed class QuarantineTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "long")]
     public async Task Damage_during_operation_is_repaired_without_a_restart(bool leads)
     {
         await using var cluster = await TestCluster.StartAsync(3);

@@ -18,6 +18,7 @@ public sealed class FullDiskTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "long")]
     public async Task A_member_with_a_full_disk_goes_out_of_service_until_there_is_space(bool leads)
     {
         using var disk = SmallDisk.TryMount(48 << 20);

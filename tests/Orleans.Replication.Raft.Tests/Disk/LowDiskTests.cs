@@ -13,6 +13,7 @@ public sealed class LowDiskTests
     [Theory]
     [InlineData(1)]
     [InlineData(3)]
+    [Trait("Takes", "long")]
     public async Task If_the_state_fills_the_disks_writes_are_refused_until_data_is_deleted(int members)
     {
         using var disks = new Disks(members);

@@ -163,6 +163,7 @@ public sealed class LeaseTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
+    [Trait("Takes", "long")]
     public async Task A_member_does_not_vote_before_its_promise_ends_even_after_a_restart(bool restarted)
     {
         await using var cluster = await TestCluster.StartAsync(3, options => options with

@@ -8,6 +8,7 @@ public sealed class ReadFaultsTests
 {
     /// <summary>SAFETY S4: a new leader knows the commit index only after an entry of its own term is committed.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task S4_No_linearizable_read_is_stale_after_a_normal_failover()
     {
         const int Failovers = 8;

@@ -23,6 +23,7 @@ public sealed class GroupLogTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Entries_that_the_old_leader_has_committed_are_committed_while_this_member_becomes_the_leader()
     {
         const int Entries = 500;

@@ -10,6 +10,7 @@ namespace Orleans.Replication.Raft.Tests.Log;
 /// Random tests of a log with several groups. The disk can stop at any step, and may keep any part of the data that was not flushed (<see cref="SimulatedDisk"/>). After each
 /// restart, the log of every group must be the last acknowledged one, or the result of one of the records that were being written. A seed determines each run.
 /// </summary>
+[Trait("Takes", "long")]
 public sealed class LogCrashTests
 {
     private const int Runs = 3000;

@@ -5,6 +5,7 @@ public sealed class LogDamageTests
 {
     /// <summary>Changes every byte of a small log, one after the other: headers, terms, votes, entries and cuts.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_wrong_byte_anywhere_is_harmless_or_found()
     {
         await using var log = await TestLog.OpenAsync();

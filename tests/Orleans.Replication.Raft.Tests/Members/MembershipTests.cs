@@ -41,6 +41,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_learner_is_promoted_while_many_clients_write_all_the_time()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -100,6 +101,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Every_member_can_be_restarted_after_every_change()
     {
         await using var cluster = await TestCluster.StartAsync(1);

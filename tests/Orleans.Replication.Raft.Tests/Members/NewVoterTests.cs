@@ -8,6 +8,7 @@ public sealed class NewVoterTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
+    [Trait("Takes", "long")]
     public async Task A_voter_elects_a_new_voter_that_it_knows_as_a_learner_or_trusts(bool knowsLearner)
     {
         await using var cluster = await TestCluster.StartAsync(3);

@@ -3,6 +3,7 @@ using Orleans.Replication.Raft.Tests.Cluster;
 namespace Orleans.Replication.Raft.Tests.Members;
 
 /// <summary>Tests random changes of the members, restarts and network failures under load. A seed determines their order.</summary>
+[Trait("Takes", "long")]
 public sealed class RandomChangesTests
 {
     private const int Steps = 12;

@@ -53,6 +53,7 @@ public sealed class OverloadTests
 
     /// <summary>A heartbeat may wait behind a large message. Then the follower would start an election.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Large_commands_under_load_cause_no_election()
     {
         await using var cluster = await TestCluster.StartAsync(3, options => options with

@@ -4,6 +4,7 @@ public sealed class PendingCommandTests
 {
     /// <summary>When a command is cancelled before it was sent, the caller is told that nothing was written. So it must not be sent after that.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_command_that_was_reported_as_unwritten_is_never_sent()
     {
         const int Rounds = 200_000;

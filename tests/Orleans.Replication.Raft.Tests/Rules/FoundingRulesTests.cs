@@ -33,6 +33,7 @@ public sealed class FoundingRulesTests
     [Theory]
     [InlineData(3)]
     [InlineData(5)]
+    [Trait("Takes", "long")]
     public void No_order_of_events_founds_a_second_group(int voters)
     {
         var founded = 0;

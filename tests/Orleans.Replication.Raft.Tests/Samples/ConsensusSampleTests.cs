@@ -9,6 +9,7 @@ public sealed class ConsensusSampleTests
     private static readonly string Tests = Path.Combine("tests", "Orleans.Replication.Raft.Tests");
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Three_peers_have_equal_states_and_continue_without_their_leader()
     {
         var program = Path.Combine(AppContext.BaseDirectory.Replace(Tests, Path.Combine("samples", "Consensus"), StringComparison.Ordinal), "Consensus.dll");

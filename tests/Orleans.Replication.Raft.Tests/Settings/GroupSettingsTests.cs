@@ -9,6 +9,7 @@ public sealed class GroupSettingsTests
 {
     /// <summary>The options of the members get shorter election timeouts, one member at a time, the leader last.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_leader_returns_no_old_data_by_lease_while_the_members_options_change()
     {
         var isLong = true;

@@ -10,6 +10,7 @@ public sealed class SnapshotDamageTests
     [InlineData("*.sst", DamageKind.TornTail)]
     [InlineData("snapshot.json", DamageKind.FlippedBit)]
     [InlineData("snapshot.json", DamageKind.Missing)]
+    [Trait("Takes", "long")]
     public async Task A_snapshot_that_is_found_damaged_at_the_start_is_quarantined_and_replaced(string file, DamageKind kind)
     {
         await using var cluster = await TestCluster.StartAsync(3);

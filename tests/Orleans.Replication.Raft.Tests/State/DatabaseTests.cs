@@ -1,5 +1,6 @@
 namespace Orleans.Replication.Raft.Tests.State;
 
+[Trait("Takes", "long")]
 public sealed class DatabaseTests
 {
     /// <summary>RocksDB uses the options of a read in native code. If they are garbage-collected during the read, it returns wrong data, fails or crashes.</summary>

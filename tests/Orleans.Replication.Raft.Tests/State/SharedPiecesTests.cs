@@ -24,6 +24,7 @@ public sealed class SharedPiecesTests
 
     /// <summary>Makes many edits. Each value shares memory with the previous one. The input buffer is reused, like the buffers of commands.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public void A_value_never_changes_after_later_edits() =>
         Gen.Select(
             Gen.Int[0, 120_000],

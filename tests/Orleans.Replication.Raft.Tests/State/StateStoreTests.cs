@@ -28,6 +28,7 @@ public sealed class StateStoreTests
 
     /// <summary>Compares with a dictionary. Every read must return the state after the last entry. A copy or a snapshot must return the state at its creation.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public void All_kinds_of_reads_return_the_state_after_the_last_entry() =>
         Gen.Select(
             Gen.Frequency((12, Gen.Const(Step.Commit)), (3, Gen.Const(Step.Get)), (1, Gen.Enum<Step>())),
@@ -143,6 +144,7 @@ public sealed class StateStoreTests
 
     /// <summary>After a merge without enough space, RocksDB stops merging files. Then deletions would not free disk space.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Merging_continues_when_there_is_enough_space_again()
     {
         using var disk = SmallDisk.TryMount(96 << 20);
@@ -159,6 +161,7 @@ public sealed class StateStoreTests
 
     /// <summary>RocksDB slows down writes and flushes, and then stops them, if merges are too slow. A merge that waits for space would stop the replica.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Files_that_cannot_be_merged_delay_no_writes_and_no_copies()
     {
         const int Files = 50;

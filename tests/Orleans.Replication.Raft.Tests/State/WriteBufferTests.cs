@@ -14,6 +14,7 @@ public sealed class WriteBufferTests : IDisposable
     private readonly List<Database> _databases = [];
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Many_databases_stay_within_one_limit_and_lose_nothing()
     {
         for (var i = 0; i < 64; i++)
@@ -43,6 +44,7 @@ public sealed class WriteBufferTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_database_can_be_copied_and_closed_while_others_need_its_memory()
     {
         for (var i = 0; i < 54; i++)

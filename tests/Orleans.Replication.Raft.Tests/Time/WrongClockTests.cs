@@ -49,6 +49,7 @@ public sealed class WrongClockTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_leader_with_a_wrong_clock_raises_an_alarm_and_transfers_leadership()
     {
         await using var cluster = new TestCluster(

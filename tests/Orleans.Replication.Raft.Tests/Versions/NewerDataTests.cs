@@ -54,6 +54,7 @@ public sealed class NewerDataTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_newer_backup_is_not_reported_as_damaged()
     {
         using var backups = new BackupFolder();

@@ -13,6 +13,7 @@ public sealed class SharedConnectionTests
     private readonly TestNetwork _network = new();
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task The_number_of_connections_does_not_depend_on_the_number_of_groups()
     {
         await using var cluster = await TestCluster.StartAsync(3);

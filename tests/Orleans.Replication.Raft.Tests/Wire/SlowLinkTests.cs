@@ -15,6 +15,7 @@ public sealed class SlowLinkTests
     [Theory]
     [InlineData(2)]
     [InlineData(3)]
+    [Trait("Takes", "long")]
     public async Task A_write_that_needs_longer_than_the_limit_crosses_each_link_once(int version)
     {
         await using var cluster = await TestCluster.StartAsync(3, options => Patient(options) with { NewestVersion = version });
@@ -34,6 +35,7 @@ public sealed class SlowLinkTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task An_entry_arrives_although_no_connection_lasts_long_enough_for_it()
     {
         await using var cluster = await TestCluster.StartAsync(3, Patient);

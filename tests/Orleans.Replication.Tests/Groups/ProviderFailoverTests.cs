@@ -7,6 +7,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Groups;
 
 /// <summary>The providers while the leader of their group goes away.</summary>
+[Trait("Takes", "long")]
 public sealed class ProviderFailoverTests
 {
     private static readonly GrainId Grain = GrainId.Create("account", "Ада/1");

@@ -15,6 +15,7 @@ public sealed class ConfigurationErrorTests : IDisposable
     [Theory]
     [InlineData("KeyValue", "--listen", "/dns4/host/tcp/4001")]
     [InlineData("ShoppingCart", "--Orleans:Replication:ListenAddresses:0", "/dns4/host/tcp/4001")]
+    [Trait("Takes", "long")]
     public async Task A_configuration_error_ends_the_program_with_one_sentence_and_exit_code_1(string sample, string option, string value)
     {
         var program = KeyValueProcess.Program.Replace("KeyValue", sample, StringComparison.Ordinal);

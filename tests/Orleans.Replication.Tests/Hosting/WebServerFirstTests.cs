@@ -21,6 +21,7 @@ public sealed class WebServerFirstTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Health_endpoints_answer_with_the_reason_while_the_silo_waits_for_a_majority()
     {
         string[] peers = [ThreeSilos.MakePeer(_folder.Sub("0"), FreePorts.Take(1)[0]), .. Enumerable.Range(0, 2).Select(_ => MissingPeer())];

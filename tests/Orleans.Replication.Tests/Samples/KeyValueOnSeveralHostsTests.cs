@@ -4,6 +4,7 @@ using Orleans.Replication.Tests.Silos;
 namespace Orleans.Replication.Tests.Samples;
 
 /// <summary>Silos of samples/KeyValue that only reach each other over a network.</summary>
+[Trait("Takes", "long")]
 public sealed class KeyValueOnSeveralHostsTests
 {
     [Fact]

@@ -4,6 +4,7 @@ using Orleans.Replication.Tests.Silos;
 namespace Orleans.Replication.Tests.Samples;
 
 /// <summary>samples/ShoppingCart as a process of its own.</summary>
+[Trait("Takes", "long")]
 public sealed class ShoppingCartSampleTests
 {
     private static readonly string Program = Path.Combine(

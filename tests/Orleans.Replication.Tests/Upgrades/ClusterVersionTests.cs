@@ -47,6 +47,7 @@ public sealed class ClusterVersionTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task An_older_silo_without_a_replica_holds_the_version_back_and_is_refused_after_the_rise()
     {
         await using var cluster = await SiloCluster.CreateAsync(1, Configure);

@@ -16,6 +16,7 @@ public sealed class MemberManagerTests(ThreeSilos silos) : IClassFixture<ThreeSi
     private ReplicationManager Manager(int silo) => silos[silo].Services.GetRequiredService<ReplicationManager>();
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Any_other_member_can_add_promote_demote_move_and_remove_a_silo()
     {
         using var folder = new TestFolder();

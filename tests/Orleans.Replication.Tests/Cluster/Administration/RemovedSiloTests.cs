@@ -9,6 +9,7 @@ using Orleans.Replication.Tests.Silos;
 namespace Orleans.Replication.Tests.Cluster.Administration;
 
 /// <summary>The key of a silo that was removed, in the hands of somebody who has its old disk. Real silos, and a real libp2p host with the key.</summary>
+[Trait("Takes", "long")]
 public sealed class RemovedSiloTests
 {
     private const string Group = ReplicationGroups.Default;

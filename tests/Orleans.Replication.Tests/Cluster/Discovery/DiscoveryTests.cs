@@ -49,6 +49,7 @@ public sealed class DiscoveryTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Silos_that_all_restart_with_other_ports_find_each_other()
     {
         var founders = _ports[..3];
@@ -70,6 +71,7 @@ public sealed class DiscoveryTests : IDisposable
 
     /// <summary>Clients get the addresses of all members from any of them. The group's log still has the old one.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task All_members_report_the_new_port_of_a_restarted_silo()
     {
         var silos = _ports[..3].Select((port, i) => Create(i, port, _ports[..3])).ToList();
@@ -87,6 +89,7 @@ public sealed class DiscoveryTests : IDisposable
 
     /// <summary>Otherwise, an orchestrator that replaces all silos and their disks would remove the next voter too early.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_new_silo_is_not_ready_while_a_voter_is_lost()
     {
         var silos = _ports[..3].Select((port, i) => Create(i, port, _ports[..3])).ToList();
@@ -112,6 +115,7 @@ public sealed class DiscoveryTests : IDisposable
 
     /// <summary>The silo that is silent may have the data of a cluster that exists.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task No_cluster_is_founded_while_the_former_address_of_a_silo_that_moved_is_silent()
     {
         await using var first = Create(0, _ports[0], _ports);
@@ -190,6 +194,7 @@ public sealed class DiscoveryTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Silos_with_many_addresses_found_a_cluster()
     {
         var silos = Enumerable.Range(0, 3).Select(i => Create(i, _ports[i], _ports[..3], addresses: 70)).ToList();
@@ -233,6 +238,7 @@ public sealed class DiscoveryTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_that_was_replaced_before_the_founding_does_not_found_a_cluster()
     {
         var folders = Enumerable.Range(0, 4).OrderBy(CreateKey, StringComparer.Ordinal).ToArray();
@@ -250,6 +256,7 @@ public sealed class DiscoveryTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_new_silo_joins_a_cluster_whose_founders_are_all_gone()
     {
         await using var founder = Create(0, _ports[0], _ports[..1], voters: 1);
@@ -270,6 +277,7 @@ public sealed class DiscoveryTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task New_silos_join_a_silo_that_has_data_and_no_list_of_founders()
     {
         await using (var alone = await TestSilo.StartOneAsync(_folder.Sub("silo0")))
@@ -283,6 +291,7 @@ public sealed class DiscoveryTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Silos_that_have_data_of_different_clusters_do_not_start()
     {
         for (var i = 0; i < 2; i++)

@@ -59,6 +59,7 @@ public sealed class FoundersRulesTests
     /// few silos are there for two lists without a common member.
     /// </summary>
     [Fact]
+    [Trait("Takes", "long")]
     public void The_silos_always_form_exactly_one_cluster()
     {
         for (var seed = 0; seed < 20_000; seed++)

@@ -28,6 +28,7 @@ public sealed class JoinTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_that_asks_to_join_waits_until_an_operator_adds_it()
     {
         var first = await StartFirstAsync(options => options.JoinToken = Token);
@@ -45,6 +46,7 @@ public sealed class JoinTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Three_silos_become_voters_automatically_and_a_fourth_stays_a_learner()
     {
         static void Admitting(RaftReplicationOptions options) => (options.JoinToken, options.AutoAdmit) = (Token, true);

@@ -234,6 +234,7 @@ public sealed class ShardPlanTests
 
     /// <summary>Silos start, stop, return, leave and are lost at random, while replicas move. A failure reports the seed of the cluster.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public void Random_clusters_follow_the_rules_in_every_step_and_end_balanced() =>
         Gen.Int[0, int.MaxValue].Sample(seed => RunRandomCluster(new Random(seed)), iter: 5_000, print: seed => $"cluster seed {seed}");
 

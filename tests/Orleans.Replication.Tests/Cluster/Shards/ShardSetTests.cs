@@ -59,6 +59,7 @@ public sealed class ShardSetTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Reminders_and_directory_entries_are_in_the_shards_of_their_grains_and_are_found_by_range_and_by_silo()
     {
         await using var cluster = await SiloCluster.CreateAsync(3, silo => AddSet(silo, Shards)
@@ -158,6 +159,7 @@ public sealed class ShardSetTests
 
     /// <summary>The shard has no data yet, so another silo can found it.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_shard_whose_silo_was_lost_before_it_was_founded_gets_another_one()
     {
         using var folder = new TestFolder();
@@ -175,6 +177,7 @@ public sealed class ShardSetTests
 
     /// <summary>A silo that was lost before the shard was founded has such a folder.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_deletes_its_folder_of_a_shard_that_other_silos_have_founded()
     {
         await using var cluster = await SiloCluster.CreateAsync(3, silo => AddSet(silo, Shards, replicas: 1));
@@ -207,6 +210,7 @@ public sealed class ShardSetTests
 
     /// <summary>The group counts the votes of its founders, until it has removed them.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_founder_founds_the_shard_even_if_the_map_has_moved_it_to_other_silos()
     {
         const string shard = $"{Set}.0";
@@ -233,6 +237,7 @@ public sealed class ShardSetTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_with_another_number_of_shards_does_not_start()
     {
         using var folder = new TestFolder();
@@ -252,6 +257,7 @@ public sealed class ShardSetTests
     [InlineData(1, true, "Restore a backup with 1 shards")]
     [InlineData(2, true, "Restore a backup with 1 shards")]
     [InlineData(2, false, "was interrupted. Repeat")]
+    [Trait("Takes", "long")]
     public async Task A_silo_with_an_unusable_restore_reports_what_to_do(int count, bool isComplete, string message)
     {
         using var folder = new TestFolder();
@@ -283,6 +289,7 @@ public sealed class ShardSetTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_shard_is_under_replicated_while_one_of_three_silos_is_down()
     {
         await using var cluster = await SiloCluster.CreateAsync(3, silo => AddSet(silo, shards: 1));

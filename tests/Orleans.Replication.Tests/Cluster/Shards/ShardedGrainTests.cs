@@ -21,6 +21,7 @@ public sealed class ShardedGrainTests
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Replicated_grains_run_on_the_silos_with_their_shard_and_calls_from_other_silos_go_there()
     {
         await using var cluster = new ShardSilos(Shards, replicas: 1, maxSilos: 3);
@@ -55,6 +56,7 @@ public sealed class ShardedGrainTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Replicated_grains_follow_their_shard_and_no_call_fails_and_a_watch_misses_nothing()
     {
         await using var cluster = new ShardSilos(Shards, replicas: 1, maxSilos: 2);
@@ -103,6 +105,7 @@ public sealed class ShardedGrainTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_without_replicas_calls_replicated_grains_and_reads_their_states()
     {
         await using var cluster = new ShardSilos(Shards, replicas: 1, maxSilos: 2);
@@ -167,6 +170,7 @@ public sealed class ShardedGrainTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Grains_that_are_placed_with_their_state_run_on_the_silo_that_leads_their_shard()
     {
         await using var cluster = new ShardSilos(count: 6, replicas: 3, maxSilos: 3);
@@ -191,6 +195,7 @@ public sealed class ShardedGrainTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Active_grains_follow_the_leader_of_their_shard_with_their_state_and_no_call_fails()
     {
         await using var cluster = new ShardSilos(count: 3, replicas: 3, maxSilos: 3);

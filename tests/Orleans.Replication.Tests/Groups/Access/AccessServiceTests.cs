@@ -125,6 +125,7 @@ public sealed class AccessServiceTests : IAsyncLifetime
     [InlineData("/orleans-replication/group/1.0.0")]
     [InlineData("/orleans-replication/admin/1.0.0")]
     [InlineData("/orleans-replication/join/1.0.0")]
+    [Trait("Takes", "long")]
     public async Task A_caller_with_the_access_token_cannot_use_the_protocols_of_members(string protocol)
     {
         Assert.NotNull((await AskAsync(Hello, Read)).Read);

@@ -19,6 +19,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_client_that_knows_one_silo_continues_on_another_when_it_stops_and_its_watch_misses_no_change()
     {
         var group = await cluster.ConnectAsync(0);
@@ -194,6 +195,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
     [InlineData((int)FailureKind.Busy)]
     [InlineData((int)FailureKind.NoGroup)]
     [InlineData((int)FailureKind.NotAllowed)]
+    [Trait("Takes", "long")]
     public async Task A_write_that_one_silo_refuses_before_proposing_it_is_made_once_by_another_silo(int kind)
     {
         await using var refusing = await FakeMember.RefusingAsync((FailureKind)kind);
@@ -202,6 +204,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_write_to_a_peer_without_the_protocol_is_made_once_by_another_silo()
     {
         await using var deaf = await FakeMember.StartAsync(answer: null);
@@ -216,6 +219,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
     [InlineData((int)FailureKind.Unreadable, typeof(ReplicationConfigurationException))]
     [InlineData((int)FailureKind.Invalid, typeof(ArgumentException))]
     [InlineData(99, typeof(ReplicationOutcomeUnknownException))]
+    [Trait("Takes", "long")]
     public async Task The_error_reports_whether_a_write_happened_when_all_silos_refuse_it(int kind, Type expected)
     {
         await using var refusing = await FakeMember.RefusingAsync((FailureKind)kind);

@@ -192,6 +192,7 @@ public sealed class RemoteGroupTests(AccessCluster cluster) : IClassFixture<Acce
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_large_state_can_be_written_and_read()
     {
         var item = new string('x', 4 << 20);
@@ -200,6 +201,7 @@ public sealed class RemoteGroupTests(AccessCluster cluster) : IClassFixture<Acce
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Each_of_many_concurrent_calls_is_answered()
     {
         var state = _group.GetState(_a);

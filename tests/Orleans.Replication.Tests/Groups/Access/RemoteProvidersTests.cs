@@ -20,6 +20,7 @@ using Orleans.Runtime.Placement;
 namespace Orleans.Replication.Tests.Groups.Access;
 
 /// <summary>Three silos that hold replicas and two that hold none, in one cluster whose table is in the group, with every provider on all of them.</summary>
+[Trait("Takes", "long")]
 public sealed class RemoteProvidersTests : IAsyncLifetime
 {
     private const int Replicas = 3;

@@ -11,6 +11,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Groups.Access;
 
 /// <summary>A cluster of three silos that hold replicas and two that hold none.</summary>
+[Trait("Takes", "long")]
 public sealed class RemoteSiloTests : IAsyncLifetime
 {
     private const string Token = "what clients and silos share";

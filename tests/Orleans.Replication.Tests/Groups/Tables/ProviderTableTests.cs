@@ -30,6 +30,7 @@ public sealed class ProviderTableTests
     }
 
     [Theory, MemberData(nameof(CommandSamples.Tables), MemberType = typeof(CommandSamples))]
+    [Trait("Takes", "long")]
     public void Random_commands_are_run_or_refused_as_unreadable_for_any_state(string name)
     {
         Command[] samples = [.. CommandSamples.All.Where(command => command.Table == name)];
@@ -56,6 +57,7 @@ public sealed class ProviderTableTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Mutated_commands_of_a_client_leave_the_replica_in_service_and_all_records_readable()
     {
         await using var group = await TestGroup.StartAsync(1);

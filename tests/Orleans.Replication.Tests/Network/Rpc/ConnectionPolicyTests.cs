@@ -55,6 +55,7 @@ public sealed class ConnectionPolicyTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_peer_that_authenticates_stays_connected_and_no_longer_counts_as_unauthenticated()
     {
         var time = new FakeTimeProvider();

@@ -5,6 +5,7 @@ using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Network.Transport;
 
+[Trait("Takes", "long")]
 public sealed class IdleSocketsTests
 {
     private const int SocketsPerSilo = 100;

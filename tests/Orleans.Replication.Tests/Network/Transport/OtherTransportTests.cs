@@ -29,6 +29,7 @@ public sealed class OtherTransportTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Silos_write_read_restart_join_and_call_grains()
     {
         var silos = Enumerable.Range(0, 3).Select(i => Create(i, options => options.Peers = _addresses[..3])).ToList();

@@ -19,6 +19,7 @@ public sealed class GatewayDiscoveryTests
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_client_finds_three_silos_through_one_seed_and_continues_while_they_stop_one_by_one()
     {
         await using var cluster = await SiloCluster.CreateAsync(3, Serving);

@@ -118,6 +118,7 @@ public sealed class Libp2pTransportTests(Libp2pSilos silos) : IClassFixture<Libp
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
+    [Trait("Takes", "long")]
     public async Task A_silo_with_another_transport_than_the_others_does_not_start(bool othersUseLibp2p)
     {
         var usesLibp2p = othersUseLibp2p;

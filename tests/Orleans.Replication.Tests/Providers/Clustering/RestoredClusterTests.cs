@@ -29,6 +29,7 @@ public sealed class RestoredClusterTests
 
     /// <summary>An address of the original can get into the restored cluster by other ways as well: it is in the state of a grain, or an operator has put it there.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_accepts_no_messages_from_a_silo_of_another_incarnation()
     {
         await using var original = await SiloCluster.CreateAsync(1);

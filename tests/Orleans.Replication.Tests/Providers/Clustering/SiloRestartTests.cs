@@ -6,6 +6,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Providers.Clustering;
 
 /// <summary>Silos of a Raft cluster that stop and come back.</summary>
+[Trait("Takes", "long")]
 public sealed class SiloRestartTests
 {
     [Fact]

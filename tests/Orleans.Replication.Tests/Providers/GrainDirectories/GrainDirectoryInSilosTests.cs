@@ -11,6 +11,7 @@ namespace Orleans.Replication.Tests.Providers.GrainDirectories;
 public sealed class GrainDirectoryInSilosTests
 {
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Concurrent_calls_from_all_silos_reach_the_one_registered_activation()
     {
         await using var cluster = await SiloCluster.CreateAsync(3, WithDirectory);
@@ -34,6 +35,7 @@ public sealed class GrainDirectoryInSilosTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Grains_of_a_stopped_silo_are_activated_and_registered_on_another_silo()
     {
         await using var cluster = await SiloCluster.CreateAsync(3, WithDirectory);

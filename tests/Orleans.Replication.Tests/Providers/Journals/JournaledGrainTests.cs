@@ -77,6 +77,7 @@ public sealed class JournaledGrainTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Events_that_several_activations_raise_at_once_are_all_stored_exactly_once()
     {
         await using var cluster = await SiloCluster.CreateAsync(3, WithJournals);
@@ -88,6 +89,7 @@ public sealed class JournaledGrainTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task One_of_several_conditional_events_at_the_same_version_succeeds()
     {
         await using var cluster = await SiloCluster.CreateAsync(3, WithJournals);

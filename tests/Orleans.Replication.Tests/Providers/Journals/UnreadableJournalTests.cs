@@ -46,6 +46,7 @@ public sealed class UnreadableJournalTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task An_activation_that_receives_an_unreadable_event_does_not_answer_from_earlier_events()
     {
         var codes = new List<Code>();

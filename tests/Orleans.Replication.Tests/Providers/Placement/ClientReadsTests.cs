@@ -5,6 +5,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Providers.Placement;
 
 /// <summary>Which silos answer a client outside the cluster that has the gateways of all three.</summary>
+[Trait("Takes", "long")]
 public sealed class ClientReadsTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int Calls = 300;

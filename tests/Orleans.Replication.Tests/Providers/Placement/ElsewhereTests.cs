@@ -7,6 +7,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Providers.Placement;
 
 /// <summary>A silo that has not got a group's replica, real silos around it.</summary>
+[Trait("Takes", "long")]
 public sealed class ElsewhereTests : IDisposable
 {
     private readonly TestFolder _folder = new();

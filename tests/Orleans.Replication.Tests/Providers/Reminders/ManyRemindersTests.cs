@@ -7,6 +7,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Providers.Reminders;
 
 /// <summary>250,000 reminders: a range of the ring costs what is in it, not what is in the table.</summary>
+[Trait("Takes", "long")]
 public sealed class ManyRemindersTests
 {
     private const int Rows = 250_000;

@@ -21,6 +21,7 @@ public sealed class RemindersInSilosTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Reminders_of_a_stopped_silo_fire_on_the_others()
     {
         await using var cluster = await SiloCluster.CreateAsync(3, WithReminders);

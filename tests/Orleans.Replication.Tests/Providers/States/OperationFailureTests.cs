@@ -41,6 +41,7 @@ public sealed class OperationFailureTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task States_operations_and_results_that_are_nested_too_deep_are_refused()
     {
         var nest = Group.GetState(_nest);
@@ -82,6 +83,7 @@ public sealed class OperationFailureTests : IAsyncLifetime
     [InlineData(nameof(InsufficientMemoryException))]
     [InlineData(nameof(FileNotFoundException))]
     [InlineData(nameof(TypeInitializationException))]
+    [Trait("Takes", "long")]
     public async Task An_operation_that_fails_because_of_a_problem_on_the_leader_is_refused(string kind)
     {
         var refused = await Assert.ThrowsAsync<OperationRejectedException>(async () => await Group.GetState(_basket).ApplyAsync(new FailLikeASilo(kind), Cancelled));

@@ -36,6 +36,7 @@ public sealed class QuorumLossTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Reads_do_not_wait_for_a_write_that_waits_for_its_commit()
     {
         var grain = _silo!.Grains.GetGrain<IReplicatedBasketGrain>("g");

@@ -34,6 +34,7 @@ public sealed class RestartTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_that_was_down_catches_up_before_it_serves()
     {
         await using var silos = new ThreeSilos();

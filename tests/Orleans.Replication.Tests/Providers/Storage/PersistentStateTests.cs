@@ -82,6 +82,7 @@ public sealed class PersistentStateTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_grain_keeps_its_state_when_it_moves_to_another_silo()
     {
         await using var cluster = await SiloCluster.CreateAsync(3);

@@ -36,6 +36,7 @@ public sealed class SerializerTests
     }
 
     [Theory, MemberData(nameof(Names))]
+    [Trait("Takes", "long")]
     public async Task A_state_of_16_MB_is_replicated_when_MaxCommandBytes_allows_it(string serializer)
     {
         await using var group = await TestGroup.StartAsync(3, new() { MaxCommandBytes = 32 << 20, ProposalTimeout = TimeSpan.FromSeconds(60), ReadTimeout = TimeSpan.FromSeconds(30) });

@@ -27,6 +27,7 @@ public sealed class StateStreamTests : IAsyncLifetime
     public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_grain_class_with_an_implicit_subscription_gets_every_change_in_order()
     {
         for (var i = 0; i < 60; i++)
@@ -40,6 +41,7 @@ public sealed class StateStreamTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task An_explicit_subscription_starts_now_or_at_the_given_version()
     {
         await Basket(0).Add(1);
@@ -65,6 +67,7 @@ public sealed class StateStreamTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_subscriber_that_fails_gets_the_event_again_and_delays_no_other()
     {
         Followed.Fail($"explicit/{_grain}", 3);
@@ -78,6 +81,7 @@ public sealed class StateStreamTests : IAsyncLifetime
 
     /// <summary>Each silo leaves and comes back: its agents' queues move, and what was not delivered is delivered by others, perhaps twice.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Events_continue_while_silos_stop_and_return()
     {
         await _cluster.Grains(0).GetGrain<IFollowerGrain>(_grain).FollowAsync(null);
@@ -122,6 +126,7 @@ public sealed class StateStreamTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Publishing_to_the_stream_of_a_state_is_refused()
     {
         var stream = _cluster.Services(0).GetRequiredKeyedService<IStreamProvider>(Provider).GetStream(State);

@@ -26,6 +26,7 @@ public sealed class TransactionsInSilosTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Concurrent_transfers_from_all_silos_keep_the_sum()
     {
         await using var cluster = await SiloCluster.CreateAsync(3, WithTransactions);

@@ -7,6 +7,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Providers.States.Transactions;
 
 /// <summary>Transactions of all members of a real group of three, while its leaders go away.</summary>
+[Trait("Takes", "long")]
 public sealed class TransactionFailoverTests
 {
     private const int Accounts = 6;

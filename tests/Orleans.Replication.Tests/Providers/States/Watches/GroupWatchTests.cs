@@ -118,6 +118,7 @@ public sealed class GroupWatchTests : IAsyncLifetime
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
+    [Trait("Takes", "long")]
     public async Task Slow_readers_end_with_the_current_states(int seed)
     {
         var random = new Random(seed);

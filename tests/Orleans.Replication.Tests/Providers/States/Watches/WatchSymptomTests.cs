@@ -23,6 +23,7 @@ public sealed class WatchSymptomTests : IAsyncLifetime
     public ValueTask DisposeAsync() => _group.DisposeAsync();
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_watch_that_does_not_read_does_not_delay_another()
     {
         var member = _group.Members[0];
@@ -124,6 +125,7 @@ public sealed class WatchSymptomTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_watch_is_informed_about_an_installed_snapshot_and_does_not_go_back()
     {
         await _state.WriteAsync(5);
