@@ -6,7 +6,7 @@
 # The exit code is 3 if this clone does not have the commit.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
+source build/environment.sh
 
 [ $# -eq 1 ] || { echo "usage: build/build-release.sh COMMIT" >&2; exit 2; }
 if ! commit="$(git rev-parse --quiet --verify "$1^{commit}" 2> /dev/null)"; then

@@ -7,7 +7,7 @@
 # The last line is "N passed, N failed". The exit code is 1 after a failure, and 3 if this clone lacks a release.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
+source build/environment.sh
 
 root="$PWD"
 work="$(mktemp -d)"

@@ -5,7 +5,7 @@
 # Each test prints one line of JSON with its figures. The exit code is 0 only when the tests passed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
+source build/environment.sh
 
 NEMESIS_EARLIER="${1:-}" dotnet run --configuration Release --project tests/Orleans.Replication.Nemesis -- \
   -namespace Orleans.Replication.Nemesis.Versions -failSkips -noColor

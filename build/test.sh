@@ -1,27 +1,34 @@
 #!/usr/bin/env bash
-# Builds the solution and runs the tests, two projects at a time.
+# Builds and runs the quick tests and the simulator's scenarios (docs/testing.md).
 #   build/test.sh [--all] [--configuration Debug|Release] [--no-build]      (default: Release)
-# With --all also the tests that take long, and the drills of tests/Orleans.Replication.Nemesis, in which real silos are killed, paused and cut off from each other.
+# With --all also the long tests, and the drills, in which real silos are killed, paused and cut off from each other.
 # Needs the .NET SDK. With Node as well, the tests against independent JavaScript peers run; without it they are skipped.
 # The scenarios of the simulator need Linux and a C compiler; without these they are skipped.
 # The last line of the output is "N passed, N failed" or "N passed, N failed, N skipped". The exit code is 0 only when nothing failed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-
-# The totals are read from the runner's summary, so it has to speak English, without colours.
-export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
+source build/environment.sh
 
 configuration=Release
 build=yes
-drills=no
+all=no
 while [ $# -gt 0 ]; do
   case "$1" in
-    --all) drills=yes; shift ;;
+    --all) all=yes; shift ;;
     -c | --configuration) configuration="$2"; shift 2 ;;
     --no-build) build=no; shift ;;
     *) echo "usage: build/test.sh [--all] [--configuration Debug|Release] [--no-build]" >&2; exit 2 ;;
   esac
 done
+
+logs="$(mktemp -d)"
+trap 'rm -rf "$logs"' EXIT
+
+# Backwards in the alphabet, the longest come first.
+projects=()
+while IFS= read -r folder; do
+  [ "$all" = no ] && [[ "$folder" == *.Containers.Tests ]] || projects+=("${folder#tests/}")
+done < <(LC_ALL=C ls -rd tests/*.Tests)
 
 install_javascript_peers() {
   local manifest
@@ -31,26 +38,33 @@ install_javascript_peers() {
   fi
   while IFS= read -r manifest; do
     npm ci --no-audit --no-fund --prefix "$(dirname "$manifest")"
-  done < <(find tests -name package.json -not -path '*/node_modules/*' -not -path '*/bin/*' -not -path '*/obj/*')
+  done < <(find "${projects[@]/#/tests/}" \( -name node_modules -o -name bin -o -name obj \) -prune -o -name package.json -print)
 }
 
-install_javascript_peers
-if [ "$build" = yes ]; then
-  dotnet build Orleans.Replication.slnx --configuration "$configuration" --nologo --verbosity quiet
-fi
+# Builds only what is run, and without analyzers. 'dotnet build' and .ci/run run these.
+build_projects() {
+  local name listed="" built=("${projects[@]}" Orleans.Replication.Simulator)
+  [ "$all" = no ] || built+=(Orleans.Replication.Nemesis)
+  for name in "${built[@]}"; do
+    listed="$listed,\"tests/$name/$name.csproj\""
+  done
+  mkdir -p artifacts
+  echo "{\"solution\":{\"path\":\"../Orleans.Replication.slnx\",\"projects\":[${listed#,}]}}" > artifacts/tests.slnf
+  dotnet build artifacts/tests.slnf --configuration "$configuration" --nologo --verbosity quiet -p:RunAnalyzers=false
+}
 
-logs="$(mktemp -d)"
-trap 'rm -rf "$logs"' EXIT
+install_javascript_peers &
+installation=$!
+[ "$build" = no ] || build_projects
+wait "$installation"
 
-# Runs a project, and prints what it printed in one piece.
+# run NAME [OPTION...]: runs a project, and prints what it printed in one piece. build/testconfig.json has the default options.
 run() {
-  local project="$1" name status=0
-  name="$(basename "$project" .csproj)"
-  local left_out="Takes=long"
-  [ "$drills" = no ] || left_out="Takes=nothing"
-  # Most tests wait most of the time, for elections and time limits. So more of them run at a time than there are cores.
+  local name="$1" status=0
+  shift
+  [ "$all" = no ] || set -- "$@" --filter-not-trait Takes=nothing
   # A run in which no test ends for ten minutes is stopped, and names the tests that did not end.
-  dotnet test --project "$project" --configuration "$configuration" --no-build --no-ansi --no-progress --filter-not-trait "$left_out" --max-threads 2.0x \
+  dotnet test --test-modules "tests/$name/bin/$configuration/net10.0/$name.dll" --no-ansi --no-progress "$@" \
     --hangdump --hangdump-type None --hangdump-timeout 10m --results-directory "$logs/$name.results" > "$logs/$name" 2>&1 || status=$?
   echo "$status" > "$logs/$name.status"
   printf '\n== %s\n%s\n' "$name" "$(cat "$logs/$name")"
@@ -72,20 +86,22 @@ simulate() {
   echo "$status" > "$log.status"
 }
 
-# Backwards in the alphabet, the longest come first.
-while IFS= read -r project; do
+# Two projects run at a time.
+wait_for_a_turn() {
   while [ "$(jobs -rp | wc -l)" -ge 2 ]; do
-    sleep 1 # The bash of macOS has no 'wait -n'.
+    sleep 0.2 # The bash of macOS has no 'wait -n'.
   done
-  run "$project" &
-done < <(ls -r tests/*/*.Tests.csproj)
-while [ "$(jobs -rp | wc -l)" -ge 2 ]; do
-  sleep 1
+}
+
+for name in "${projects[@]}"; do
+  wait_for_a_turn
+  run "$name" &
 done
+wait_for_a_turn
 simulate
 wait
-if [ "$drills" = yes ]; then
-  run tests/Orleans.Replication.Nemesis/Orleans.Replication.Nemesis.csproj
+if [ "$all" = yes ]; then
+  run Orleans.Replication.Nemesis --parallel collections --max-threads 3
 fi
 
 # The number behind a word of a run's summary; 0 when the run ended without one.

@@ -1,0 +1,9 @@
+# Settings of the scripts that build and test. They read this file with "source". Benchmarks never do.
+
+# The scripts read the output of the SDK, so it has to be English.
+export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
+
+# The compiler, the tests and their silos are short-lived processes that share a few cores. With the runtime's defaults,
+# they spend much of their time on optimizations that never pay off, and on spinning. The numbers are hexadecimal.
+export DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=1000 DOTNET_EnableWriteXorExecute=0
+export DOTNET_gcServer=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
