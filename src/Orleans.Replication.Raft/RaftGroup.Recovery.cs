@@ -77,7 +77,8 @@ public sealed partial class RaftGroup
         await replica.DisposeAsync().ConfigureAwait(false);
     }
 
-    private bool CanRecover(GroupReplica failed) => failed.Health.Kind != FaultKind.Failure && (failed.Health.Kind != FaultKind.Damage || MayQuarantine);
+    private bool CanRecover(GroupReplica failed) =>
+        failed.Health.Kind != FaultKind.Failure && (failed.Health.Kind != FaultKind.Damage || MayQuarantine);
 
     /// <summary>Replaces a failed replica by a new one, if that can help. Does not wait.</summary>
     private void Recover(GroupReplica failed)

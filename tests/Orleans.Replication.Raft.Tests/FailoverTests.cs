@@ -81,7 +81,7 @@ public sealed class FailoverTests
         var leader = cluster.Leader;
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         var engine = (DotNextEngine)leader.Group.Replica!.Engine;
-        await engine.AuditTrail.UpdateTermAsync(engine.Term + 1, resetLastVote: true);
+        await engine.Context.Log.UpdateTermAsync(engine.Term + 1, resetLastVote: true);
         await Assert.ThrowsAsync<NotLeaderException>(() => engine.AppendAsync(new byte[10], CancellationToken.None).AsTask());
     }
 

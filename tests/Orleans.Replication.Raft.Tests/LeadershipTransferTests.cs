@@ -44,7 +44,8 @@ public sealed class LeadershipTransferTests
     public async Task A_leader_without_heartbeats_of_its_own_is_replaced_long_before_an_election_timeout()
     {
         await using var cluster = await StartWithLongTimeoutsAsync();
-        var leader = await Eventually.GetAsync("a quiescent group", () => cluster.Members.FirstOrDefault(member => member.Group.Replica!.Engine is IMemberOwner owner && owner.NextSharedHeartbeat() is not null));
+        var leader = await Eventually.GetAsync("a quiescent group", () => cluster.Members.FirstOrDefault(
+            member => ((DotNextEngine)Engine(member)).Rounds.NextSharedHeartbeat() is not null));
         await ReplaceAsync(cluster, leader, () => leader.Group.TransferLeadershipAsync());
     }
 
@@ -147,7 +148,7 @@ public sealed class LeadershipTransferTests
         await HoldAsync(voter, leader, term, successor, hasSteppedDown: false);
         Assert.Equal((true, false, false), (MayVoteFor(successor), MayVoteFor(leader), MayVoteFor(voter)));
 
-        bool MayVoteFor(TestMember candidate) => ((DotNextEngine)Engine(voter)).MayVoteFor(candidate.Id);
+        bool MayVoteFor(TestMember candidate) => ((DotNextEngine)Engine(voter)).Context.MayVoteFor(candidate.Id);
     }
 
     /// <summary>Such messages would restart the successor's election timer, and all voters would wait for it.</summary>

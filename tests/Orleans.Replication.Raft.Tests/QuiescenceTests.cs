@@ -128,7 +128,7 @@ public sealed class QuiescenceTests
             await Task.Delay(TimeSpan.FromMilliseconds(50));
         Assert.False(mayVote);
 
-        bool AnyMayVote() => cluster.Followers.Any(follower => ((DotNextEngine)follower.Group.Replica!.Engine).MayVoteFor(follower.Id));
+        bool AnyMayVote() => cluster.Followers.Any(follower => ((DotNextEngine)follower.Group.Replica!.Engine).Context.MayVoteFor(follower.Id));
     }
 
     [Fact]
@@ -147,16 +147,15 @@ public sealed class QuiescenceTests
     [Fact]
     public async Task A_member_gives_no_promise_when_a_vote_changes_its_term_at_the_same_moment()
     {
-        await using var cluster = new TestCluster(3);
-        var clock = new InterruptingClock();
-        foreach (var member in cluster.Members)
-            member.Time = clock;
-        await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
+        await using var cluster = await TestCluster.StartAsync(3);
         var leader = await BecomeQuiescentAsync(cluster);
         var engine = (DotNextEngine)cluster.Followers.First().Group.Replica!.Engine;
         var term = engine.Term;
-        clock.InterruptThisThread(() => engine.AuditTrail.UpdateTermAsync(term + 1, resetLastVote: true, TestContext.Current.CancellationToken).AsTask().Wait());
+
+        // The member has its old term until the flush ends.
+        var writing = engine.Context.Log.UpdateTermAsync(term + 1, resetLastVote: true, TestContext.Current.CancellationToken);
         Assert.Null(Beat(engine, leader.Id, term));
+        await writing;
     }
 
     [Fact]
@@ -206,7 +205,7 @@ public sealed class QuiescenceTests
         try
         {
             var writing = cluster.Followers.First().Group.ProposeAsync(KeyValueTable.Put("key", "value"));
-            await Eventually.TrueAsync("the write to hang", () => !((IMemberOwner)leader.Group.Replica!.Engine).MayLead);
+            await Eventually.TrueAsync("the write to hang", () => !((DotNextEngine)leader.Group.Replica!.Engine).Rounds.MayLead);
             Assert.False(IsQuiescent(leader));
             await writing;
         }
@@ -238,7 +237,8 @@ public sealed class QuiescenceTests
     private static TimeSpan? Beat(IConsensusEngine engine, string leader, long term, long commitIndex = 0, HeartbeatSeries? series = null) =>
         engine.HandleSharedHeartbeat(leader, new() { Term = term, CommitIndex = commitIndex }, series ?? new(LeaseClock.Of(TimeProvider.System)));
 
-    private static bool IsQuiescent(TestMember member) => (member.Group.Replica?.Engine as IMemberOwner)?.NextSharedHeartbeat() is not null;
+    private static bool IsQuiescent(TestMember member) =>
+        (member.Group.Replica?.Engine as DotNextEngine)?.Rounds.NextSharedHeartbeat() is not null;
 
     private static async Task<TestCluster> StartAsync(bool manyGroups)
     {
@@ -253,23 +253,4 @@ public sealed class QuiescenceTests
         from member in cluster.Members
         from number in Enumerable.Range(1, SharedHeartbeats.ManyGroups - 1)
         select member.Node.AddGroupAsync(new() { Name = $"other{number}", Voters = [TestMember.Peer(member.Id)], Tables = [] }));
-
-    /// <summary>Runs an action when a thread reads the clock the next time.</summary>
-    private sealed class InterruptingClock : TimeProvider
-    {
-        private (int Thread, Action Action)? _next;
-
-        public void InterruptThisThread(Action action) => _next = (Environment.CurrentManagedThreadId, action);
-
-        public override long GetTimestamp()
-        {
-            if (_next is { } next && next.Thread == Environment.CurrentManagedThreadId)
-            {
-                _next = null;
-                next.Action();
-            }
-
-            return base.GetTimestamp();
-        }
-    }
 }

@@ -40,7 +40,7 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
     public async Task A_follower_checks_the_heartbeats_of_an_added_group_in_time()
     {
         await using var cluster = await TestCluster.StartAsync(1);
-        var engine = (DotNextEngine)cluster.Leader.Group.Replica!.Engine;
+        var engine = ((DotNextEngine)cluster.Leader.Group.Replica!.Engine).Context.Cluster;
         _heartbeats.TryPause(new ElectionTimer(engine), new(TimeProvider.System), Long);
         await Task.Delay(100);
 
@@ -69,14 +69,15 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
     public async Task S9_A_refused_repetition_does_not_extend_the_lease()
     {
         await using var peer = new ScriptedVoter(_network, "peer", _ => new() { Result = 1, PromiseTicks = 1 });
-        var member = Member("group", TimeSpan.FromMilliseconds(600));
-        _heartbeats.Add(member);
-        await Eventually.TrueAsync("a confirmation", () => member.ConfirmedIn(1) != Confirmation.None);
+        var lease = new LeaderLease(new() { Voters = [], Tables = [] }, "me", LeaseClock.Of(TimeProvider.System));
+        var voters = Leases.LeaderLeaseTests.Voters("me", "peer");
+        lease.Begin(term: 1);
+        _heartbeats.Add(Member("group", TimeSpan.FromMilliseconds(600), lease.Add("peer")));
+        await Eventually.TrueAsync("a confirmation", () => lease.SinceConfirmed(1, voters) is not null);
         peer.Become(_ => new() { RefusedGroups = { "group" } });
         var refusing = TimeSpan.FromSeconds(1);
         await Task.Delay(refusing * 1.1);
-        var (age, _) = member.ConfirmedIn(1);
-        Assert.True(age >= refusing);
+        Assert.True(lease.SinceConfirmed(1, voters) >= refusing);
     }
 
     [Fact]
@@ -87,7 +88,7 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
         foreach (var arrivesFirst in (bool[])[true, false])
         {
             var series = new HeartbeatSeries(time);
-            time.Advance(promise.Renew(term: 1, series) * 2);
+            time.Advance(promise.TryRenew(term: 1, series)!.Value * 2);
             if (arrivesFirst)
                 Assert.True(series.TryExtend(series.Now));
             Assert.Equal(arrivesFirst, promise.Binds);
@@ -95,13 +96,13 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
         }
     }
 
-    private static PeerMember Member(string group, TimeSpan electionTimeout) => new(
+    private static PeerMember Member(string group, TimeSpan electionTimeout, LeaderLease.Voter? lease = null) => new(
         TestMember.Peer("peer"),
+        new TestOwner(),
         new TestOwner { SharedHeartbeat = new() { Group = group, Term = 1 } },
         new RaftGroupOptions { Name = group, Voters = [], Tables = [], MinElectionTimeout = electionTimeout },
         log: null!,
-        snapshots: null!,
-        elections: null,
-        replication: null,
+        new PeerChannels(Elections: null, Replication: null, Snapshots: null!),
+        lease,
         LeaseClock.Of(TimeProvider.System));
 }

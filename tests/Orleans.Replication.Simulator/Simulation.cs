@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.ExceptionServices;
 
 namespace Orleans.Replication.Simulator;
 
@@ -131,6 +132,9 @@ internal sealed class Simulation
     public void Run(Func<Simulation, Task> main)
     {
         var hasEnded = false;
+
+        // DotNext and the product catch most exceptions, so a violated assertion is taken where it is thrown.
+        AppDomain.CurrentDomain.FirstChanceException += OnThrown;
         Scheduler.After(TimeSpan.Zero, Scheduler.Outside, () => Spawn(RunMainAsync));
         try
         {
@@ -147,12 +151,19 @@ internal sealed class Simulation
             Fail(Rules.NoSurprise, $"An exception would have ended the process on {Scheduler.Running.Machine}: {e}");
         }
 
+        AppDomain.CurrentDomain.FirstChanceException -= OnThrown;
         if (Violation is { } found)
             Violation = found with { History = [.. found.History, .. Reporters.SelectMany(report => report())] };
         _machines.ForEach(machine => machine.Kill());
         while (RuntimeHooks.TryTakeQueued(out _))
             continue;
         ReplicaGauges.RemoveAll();
+
+        void OnThrown(object? sender, FirstChanceExceptionEventArgs thrown)
+        {
+            if (thrown.Exception is InvariantException e)
+                Fail(Rules.Asserted, $"{Scheduler.Running.Machine}: {e.Message}");
+        }
 
         async Task RunMainAsync()
         {
@@ -188,6 +199,7 @@ internal static class Rules
     public const string Watches = "watches have no gap and no repeat";
     public const string Progress = "progress: a majority that can talk serves";
     public const string Bounded = "memory, queues and work stay bounded";
+    public const string Asserted = "the assertions of the product hold";
     public const string NoSurprise = "only documented exceptions";
     public const string Scenario = "the expectation of a scenario";
 }

@@ -23,7 +23,10 @@ internal sealed class ClusterTiming(RaftGroupOptions options, bool standby) : IC
 
     public bool Standby => standby;
 
-    /// <summary>SAFETY S9: do not use the engine's own lease, because it stays valid while the process is paused. <see cref="Rules.LeaseRule"/> replaces it.</summary>
+    /// <summary>
+    /// SAFETY S9: do not use the engine's own lease, because it stays valid while the process is paused.
+    /// <see cref="Rules.LeaseRule"/> replaces it.
+    /// </summary>
     public bool IsLeaderLeaseEnabled => false;
 }
 

@@ -1,8 +1,10 @@
+using Orleans.Replication.Raft.Diagnostics;
+
 namespace Orleans.Replication.Raft.Adapter;
 
 /// <summary>
-/// Sends the log to one learner, while this member is the leader in one term. The engine does not know the learner, because a learner does not count for a majority. So this class
-/// also sends the heartbeats.
+/// Sends the log to one learner, while this member is the leader in one term. The engine does not know the learner, because a
+/// learner does not count for a majority. So this class also sends the heartbeats.
 /// </summary>
 internal sealed class LearnerLink : IAsyncDisposable
 {
@@ -11,12 +13,12 @@ internal sealed class LearnerLink : IAsyncDisposable
 
     /// <param name="learner">The learner, with its own channels. They are closed with this object.</param>
     /// <param name="leadership">Ends the heartbeats.</param>
-    public LearnerLink(PeerMember learner, long term, RaftGroupOptions options, TimeProvider time, CancellationToken leadership)
+    public LearnerLink(PeerMember learner, long term, Loops loops, CancellationToken leadership)
     {
         Learner = learner;
         Term = term;
         _stopping = CancellationTokenSource.CreateLinkedTokenSource(leadership);
-        _running = RunAsync(options, time, _stopping.Token);
+        _running = loops.Run($"heartbeats to {learner.Peer.Id}", token => RunAsync(loops.Time, token), _stopping.Token);
     }
 
     public PeerMember Learner { get; }
@@ -27,18 +29,19 @@ internal sealed class LearnerLink : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
-        await _running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await _running.ConfigureAwait(false);
         await Learner.CloseAsync().ConfigureAwait(false);
         _stopping.Dispose();
     }
 
-    private async Task RunAsync(RaftGroupOptions options, TimeProvider time, CancellationToken cancellationToken)
+    private async Task RunAsync(TimeProvider time, CancellationToken cancellationToken)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         Learner.Log.Begin(Term);
         while (!cancellationToken.IsCancellationRequested)
         {
-            await Task.Delay(options.MinElectionTimeout * ClusterTiming.HeartbeatPart, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(Learner.MinElectionTimeout * ClusterTiming.HeartbeatPart, time, cancellationToken)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             Learner.Log.SendHeartbeat();
         }
     }

@@ -6,9 +6,10 @@ using Orleans.Replication.Raft.Wire;
 namespace Orleans.Replication.Raft.Adapter;
 
 /// <summary>
-/// Sends the heartbeats of all quiescent groups that this member leads (<see cref="IMemberOwner.QuiesceAsync"/>). One message to a peer lists all these groups. While none of them changes, the next
-/// messages only repeat that list (<see cref="HeartbeatSeries"/>). So many idle groups cost little more than one. For the quiescent groups that this member follows, the same timer replaces their
-/// election timers.
+/// Sends the heartbeats of all quiescent groups that this member leads (<see cref="ILeader.QuiesceAsync"/>). One message to a
+/// peer lists all these groups. While none of them changes, the next messages only repeat that list
+/// (<see cref="HeartbeatSeries"/>). So many idle groups cost little more than one. For the quiescent groups that this member
+/// follows, the same timer replaces their election timers.
 /// </summary>
 internal sealed class SharedHeartbeats : IAsyncDisposable
 {
@@ -53,7 +54,10 @@ internal sealed class SharedHeartbeats : IAsyncDisposable
         }
     }
 
-    /// <summary>Call this after the result of <see cref="IMemberOwner.NextSharedHeartbeat"/> may have changed. The next messages then ask each group again.</summary>
+    /// <summary>
+    /// Call this after the result of <see cref="ILeader.NextSharedHeartbeat"/> may have changed. The next messages then ask
+    /// each group again.
+    /// </summary>
     public void OnChanged() => Interlocked.Increment(ref _changes);
 
     /// <summary>Pauses a follower's election timer, until no more heartbeats arrive in this series or a later one.</summary>

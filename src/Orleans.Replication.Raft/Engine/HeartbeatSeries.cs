@@ -1,8 +1,9 @@
 namespace Orleans.Replication.Raft.Engine;
 
 /// <summary>
-/// A list of <see cref="Adapter.SharedHeartbeats"/> and its repetitions. All groups in the list refer to the same series, so a repetition updates one time, and touches no group. The leader's series has the
-/// time of sending, and extends leases. The follower's series has the time of arrival, and extends promises.
+/// A list of <see cref="Adapter.SharedHeartbeats"/> and its repetitions. All groups in the list refer to the same series, so a
+/// repetition updates one time, and touches no group. The leader's series has the time of sending, and extends leases. The
+/// follower's series has the time of arrival, and extends promises.
 /// </summary>
 /// <remarks>
 /// A follower ends its series before it decides about a vote (<see cref="VotePromise.Binds"/>). A repetition that arrives earlier prevents the vote. A later one is refused, so it extends no lease

@@ -6,8 +6,8 @@ using Orleans.Replication.Raft.Snapshots;
 namespace Orleans.Replication.Raft.Engine;
 
 /// <summary>
-/// The consensus algorithm, as the group uses it. It decides on the order of log entries, and passes committed entries to the <see cref="StateMachine.EntryApplier"/> in this order. Another
-/// engine can be used by implementing this interface.
+/// The consensus algorithm, as the group uses it. It decides on the order of log entries, and passes committed entries to the
+/// <see cref="StateMachine.EntryApplier"/> in this order. Another engine can be used by implementing this interface.
 /// </summary>
 internal interface IConsensusEngine : IAsyncDisposable
 {
@@ -66,8 +66,8 @@ internal interface IConsensusEngine : IAsyncDisposable
     bool HoldsLease { get; }
 
     /// <summary>
-    /// On a leader with a lease: returns the commit index. It is current at some moment during the call. The lease is checked before and after reading it. Returns false if there
-    /// is no lease.
+    /// On a leader with a lease: returns the commit index. It is current at some moment during the call.
+    /// The lease is checked after reading it. Returns false if there is no lease.
     /// </summary>
     bool TryGetLeaseIndex(out long index);
 

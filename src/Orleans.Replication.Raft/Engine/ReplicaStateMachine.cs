@@ -8,7 +8,8 @@ namespace Orleans.Replication.Raft.Engine;
 /// Passes committed entries to the <see cref="EntryApplier"/>. An exception there is not the result of a command. It means that this replica cannot continue (SAFETY S15): the
 /// exception is reported, and the log stops.
 /// </summary>
-internal sealed class ReplicaStateMachine(EntryApplier applier, SnapshotStore snapshots, Action<long> entryApplied, Action<Exception> failed) : IStateMachine
+internal sealed class ReplicaStateMachine(
+    EntryApplier applier, SnapshotStore snapshots, Action<long> entryApplied, Action<Exception> failed) : IStateMachine
 {
     private CheckpointSnapshot? _arriving;
 

@@ -1,12 +1,14 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
+using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Raft.Engine;
 
 /// <summary>
-/// The promise of a voter that makes the leader's lease possible (<see cref="Rules.LeaseRule"/>). After each message of a leader, the member does not vote, not even for itself, for
-/// <see cref="RaftOptions.MinElectionTimeout"/> on its own clock. It reports this time in its answer.
+/// The promise of a voter that makes the leader's lease possible (<see cref="Rules.LeaseRule"/>). After each message of a
+/// leader, the member does not vote, not even for itself, for <see cref="RaftOptions.MinElectionTimeout"/> on its own clock. It
+/// reports this time in its answer.
 /// </summary>
 /// <remarks>
 /// The setting can change at any time, but each promise keeps its original length. A member may have given a promise just before a restart. So the maximum length is written to
@@ -37,6 +39,12 @@ internal sealed class VotePromise
     private long _leaderTerm;
     private Reservation? _reservation;
 
+    /// <summary>Shared heartbeats of earlier terms get no promise.</summary>
+    private long _lowestTerm;
+
+    /// <summary>The last term whose leader has stepped down for this member.</summary>
+    private long _endedTerm = -1;
+
     /// <summary>The heartbeats whose repetitions renew the last promise, with the length of that promise.</summary>
     private (HeartbeatSeries Series, TimeSpan Length)? _repeated;
 
@@ -57,8 +65,11 @@ internal sealed class VotePromise
     {
         get
         {
-            EndSeries();
-            return _clock.GetTimestamp() < Volatile.Read(ref _boundUntil);
+            lock (_gate)
+            {
+                EndSeries();
+                return _clock.GetTimestamp() < _boundUntil;
+            }
         }
     }
 
@@ -66,32 +77,81 @@ internal sealed class VotePromise
     public bool NeedsDisk => _options.MinElectionTimeout != _recorded;
 
     /// <summary>While leadership is transferred: the only candidate that this member may vote for, in spite of its promise. Otherwise null.</summary>
-    public string? ReservedFor => Volatile.Read(ref _reservation) is { } last && _clock.GetTimestamp() < last.Until ? last.Candidate : null;
+    public string? ReservedFor
+    {
+        get
+        {
+            lock (_gate)
+                return _reservation is { } last && _clock.GetTimestamp() < last.Until ? last.Candidate : null;
+        }
+    }
 
     /// <summary>Renews the promise, because a message of a leader has arrived.</summary>
     /// <param name="term">The leader's term.</param>
-    /// <param name="series">For a shared heartbeat: its repetitions, which renew the promise too.</param>
     /// <returns>The length of the new promise.</returns>
-    public TimeSpan Renew(long term, HeartbeatSeries? series = null)
+    public TimeSpan Renew(long term)
     {
         lock (_gate)
         {
             EndSeries();
             if (term > _leaderTerm)
-            {
-                _leaderTerm = term;
-                Volatile.Write(ref _reservation, null);
-            }
+                (_leaderTerm, _reservation) = (term, null);
 
             var length = _options.MinElectionTimeout;
 
             // Write a longer promise to disk before giving it. Write a shorter one only after all longer promises have ended.
             if (length > _recorded || (length < _recorded && After(length) >= _boundUntil))
                 length = Record(length);
-            Volatile.Write(ref _boundUntil, Math.Max(_boundUntil, After(length)));
-            _repeated = series is null ? null : (series, length);
+            Invariant.Holds(length <= _recorded, "A promise is not longer than the length on disk.");
+            _boundUntil = Math.Max(_boundUntil, After(length));
             return length;
         }
+    }
+
+    /// <summary>
+    /// Renews the promise for a shared heartbeat, and for its repetitions. The engine does not see these messages, so this lock
+    /// orders them and the votes: an earlier vote refuses the heartbeat, and a later vote finds the promise (SAFETY S9).
+    /// </summary>
+    /// <returns>The length of the new promise; null if the heartbeat is refused.</returns>
+    public TimeSpan? TryRenew(long term, HeartbeatSeries series)
+    {
+        lock (_gate)
+        {
+            if (term < _lowestTerm)
+                return null;
+            var length = Renew(term);
+            _repeated = (series, length);
+            return length;
+        }
+    }
+
+    /// <summary>Refuses the shared heartbeats of earlier terms from now on. Called before a term or a vote is written.</summary>
+    public void RefuseBefore(long term)
+    {
+        lock (_gate)
+        {
+            if (term <= _lowestTerm)
+                return;
+            _lowestTerm = term;
+            EndSeries();
+        }
+    }
+
+    /// <summary>Called when the leader of a term has stepped down for this member. Its late messages must not stop the election.</summary>
+    public void EndTerm(long term)
+    {
+        lock (_gate)
+        {
+            _endedTerm = term;
+            RefuseBefore(term + 1);
+        }
+    }
+
+    /// <summary>True after <see cref="EndTerm"/> for this term.</summary>
+    public bool HasEnded(long term)
+    {
+        lock (_gate)
+            return term == _endedTerm;
     }
 
     /// <summary>Refuses further repetitions of the last shared heartbeat. The promise of the last repetition stays valid.</summary>
@@ -102,7 +162,7 @@ internal sealed class VotePromise
             if (_repeated is not var (series, length))
                 return;
             series.End();
-            Volatile.Write(ref _boundUntil, Math.Max(_boundUntil, series.Last + TicksOf(length)));
+            _boundUntil = Math.Max(_boundUntil, series.Last + TicksOf(length));
             _repeated = null;
         }
     }
@@ -117,7 +177,7 @@ internal sealed class VotePromise
             if (term < _leaderTerm)
                 return;
             _leaderTerm = term;
-            Volatile.Write(ref _reservation, new Reservation(candidate, After(2 * _options.MaxElectionTimeout)));
+            _reservation = new Reservation(candidate, After(2 * _options.MaxElectionTimeout));
         }
     }
 

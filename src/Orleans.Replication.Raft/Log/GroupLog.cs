@@ -6,6 +6,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using DotNext.Net.Cluster.Consensus.Raft.Membership;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Rules;
+using Orleans.Replication.Raft.Runtime;
 using NotLeaderException = Orleans.Replication.Raft.Model.NotLeaderException;
 
 namespace Orleans.Replication.Raft.Log;
@@ -142,7 +143,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         lock (_log.Gate)
         {
             Put(term, default);
-            (_ledTerm, _committing) = (term, _committed);
+            Lead(term);
         }
     }
 
@@ -212,7 +213,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
             if (entry.Term < _lastTerm || (entry.Term > _lastTerm && !owner.IsElected(entry.Term, Configuration.Configuration)))
                 throw new NotLeaderException();
             var index = Put(entry.Term, default);
-            (_ledTerm, _committing) = (entry.Term, _committed);
+            Lead(entry.Term);
             return new(index);
         }
     }
@@ -348,7 +349,10 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         owner.OnCommitted();
     }
 
-    /// <summary>The engine only gets the term of an entry, but no entries. So it sends heartbeats, and <see cref="Adapter.LogSender"/> sends the entries.</summary>
+    /// <summary>
+    /// The engine only gets the term of an entry, but no entries. So it sends heartbeats, and <see cref="Adapter.LogSender"/>
+    /// sends the entries.
+    /// </summary>
     ValueTask<TResult> IAuditTrail<IRaftLogEntry>.ReadAsync<TResult>(ILogEntryConsumer<IRaftLogEntry, TResult> reader, long startIndex, long endIndex, CancellationToken token) =>
         reader.ReadAsync<ReceivedEntry, ReceivedEntry[]>(reader.LogEntryMetadataOnly ? [new(GetTerm(startIndex), default)] : [], null, token);
 
@@ -510,6 +514,12 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         return _records.Find(index)?.Term ?? throw new ArgumentOutOfRangeException(nameof(index), index, $"The log ends at entry {_last}.");
     }
 
+    private void Lead(long term)
+    {
+        (_ledTerm, _committing) = (term, _committed);
+        owner.OnLeading(term);
+    }
+
     /// <summary>True if this member has started this term as the leader, and has not voted in a later one.</summary>
     private bool IsLeading(long term) => _ledTerm == term && _written?.Term == term;
 
@@ -525,6 +535,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
             throw new ArgumentOutOfRangeException(nameof(first), next, $"The log ends at entry {_last}.");
         if (next <= _last)
         {
+            Invariant.Holds(next > _committed, "The log is never cut at or below the commit index (SAFETY 3).");
             _configurations.TruncateFrom(next);
             Write(new LogRecord(LogRecordKind.Cut, _records.Id, next, received[known].Term, _committed, default));
             Volatile.Write(ref _last, next - 1);
@@ -582,6 +593,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     {
         if (ballot == _ballot)
             return;
+        owner.OnBallot(ballot.Term);
         lock (_log.Gate)
         {
             // The term never goes back. This ballot was created before a later one was written.

@@ -8,6 +8,12 @@ internal interface ILogOwner
     /// <summary>Checks whether this member may start a term as the leader (<see cref="Rules.VoteRule.IsElected"/>).</summary>
     bool IsElected(long term, GroupConfiguration configuration);
 
+    /// <summary>Called before a term or a vote is written.</summary>
+    void OnBallot(long term);
+
+    /// <summary>Called under the lock of the log, when this member starts a term as the leader.</summary>
+    void OnLeading(long term);
+
     /// <summary>On the leader: commits the entries that a majority has on disk.</summary>
     void Commit();
 

@@ -106,7 +106,8 @@ internal sealed class LeaderMembership(RaftGroupOptions options, string localId,
     {
         try
         {
-            var response = await channel.CallAsync(new GroupRequest { Status = new Status() }, engine.RequestTimeout, cancellationToken).ConfigureAwait(false);
+            var response = await channel.CallAsync(
+                new GroupRequest { Status = new Status() }, engine.RequestTimeout, cancellationToken).ConfigureAwait(false);
             return response.Answer == Answer.Ok ? response : null;
         }
         catch (PeerUnavailableException)

@@ -7,7 +7,8 @@ namespace Orleans.Replication.Raft.Membership;
 
 /// <summary>Transfers leadership to a voter with a higher <see cref="RaftOptions.LeaderPriority"/>. Priorities do not influence elections, so they never leave the group without a leader.</summary>
 /// <remarks>
-/// A leader with a wrong clock or a nearly full disk transfers leadership to any voter without such a problem (<see cref="Replica.GroupReplica.LeaderPriority"/>).
+/// A leader with a wrong clock or a nearly full disk transfers leadership to any voter without such a problem
+/// (<see cref="Replica.GroupReplica.LeaderPriority"/>).
 /// <para>
 /// A voter must have the higher priority in two checks in a row, and must have all committed entries. So leadership does not move to a voter that is unstable or behind.
 /// </para>
@@ -57,7 +58,8 @@ internal sealed partial class LeaderPreference(
             return (voter, CannotLead);
         try
         {
-            var status = await channel.CallAsync(new GroupRequest { Status = new Status() }, engine.RequestTimeout, cancellationToken).ConfigureAwait(false);
+            var status = await channel.CallAsync(
+                new GroupRequest { Status = new Status() }, engine.RequestTimeout, cancellationToken).ConfigureAwait(false);
             return (voter, status is { Answer: Answer.Ok, Votes: true, Admitted: true } ? status.LeaderPriority : CannotLead);
         }
         catch (PeerUnavailableException)

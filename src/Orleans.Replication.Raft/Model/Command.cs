@@ -31,6 +31,9 @@ public enum CommandStatus
     /// <summary>The table rejected the command. Nothing was changed. The payload contains the reason, in a format that the table defines.</summary>
     Rejected = 2,
 
-    /// <summary>The leader could not run the command. Nothing was changed. <see cref="RaftGroup.ProposeAsync(Command, CancellationToken)"/> throws a <see cref="CommandFailedException"/>.</summary>
+    /// <summary>
+    /// The leader could not run the command. Nothing was changed.
+    /// <see cref="RaftGroup.ProposeAsync(Command, CancellationToken)"/> throws a <see cref="CommandFailedException"/>.
+    /// </summary>
     Failed = 3,
 }

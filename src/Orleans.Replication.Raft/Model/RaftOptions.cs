@@ -42,9 +42,10 @@ public abstract record RaftOptions
     public bool ReplaceDeadVoters { get; set; }
 
     /// <summary>
-    /// How long a voter must be silent before it is replaced. A new leader continues the time of the last one. Default: 10 minutes, more than a restart or an upgrade takes. At
-    /// least twice <see cref="MaxElectionTimeout"/>, at most 30 days. With a short time, voters are replaced that would have come back. With a long time, the group survives one
-    /// failure less until the voter is replaced.
+    /// How long a voter must be silent before it is replaced. A new leader continues the time of the last one. Default: 10
+    /// minutes, more than a restart or an upgrade takes. At least twice <see cref="MaxElectionTimeout"/>, at most 30 days. With
+    /// a short time, voters are replaced that would have come back. With a long time, the group survives one failure less until
+    /// the voter is replaced.
     /// </summary>
     public TimeSpan DeadVoterGracePeriod { get => InGroup(field, atLeast: 2 * MaxElectionTimeout); set; } = TimeSpan.FromMinutes(10);
 

@@ -117,7 +117,9 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
         if (!TryMove(WithoutSession, Queued))
             return false;
         Session = session;
-        Encoded = IsOrder ? CommandFormat.EncodeOpenSession(Sequence) : CommandFormat.EncodeApply(session, Caller?.Sequence ?? Sequence, floor, command);
+        Encoded = IsOrder
+            ? CommandFormat.EncodeOpenSession(Sequence)
+            : CommandFormat.EncodeApply(session, Caller?.Sequence ?? Sequence, floor, command);
         return true;
     }
 

@@ -65,16 +65,27 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         var applier = new EntryApplier(options, settings, versions, State);
         (_nodeLog, _records) = logs.Open(folder.Members.LogId);
         RecoverState(applier);
-        var machine = new ReplicaStateMachine(applier, Snapshots, _snapshotTaker.OnApplied, e => Health.Fail("A committed log entry could not be applied.", e));
+        var machine = new ReplicaStateMachine(
+            applier, Snapshots, _snapshotTaker.OnApplied, e => Health.Fail("A committed log entry could not be applied.", e));
         ConfigurationFormat = new ConfigurationFormat(options.Name, node.FormatEndPoint, node.ParseEndPoint);
         var retention = new LogRetention(options, Snapshots, Disk);
         var leaseClock = LeaseClock.Of(time);
         var channels = new GroupChannels(connections, DescribeChannel, () => versions.Current);
         Peers = new GroupPeers(node.Local.Id, options.Voters, channels) { IsTrusted = node.IsTrusted };
-        Engine = new DotNextEngine(
-            options, node.Local.Id, DescribeLog(machine, retention), machine, ConfigurationFormat, channels, heartbeats, Snapshots, Health, folder.IsAdmitted,
-            new EngineLogger(loggers.CreateLogger("Orleans.Replication.Raft.Consensus")), time, leaseClock, new VotePromise(options, leaseClock, Path.Combine(folder.Path, "promise")),
-            Disk);
+        Engine = new DotNextEngine(new(options, node.Local.Id, DescribeLog(machine, retention), Health)
+        {
+            IsAdmitted = folder.IsAdmitted,
+            StateMachine = machine,
+            Snapshots = Snapshots,
+            Channels = channels,
+            Heartbeats = heartbeats,
+            Promise = new VotePromise(options, leaseClock, Path.Combine(folder.Path, "promise")),
+            Disk = Disk,
+            Logger = logger,
+            DetailLogger = new EngineLogger(loggers.CreateLogger("Orleans.Replication.Raft.Consensus")),
+            Time = time,
+            LeaseClock = leaseClock,
+        });
         FollowConfiguration();
         var clock = new GroupClock(Engine, () => State.Position, leaseClock);
         var checks = CoalescedTime.Of(time);
@@ -92,7 +103,10 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         LeaseReads = new ReadIndexSource(options, node.Local.Id, Engine, _tenure, Peers, time, byLease: true);
         Epochs = new EpochExchange(options, folder, Engine, Peers, Health, checks);
         _roster = new Roster(options, node.Local.Id, Engine, Peers, ConfigurationFormat, checks);
-        _divergence = new DivergenceWatch(options, node.Local.Id, Engine, State, Peers, Health, Metrics, logger, checks) { QuarantinesBefore = folder.CountQuarantines(DivergenceWatch.IsReason) };
+        _divergence = new DivergenceWatch(options, node.Local.Id, Engine, State, Peers, Health, Metrics, logger, checks)
+        {
+            QuarantinesBefore = folder.CountQuarantines(DivergenceWatch.IsReason),
+        };
         LeaderMembership = new LeaderMembership(options, node.Local.Id, Engine, Peers, node.ParseEndPoint);
         Membership = new MembershipRequests(options, node.Local.Id, Engine, Peers, LeaderMembership, time);
         _admission = new Admission(node, options, folder, Engine, Reads.WaitAsync, Peers, _roster.Of, Membership, logger, time);
@@ -235,7 +249,10 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         }
     }
 
-    /// <summary>The priority of this replica for leadership. It is -1, below every other replica, while the disk is nearly full or the clock is wrong, and after giving way.</summary>
+    /// <summary>
+    /// The priority of this replica for leadership. It is -1, below every other replica, while the disk is nearly full or the
+    /// clock is wrong, and after giving way.
+    /// </summary>
     public int LeaderPriority => Disk.IsLow || Clocks.IsWrong || Engine.StaysBack ? -1 : Options.LeaderPriority;
 
     /// <inheritdoc cref="RaftGroupStatus.Divergence"/>

@@ -15,7 +15,9 @@ internal static class ReplicaGauges
         Gauge(
             "orleans.replication.raft.cluster.version", "{version}", "The cluster version; of a set, the lowest one.",
             replica => replica.Versions.Table.Current, Enumerable.Min);
-        Observe("orleans.replication.raft.role", "{replica}", "Always 1; of a set, the number of replicas with the role. The tag role contains the replica's role.", replica => [replica.Metrics.With(1, "role", replica.Engine.Role.ToString().ToLowerInvariant())]);
+        Observe("orleans.replication.raft.role", "{replica}",
+            "Always 1; of a set, the number of replicas with the role. The tag role contains the replica's role.",
+            replica => [replica.Metrics.With(1, "role", replica.Engine.Role.ToString().ToLowerInvariant())]);
         Gauge("orleans.replication.raft.leader.known", "{replica}", "1 while this replica knows a leader, else 0; of a set, 1 while all replicas do.", replica => replica.Engine.Leader is null ? 0 : 1, Enumerable.Min);
         Gauge("orleans.replication.raft.fault", "{replica}", "1 while this replica is out of service, else 0.", replica => replica.Health.Fault is null ? 0 : 1);
         Gauge("orleans.replication.raft.disk.alarm", "{replica}", "1 while there is a disk problem, else 0. The disk of this replica or the disks of its group are full or nearly full, or no snapshot can be taken.", replica => replica.DiskAlarm is null ? 0 : 1);
@@ -30,7 +32,8 @@ internal static class ReplicaGauges
         Gauge("orleans.replication.raft.queue.size", "By", "Bytes of this member's proposals that have no result yet.", replica => replica.Proposer.Waiting.Bytes);
         Gauge("orleans.replication.raft.leader_queue.proposals", "{proposal}", "On the leader: number of proposals that wait for the next log entry.", replica => replica.Queue.Waiting.Commands);
         Gauge("orleans.replication.raft.leader_queue.size", "By", "On the leader: bytes of the proposals that wait for the next log entry.", replica => replica.Queue.Waiting.Bytes);
-        Observe("orleans.replication.raft.peer.lag", "{entry}", "On the leader: number of entries that a peer has not acknowledged yet; tag peer.", PeerLags);
+        Observe("orleans.replication.raft.peer.lag", "{entry}",
+            "On the leader: number of entries that a peer has not acknowledged yet; tag peer.", PeerLags);
         Observe("orleans.replication.raft.disk.size", "By", "Disk space that the group uses; tag part: log, state, snapshots.", DiskUse);
     }
 

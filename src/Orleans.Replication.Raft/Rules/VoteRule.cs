@@ -31,7 +31,10 @@ internal static class VoteRule
     /// True if a member may vote for a candidate, which may be the member itself. Check this before and after the vote, because a message of a leader may arrive in between. A
     /// voter must keep its promise. Otherwise it could replace a leader that still reads by lease (thesis §6.4.1), or disturb a working leader (thesis §4.2.3). A voter that has
     /// lost an earlier vote could vote twice in one term.
-    /// <para>While leadership is transferred, the member votes for the leader's successor only. The promise does not matter then, because the leader has given up its lease (<see cref="Engine.VotePromise.Reserve"/>).</para>
+    /// <para>
+    /// While leadership is transferred, the member votes for the leader's successor only. The promise does not matter then,
+    /// because the leader has given up its lease (<see cref="Engine.VotePromise.Reserve"/>).
+    /// </para>
     /// </summary>
     public static bool MayVote(VoterState voter, string candidate) =>
         voter.IsAdmitted && (voter.ReservedFor is null ? !voter.HasPromised : voter.ReservedFor == candidate);

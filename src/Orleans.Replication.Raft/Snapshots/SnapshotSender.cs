@@ -286,7 +286,9 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
         _expiry = null;
     }
 
-    /// <summary>Sends the snapshot. Never throws: after a failure, the next round calls it again, and it continues at the same position.</summary>
+    /// <summary>
+    /// Sends the snapshot. Never throws: after a failure, the next round calls it again, and it continues at the same position.
+    /// </summary>
     private async Task SendAsync(Transfer transfer, Action<long> installed)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);

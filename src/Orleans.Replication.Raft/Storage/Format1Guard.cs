@@ -51,7 +51,9 @@ internal static class Format1Guard
     {
         try
         {
-            return File.Exists(members) ? JsonSerializer.Deserialize(File.ReadAllText(members), Format1GuardJson.Default.FolderVersion)?.Version : null;
+            return File.Exists(members)
+                ? JsonSerializer.Deserialize(File.ReadAllText(members), Format1GuardJson.Default.FolderVersion)?.Version
+                : null;
         }
         catch (JsonException)
         {

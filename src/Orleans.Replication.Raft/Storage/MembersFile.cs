@@ -50,7 +50,10 @@ internal sealed partial record MembersFile(
     /// <summary>The last known epoch of each peer.</summary>
     public IReadOnlyDictionary<string, Epoch> PeerEpochs { get; init; } = new Dictionary<string, Epoch>();
 
-    /// <summary>The incarnation of the group (<see cref="Model.Incarnation"/>). Null if the member has no history and does not know the group yet.</summary>
+    /// <summary>
+    /// The incarnation of the group (<see cref="Model.Incarnation"/>). Null if the member has no history and does not know the
+    /// group yet.
+    /// </summary>
     public string? Incarnation { get; init; }
 
     /// <summary>True if damaged files of this member were moved to quarantine. This proves that the group has a history, even if the other members report none.</summary>

@@ -109,7 +109,8 @@ internal sealed partial class DivergenceWatch(
     {
         try
         {
-            var response = await peer.CallAsync(new GroupRequest { Digests = new Digests() }, options.AppendTimeout, cancellationToken).ConfigureAwait(false);
+            var request = new GroupRequest { Digests = new Digests() };
+            var response = await peer.CallAsync(request, engine.RequestTimeout, cancellationToken).ConfigureAwait(false);
             return (id, response.Answer == Answer.Ok ? DigestFormat.Read(response) : []);
         }
         catch (PeerUnavailableException)

@@ -29,7 +29,8 @@ internal sealed class GroupClock(IConsensusEngine engine, Func<AppliedPosition> 
 
 /// <summary>
 /// Compares this member's wall clock with the clocks of a majority of the voters, and the group's time with all clocks. A member with a wrong clock transfers leadership to another
-/// voter (<see cref="Membership.LeaderPreference"/>). If no other voter can lead, it stays the leader: the group's time does not depend on one clock.
+/// voter (<see cref="Membership.LeaderPreference"/>). If no other voter can lead, it stays the leader: the group's time does
+/// not depend on one clock.
 /// </summary>
 internal sealed partial class ClockWatch(RaftGroupOptions options, IConsensusEngine engine, GroupClock clock, StateStore state, ILogger logger, TimeProvider time)
 {

@@ -84,7 +84,8 @@ internal sealed class PeerChannel(
             var opening = Open();
             var hasWorked = opening.Connection.HasAnswered;
             var pending = Send(request, largeBytes, opening);
-            for (var wait = pending.MayTakeLong ? left / 2 : left; wait > TimeSpan.Zero; wait = NextWait(pending, opening, left, cancellationToken))
+            var first = pending.MayTakeLong ? left / 2 : left;
+            for (var wait = first; wait > TimeSpan.Zero; wait = NextWait(pending, opening, left, cancellationToken))
                 await ((Task)pending.Task).WaitAsync(wait, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
             var response = pending.Task.IsCompleted ? await pending.Task.ConfigureAwait(false) : null;
@@ -110,7 +111,8 @@ internal sealed class PeerChannel(
 
     /// <summary>Sends a large request whole if the link can take it now, and otherwise in pieces.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<ChannelResponse> CallLargeAsync(ChannelRequest request, int bytes, TimeSpan timeout, CancellationToken cancellationToken)
+    private async ValueTask<ChannelResponse> CallLargeAsync(
+        ChannelRequest request, int bytes, TimeSpan timeout, CancellationToken cancellationToken)
     {
         if (!link.Pace.TryBeginWhole(bytes, force: version is null || MayBeOld)
             && await SendPiecesAsync(request, bytes, timeout, cancellationToken).ConfigureAwait(false) is { } head)

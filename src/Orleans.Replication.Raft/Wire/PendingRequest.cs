@@ -8,7 +8,9 @@ namespace Orleans.Replication.Raft.Wire;
 /// that thread, because they never block.
 /// </remarks>
 internal sealed class PendingRequest(ChannelRequest request) : TaskCompletionSource<ChannelResponse?>(
-    request.Raft is { Append: not null } or { Heartbeats: not null } ? TaskCreationOptions.None : TaskCreationOptions.RunContinuationsAsynchronously)
+    request.Raft is { Append: not null } or { Heartbeats: not null }
+        ? TaskCreationOptions.None
+        : TaskCreationOptions.RunContinuationsAsynchronously)
 {
     public ChannelRequest Request => request;
 

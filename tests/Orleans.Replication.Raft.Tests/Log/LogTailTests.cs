@@ -84,7 +84,8 @@ public sealed class LogTailTests
     {
         using var disk = SmallDisk.TryMount(64 << 20);
         Assert.SkipWhen(disk is null, "This process may not mount a file system.");
-        await using var cluster = new TestCluster(1, options => options with { DiskProbeInterval = TimeSpan.FromMilliseconds(20) }, _ => disk.Folder);
+        await using var cluster = new TestCluster(
+            1, options => options with { DiskProbeInterval = TimeSpan.FromMilliseconds(20) }, _ => disk.Folder);
         await cluster.Members[0].StartAsync();
         await GrowAsync(cluster);
         await cluster.ForgetLogAsync();
@@ -99,7 +100,8 @@ public sealed class LogTailTests
     private static async Task GrowAsync(TestCluster cluster)
     {
         for (var i = 0; i < 16; i++)
-            await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key-" + i, Convert.ToBase64String(RandomNumberGenerator.GetBytes(96 << 10))));
+            await cluster.Leader.Group.ProposeAsync(
+                KeyValueTable.Put("key-" + i, Convert.ToBase64String(RandomNumberGenerator.GetBytes(96 << 10))));
     }
 
     private static long FirstOf(TestLog log) => Enumerable.Range(1, 20).First(index => log.Log.Read(index) is not null);

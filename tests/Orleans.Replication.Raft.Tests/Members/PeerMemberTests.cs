@@ -3,6 +3,7 @@ using DotNext.Net.Cluster.Consensus.Raft;
 using Microsoft.Extensions.Logging.Abstractions;
 using Orleans.Replication.Raft.Tests.Cluster;
 using Orleans.Replication.Raft.Tests.DotNextFaults;
+using Orleans.Replication.Raft.Tests.Leases;
 using Orleans.Replication.Raft.Tests.Log;
 using Orleans.Replication.Raft.Tests.Snapshots;
 using Orleans.Replication.Raft.Tests.Wire;
@@ -21,6 +22,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
     private ScriptedVoter _peer = null!;
     private TestLog _log = null!;
     private PeerMember _member = null!;
+    private LeaderLease _lease = null!;
 
     public async ValueTask InitializeAsync()
     {
@@ -29,7 +31,10 @@ public sealed class PeerMemberTests : IAsyncLifetime
         await _log.BeginTermAsync(Term);
         var options = new RaftGroupOptions { Voters = [], Tables = [], AppendTimeout = TimeSpan.FromMilliseconds(500), SnapshotBytesPerSecond = 64 << 10 };
         var transfers = new SnapshotTransfers(options, _source.Snapshots, ScriptedPeer.Peer, Connect(), NullLogger.Instance, TimeProvider.System);
-        _member = new PeerMember(ScriptedPeer.Peer, _owner, options, _log.Log, transfers, Connect(), Connect(), _clock);
+        _lease = new LeaderLease(options, "me", _clock);
+        _lease.Begin(Term);
+        PeerChannels channels = new(Connect(), Connect(), transfers);
+        _member = new PeerMember(ScriptedPeer.Peer, _owner, _owner, options, _log.Log, channels, _lease.Add(ScriptedPeer.Id), _clock);
     }
 
     public async ValueTask DisposeAsync()
@@ -46,12 +51,13 @@ public sealed class PeerMemberTests : IAsyncLifetime
         _log.AppendAlone(Term);
         _member.Log.Begin(Term);
         await FlushedAsync(2);
-        Assert.Equal(0, _member.Log.FlushedIndexIn(Term + 1));
+        Assert.Equal(0, _member.Progress.FlushedIndexIn(Term + 1));
 
         await _log.BeginTermAsync(Term + 1);
+        _lease.Begin(Term + 1);
         _member.Log.Begin(Term + 1);
-        Assert.Equal(0, _member.Log.FlushedIndexIn(Term));
-        await Eventually.TrueAsync("the entry of the new term", () => _member.Log.FlushedIndexIn(Term + 1) == 3);
+        Assert.Equal(0, _member.Progress.FlushedIndexIn(Term));
+        await Eventually.TrueAsync("the entry of the new term", () => _member.Progress.FlushedIndexIn(Term + 1) == 3);
     }
 
     [Fact]
@@ -105,9 +111,9 @@ public sealed class PeerMemberTests : IAsyncLifetime
         });
         await BeatAsync(Term);
         await lost.Task;
-        Assert.Equal(0, _member.Log.FlushedIndexIn(Term));
+        Assert.Equal(0, _member.Progress.FlushedIndexIn(Term));
         _peer.Become(ScriptedVoter.Accept);
-        while (_member.Log.FlushedIndexIn(Term) < 2)
+        while (_member.Progress.FlushedIndexIn(Term) < 2)
             await BeatAsync(Term);
     }
 
@@ -133,7 +139,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
             await Eventually.TrueAsync("the commit index", () => Volatile.Read(ref told) == times);
 
             // A heartbeat that overtakes this answer would not cause another message.
-            await Eventually.TrueAsync("the answer to the commit index", () => _member.Log.HasEverything(Term));
+            await Eventually.TrueAsync("the answer to the commit index", () => _member.Progress.HasEverything(Term));
         }
     }
 
@@ -157,7 +163,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
         }
 
         Assert.Equal(1, Volatile.Read(ref messages));
-        await Eventually.TrueAsync("the sender to notice the failure", () => !_member.Log.IsFlowing(Term));
+        await Eventually.TrueAsync("the sender to notice the failure", () => !_member.Progress.IsFlowing(Term));
         _peer.Become(ScriptedVoter.Accept);
         await BeatAsync(Term);
         await FlushedAsync(11);
@@ -195,11 +201,12 @@ public sealed class PeerMemberTests : IAsyncLifetime
             return ScriptedVoter.Accept(request);
         });
         await BeatAsync(Term);
-        Assert.Equal(new Confirmation(TimeSpan.FromSeconds(1), ScriptedVoter.Promise), _member.ConfirmedIn(Term));
-        Assert.Equal(Confirmation.None, _member.ConfirmedIn(Term + 1));
+        Assert.Equal(TimeSpan.FromSeconds(1), SinceConfirmed(Term));
+        Assert.Null(SinceConfirmed(Term + 1));
+        _lease.Begin(Term + 1);
         await BeatAsync(Term + 1);
-        Assert.Equal(Confirmation.None, _member.ConfirmedIn(Term));
-        Assert.Equal(new Confirmation(TimeSpan.FromSeconds(1), ScriptedVoter.Promise), _member.ConfirmedIn(Term + 1));
+        Assert.Null(SinceConfirmed(Term));
+        Assert.Equal(TimeSpan.FromSeconds(1), SinceConfirmed(Term + 1));
     }
 
     [Fact]
@@ -207,7 +214,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
     {
         _peer.Become(ScriptedVoter.Lack);
         await BeatAsync(Term);
-        Assert.Equal(Confirmation.None, _member.ConfirmedIn(Term));
+        Assert.Null(SinceConfirmed(Term));
     }
 
     /// <summary>The answers during a snapshot transfer do not prove who is the leader now. A read index that relied on them would be stale (SAFETY 6).</summary>
@@ -239,6 +246,8 @@ public sealed class PeerMemberTests : IAsyncLifetime
         await FlushedAsync(_log.State.LastEntryIndex);
     }
 
+    private TimeSpan? SinceConfirmed(long term) => _lease.SinceConfirmed(term, LeaderLeaseTests.Voters("me", ScriptedPeer.Id));
+
     private RaftChannel Connect() => new(ScriptedPeer.Channel(_network.Dialler("me", "raft")));
 
     /// <summary>Replaces the start of the log by a snapshot.</summary>
@@ -249,7 +258,8 @@ public sealed class PeerMemberTests : IAsyncLifetime
         return snapshot;
     }
 
-    private Task FlushedAsync(long index) => Eventually.TrueAsync($"the answer for entry {index}", () => _member.Log.FlushedIndexIn(Term) == index);
+    private Task FlushedAsync(long index) =>
+        Eventually.TrueAsync($"the answer for entry {index}", () => _member.Progress.FlushedIndexIn(Term) == index);
 
     /// <summary>Sends a heartbeat as the engine does.</summary>
     private Task<Result<ReplicationStatus>> BeatAsync(long term) =>

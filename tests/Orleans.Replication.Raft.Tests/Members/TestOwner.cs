@@ -4,14 +4,12 @@ using Orleans.Replication.Raft.Messages;
 namespace Orleans.Replication.Raft.Tests.Members;
 
 /// <summary>Replaces the engine in tests of a log or a member, and allows everything.</summary>
-internal sealed class TestOwner : ILogOwner, IMemberOwner
+internal sealed class TestOwner : ILogOwner, ICandidate, ILeader
 {
     /// <summary>Returns true if this member is elected in a term.</summary>
     public Func<long, GroupConfiguration, bool> IsElected { get; set; } = (_, _) => true;
 
     public bool MayStand => true;
-
-    public DateTimeOffset? MajorityClock => null;
 
     public bool IsGroupLow => false;
 
@@ -40,6 +38,14 @@ internal sealed class TestOwner : ILogOwner, IMemberOwner
     }
 
     public void Describe(Append heartbeat)
+    {
+    }
+
+    public void OnBallot(long term)
+    {
+    }
+
+    public void OnLeading(long term)
     {
     }
 

@@ -102,7 +102,7 @@ public sealed class GroupSettingsTests
         });
         await AllHaveAsync(cluster, settings => settings == changed);
         await Eventually.TrueAsync("shorter elections on all members", () => cluster.Members.All(member =>
-            ((DotNextEngine)Engine(member)).ElectionTimeout >= TimeSpan.FromMilliseconds(150) && ((DotNextEngine)Engine(member)).ElectionTimeout <= TimeSpan.FromMilliseconds(250)));
+            ((DotNextEngine)Engine(member)).Context.Cluster.ElectionTimeout.TotalMilliseconds is >= 150 and <= 250));
 
         await cluster.Leader.StopAsync();
         await cluster.WaitForLeaderAsync();

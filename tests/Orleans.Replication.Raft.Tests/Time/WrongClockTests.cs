@@ -100,7 +100,8 @@ public sealed class WrongClockTests
         await Eventually.TrueAsync("the end of the alarm", () => cluster.Members.All(member => member.Group.GetStatus().Clock is null));
 
         // No session may have a last activity in the future.
-        var sessions = cluster.Leader.Group.Replica!.State.Scan(Raft.StateMachine.StateKeys.Sessions.ToArray()).Select(row => Raft.StateMachine.Session.Decode(row.Value).LastActive).ToList();
+        var sessions = cluster.Leader.Group.Replica!.State.Scan(Raft.StateMachine.StateKeys.Sessions.ToArray()).Select(
+            row => Raft.StateMachine.Session.Decode(row.Value).LastActive).ToList();
         Assert.NotEmpty(sessions);
         Assert.All(sessions, active => Assert.True(active < DateTimeOffset.UtcNow + Minute));
         await cluster.ReplicasAreEqualAsync();

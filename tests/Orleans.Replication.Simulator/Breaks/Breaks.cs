@@ -38,7 +38,7 @@ internal static class Breaks
         new("an unknown outcome is a refusal", typeof(PendingCommand), nameof(PendingCommand.InDoubt), nameof(Zero)),
         new("watches get no signal", typeof(RecordWatches), nameof(RecordWatches.Signal), nameof(Nothing)),
         new("the version rises without all", typeof(VersionKeeper), "FindObstacles", nameof(NoReports)),
-        new("no earlier entry is tried", typeof(LogSender), "TakeBack", nameof(Nothing)),
+        new("no earlier entry is tried", typeof(PeerProgress), nameof(PeerProgress.TakeBack), nameof(Nothing)),
         new("no snapshot is sent", typeof(SnapshotTransfers), nameof(SnapshotTransfers.Ensure), nameof(Nothing)),
         new("a failed replica stays closed", typeof(RaftGroup), "Recover", nameof(Nothing)),
         new("a leader with a hanging disk stays", typeof(GiveWayRule), nameof(GiveWayRule.IsDiskTooSlow), nameof(False)),

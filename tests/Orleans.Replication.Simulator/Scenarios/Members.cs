@@ -55,6 +55,23 @@ internal static class Members
     }
 
     [Scenario]
+    public static async Task A_learner_with_a_slow_disk_keeps_its_leader(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim, new() { Spares = 1 });
+        var (leader, learner, changes) = (cluster.Leader, cluster["D"], 0);
+        await leader.CallAsync(group => group.AddLearnerAsync(learner.Peer));
+        learner.Machine.Disk.FlushTime = Seconds(1.5);
+        for (var write = 0; write < 15; write++)
+        {
+            if (write == 5)
+                learner.Read(group => group).LeaderChanged += _ => changes++;
+            await cluster.RequireWriteAsync([learner], Seconds(30));
+        }
+
+        sim.Require(changes == 0, $"The learner's leader has changed {changes} times.");
+    }
+
+    [Scenario]
     public static async Task A_founder_with_an_empty_disk_is_a_voter_again_if_its_options_list_only_its_peers(Simulation sim)
     {
         var cluster = await Cluster.StartAsync(sim);

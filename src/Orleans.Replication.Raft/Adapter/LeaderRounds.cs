@@ -1,0 +1,260 @@
+using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Messages;
+using Orleans.Replication.Raft.Rules;
+using Orleans.Replication.Raft.Runtime;
+using Orleans.Replication.Raft.Time;
+
+namespace Orleans.Replication.Raft.Adapter;
+
+/// <summary>What a <see cref="PeerMember"/> needs from this member as the leader.</summary>
+internal interface ILeader
+{
+    /// <inheritdoc cref="IConsensusEngine.IsGroupLow"/>
+    bool IsGroupLow { get; }
+
+    /// <summary>False if the leader's disk or link is too bad (<see cref="GiveWayRule"/>). Then it sends no heartbeats.</summary>
+    bool MayLead { get; }
+
+    /// <summary>Returns the group's part of the next <see cref="SharedHeartbeats"/>; null if the group is not quiescent any more.</summary>
+    Heartbeat? NextSharedHeartbeat();
+
+    /// <summary>If the group does not need its own heartbeats, waits until it does.</summary>
+    ValueTask QuiesceAsync(CancellationToken cancellationToken);
+
+    /// <inheritdoc cref="Quiescence.Wake()"/>
+    void Wake();
+
+    /// <summary>Tests whether large messages pass to each voter and back (<see cref="LogSender.Probe"/>).</summary>
+    void ProbeLinks();
+
+    /// <summary>Adds the time of the group, and what the leader has measured, to a heartbeat.</summary>
+    void Describe(Append heartbeat);
+
+    /// <inheritdoc cref="Log.ILogOwner.Commit"/>
+    void Commit();
+
+    /// <summary>Called when a member has reported a higher term than the leader's.</summary>
+    void OnHigherTerm(string member, long term);
+
+    /// <summary>Called when the leader's log cannot be read.</summary>
+    void OnLogFailed(Exception exception);
+}
+
+/// <summary>
+/// The leader's rounds of heartbeats: whether it sends any, what they contain, and what follows from the answers. The group wakes
+/// from its <see cref="Quiescence"/> with a linearizable read, and when a member does not answer. A write wakes it only on a member
+/// with few groups (<see cref="SharedHeartbeats.HasManyGroups"/>).
+/// </summary>
+/// <param name="engine">The engine.</param>
+/// <param name="members">Its members.</param>
+/// <param name="following">Has the last report of another leader about the disks.</param>
+internal sealed partial class LeaderRounds(EngineContext engine, MemberSet members, Following following) : ILeader
+{
+    /// <summary>How often a quiescent group sends its own heartbeats, for clocks and disk alarms. All groups send them together.</summary>
+    private static readonly TimeSpan OwnHeartbeatInterval = TimeSpan.FromSeconds(10);
+
+    private readonly Quiescence _quiescence = engine.Quiescence;
+    private readonly SharedHeartbeats _shared = engine.Setup.Heartbeats;
+    private Task _beating = Task.CompletedTask;
+
+    public bool IsGroupLow => engine.Cluster.IsReadyToLead ? LacksMajorityWithRoom() : following.IsToldLow;
+
+    /// <inheritdoc cref="IConsensusEngine.HasLowVoter"/>
+    public bool HasLowVoter =>
+        engine.Cluster.IsReadyToLead && (engine.Setup.Disk.IsLow || members.Voters.Any(member => member.Contact.Disk.IsLow));
+
+    public bool MayLead
+    {
+        get
+        {
+            var (term, writing, voters) = (engine.Term, engine.Log.WriteTime, engine.Members.Voters.Count);
+            var tolerance = engine.Options.MaxElectionTimeout;
+            if (writing < tolerance && !Array.Exists(members.Others, member => member.Progress.IsStalled(term, TimeSpan.Zero)))
+                return true;
+            var answering = members.OtherVoters.Where(member => members.HasHeardFrom(member.Peer.Id))
+                .Select(member => member.Describe(term)).ToList();
+            var isDisk = GiveWayRule.IsDiskTooSlow(writing, tolerance, voters, answering);
+            if (!isDisk && !GiveWayRule.IsStalled(voters, answering))
+                return true;
+            var reason = isDisk ? "its disk is far slower than theirs" : "only its heartbeats reach them, not its entries";
+            if (engine.Elections.GiveWay())
+                LogGivingWay(engine.Setup.Logger, engine.Options.Name, reason);
+            engine.Cluster.DrawElectionTimeout();
+            return false;
+        }
+    }
+
+    /// <summary>Sends heartbeats to the voters now.</summary>
+    public void SendHeartbeats()
+    {
+        _quiescence.Use();
+        engine.Cluster.StartRound();
+    }
+
+    /// <summary>
+    /// Sends heartbeats with the interval of the current settings. The engine keeps its old interval until the leadership ends, so
+    /// these heartbeats are sent in addition.
+    /// </summary>
+    public void UpdateInterval()
+    {
+        if (engine.Leadership is { IsCancellationRequested: false } leadership && _beating.IsCompleted)
+            _beating = engine.Start("heartbeats", _ => BeatAsync(leadership));
+    }
+
+    public Heartbeat? NextSharedHeartbeat()
+    {
+        if (_quiescence.Current is not { } period)
+            return null;
+
+        // An idle group needs no further check. After a write, a member may be behind, or a disk may be full or hang.
+        var last = engine.Log.LastEntryIndex;
+        var isSettled = last == period.SettledIndex;
+        if (!engine.Cluster.IsReadyToLead || engine.Term != period.Term || (!isSettled && !IsInOrder()))
+        {
+            Wake();
+            return null;
+        }
+
+        if (!isSettled && Array.TrueForAll(members.Others, member => member.Progress.HasEverything(period.Term)))
+            period.SettledIndex = last;
+        else if (!isSettled)
+            _shared.OnChanged();
+        return new Heartbeat { Group = engine.Options.Name, Term = period.Term, CommitIndex = engine.Log.LastCommittedEntryIndex };
+    }
+
+    public async ValueTask QuiesceAsync(CancellationToken cancellationToken)
+    {
+        if (_quiescence.TryBegin(engine.Term, IsInOrder, out var isNew) is not { } period)
+            return;
+        if (isNew)
+        {
+            foreach (var member in members.OtherVoters)
+                _shared.Add(member);
+        }
+
+        await period.Ended.WaitAsync(CoalescedTime.UntilNextTick(OwnHeartbeatInterval), engine.Setup.Time, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (cancellationToken.IsCancellationRequested)
+            Wake();
+        cancellationToken.ThrowIfCancellationRequested();
+    }
+
+    public void Wake() => _quiescence.Wake();
+
+    public void ProbeLinks()
+    {
+        foreach (var voter in members.OtherVoters)
+            voter.Log.Probe();
+    }
+
+    public void Describe(Append heartbeat)
+    {
+        heartbeat.ClockTicks = members.MajorityClock?.UtcTicks ?? 0;
+        heartbeat.RoundTripTicks = Math.Max(heartbeat.RoundTripTicks, members.MajorityRoundTrip.Ticks);
+        engine.Silence.Report(heartbeat, engine.Members, members.HasHeardFrom);
+    }
+
+    public void Commit()
+    {
+        var committing = engine.Log.CommitAsync(engine.Term);
+        if (!committing.IsCompletedSuccessfully)
+            _ = ReportAsync(committing);
+    }
+
+    public void OnHigherTerm(string member, long term)
+    {
+        // A voter also reports its term to the engine, with the answer to the next heartbeat. Then the engine steps down.
+        if (members.FindVoter(member) is not null)
+            SendHeartbeats();
+        else if (members.FindLearner(member) is not null)
+            _ = engine.Start("stepping down", token => StepDownBelowAsync(term, token));
+    }
+
+    public void OnLogFailed(Exception exception)
+    {
+        if (exception is InvariantException || FaultKinds.Of(exception) != FaultKind.Failure)
+            engine.Health.Fail("Its log failed.", exception);
+        else if (!engine.Stopping.IsCancellationRequested)
+            LogNotSent(engine.Setup.DetailLogger, exception, engine.Options.Name);
+    }
+
+    /// <summary>
+    /// True if the log reaches every member. Only the group's own heartbeats repeat a message that has failed. They also report
+    /// when a full disk has space again, and make a leader step down if its disk hangs.
+    /// </summary>
+    private bool IsInOrder()
+    {
+        var (term, timeout) = (engine.Term, engine.Options.MinElectionTimeout);
+        return engine.Cluster.IsReadyToLead && MayLead && members.Engaged == engine.Log.Configuration && !HasLowVoter && !IsGroupLow
+            && members.Others.All(member => member.Contact.HasAnsweredWithin(timeout) && member.Progress.IsFlowing(term)
+                && member.Contact.Measure(pace => pace.RoundTrip) < timeout / 2);
+    }
+
+    /// <summary>
+    /// True if one more full disk could cost the group its majority. A voter that does not answer may already have a full disk, so
+    /// it counts as a voter without space. But if no disk is nearly full, voters that do not answer do not matter.
+    /// <para>
+    /// One disk is enough if the group's state fills it. The other disks will be full soon, too. A member with a full disk could not
+    /// free space, because it would not receive deletions.
+    /// </para>
+    /// </summary>
+    private bool LacksMajorityWithRoom()
+    {
+        var (voters, own) = (engine.Members.Voters, engine.Setup.Disk);
+        var (low, withRoom) = (0, 0);
+        foreach (var voter in voters)
+        {
+            var (isLow, isFilled) = voter.Id == engine.LocalId
+                ? (own.IsLow, own.IsFilledByState)
+                : members.FindVoter(voter.Id)?.Contact.Disk ?? default;
+            if (isFilled && members.HasHeardFrom(voter.Id))
+                return true;
+            if (isLow)
+                low++;
+            else if (members.HasHeardFrom(voter.Id))
+                withRoom++;
+        }
+
+        return low > 0 && withRoom <= voters.Count / 2;
+    }
+
+    private async Task BeatAsync(CancellationToken leadership)
+    {
+        while (!leadership.IsCancellationRequested)
+        {
+            if (_quiescence.Current is null)
+                engine.Cluster.StartRound();
+            await Task.Delay(engine.Options.MinElectionTimeout * ClusterTiming.HeartbeatPart, engine.Setup.Time, leadership)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>A learner knows a later election. As for a voter, the leader steps down, and the next term will be higher.</summary>
+    private async Task StepDownBelowAsync(long term, CancellationToken cancellationToken)
+    {
+        await engine.Cluster.StepDownAsync(cancellationToken).ConfigureAwait(false);
+        if (term > engine.Term)
+            await engine.Log.UpdateTermAsync(term, resetLastVote: true, cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task ReportAsync(Task committing)
+    {
+        try
+        {
+            await committing.ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            engine.Health.Fail("Its log failed.", e);
+        }
+    }
+
+    [LoggerMessage(Level = LogLevel.Warning, Message = "The leader of group '{Group}' lets the other voters elect a new one: {Reason}.")]
+    private static partial void LogGivingWay(ILogger logger, string group, string reason);
+
+    [LoggerMessage(
+        Level = LogLevel.Error,
+        Message = "The leader of group '{Group}' could not send its log to a member. It tries again with the next heartbeat.")]
+    private static partial void LogNotSent(ILogger logger, Exception exception, string group);
+}

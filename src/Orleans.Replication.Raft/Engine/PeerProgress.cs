@@ -1,0 +1,206 @@
+using Orleans.Replication.Raft.Runtime;
+
+namespace Orleans.Replication.Raft.Engine;
+
+/// <summary>Why a leader sends a message. A higher value includes the lower ones.</summary>
+internal enum SendReason
+{
+    None,
+    Entries,
+    CommitIndex,
+    Heartbeat,
+}
+
+/// <summary>What a leader sends next to one member.</summary>
+/// <param name="Reason">Why it sends.</param>
+/// <param name="Term">The leader's term.</param>
+/// <param name="Next">The first entry to send.</param>
+/// <param name="ToldCommit">The commit index that the member knows.</param>
+/// <param name="IsProbe">True if the message and its answer must be larger than a packet.</param>
+internal readonly record struct NextMessage(SendReason Reason, long Term, long Next, long ToldCommit, bool IsProbe);
+
+/// <summary>
+/// Owns what a leader knows about one member's log, and decides what to send next. At most one message is under way.
+/// <code>
+/// Idle --Want--> Sending --TryTake without a reason--> Idle
+///                Sending --Fail--> Failed --Want as a retry--> Sending
+/// </code>
+/// </summary>
+/// <param name="lastIndex">Returns the last entry of the leader's log. Must not wait.</param>
+internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
+{
+    private readonly Lock _gate = new();
+
+    /// <summary>The leader's term. The indexes are valid only in it, because another leader may have cut the member's log.</summary>
+    private long _term;
+
+    /// <summary>The next entry to send (nextIndex in Raft §5.3). Always above <see cref="_flushed"/>.</summary>
+    private long _next = 1;
+
+    /// <summary>The last entry that the member has on disk, and that is equal to the leader's (matchIndex in Raft §5.3).</summary>
+    private long _flushed;
+    private long _toldCommit;
+
+    /// <summary>A round ends when the member has all entries that were in the log at its start (Raft thesis §4.2.1).</summary>
+    private (long End, long Began) _round;
+    private long? _upToDateAt;
+
+    /// <summary>The messages that have failed since the last answer, and when the first of them failed.</summary>
+    private (int Count, long Since) _failures;
+    private SendReason _reason;
+    private Phase _phase;
+    private bool _isProbing;
+
+    private enum Phase
+    {
+        Idle,
+        Sending,
+        Failed,
+    }
+
+    /// <summary>
+    /// How far the member is behind: it has all entries that are older than this time. The number of missing entries would say
+    /// little, because it depends on the number of writers. Null if the member has never caught up.
+    /// </summary>
+    public TimeSpan? Delay
+    {
+        get
+        {
+            lock (_gate)
+                return _upToDateAt is { } at ? time.GetElapsedTime(at) : null;
+        }
+    }
+
+    /// <summary>Returns the last entry that the member has acknowledged to a leader of this term; 0 for any other term.</summary>
+    public long FlushedIndexIn(long term)
+    {
+        lock (_gate)
+            return _term == term ? _flushed : 0;
+    }
+
+    /// <summary>True if the member has the whole log, and knows that all of it is committed.</summary>
+    public bool HasEverything(long term)
+    {
+        lock (_gate)
+            return _term == term && _phase != Phase.Failed && Math.Min(_flushed, _toldCommit) >= lastIndex();
+    }
+
+    /// <summary>True if the member has the whole log, or receives entries. False after a failure, and while it needs a snapshot.</summary>
+    public bool IsFlowing(long term)
+    {
+        lock (_gate)
+            return _term == term && (_phase == Phase.Sending || (_phase == Phase.Idle && _flushed >= lastIndex()));
+    }
+
+    /// <summary>True if all messages have failed for some time. A slow message does not fail while its bytes arrive.</summary>
+    public bool IsStalled(long term, TimeSpan atLeast)
+    {
+        lock (_gate)
+            return _term == term && _failures.Count > 1 && time.GetElapsedTime(_failures.Since) >= atLeast;
+    }
+
+    /// <summary>Forgets what was known in earlier terms. Returns false if the term is not new.</summary>
+    public bool TryBegin(long term)
+    {
+        lock (_gate)
+        {
+            if (term <= _term)
+                return false;
+
+            // Most members only lack the last entry, with which the leader has started its term.
+            (_term, _toldCommit, _round, _upToDateAt, _failures) = (term, 0, default, null, default);
+            Move(flushed: 0, next: Math.Max(lastIndex(), 1));
+            return true;
+        }
+    }
+
+    /// <summary>Records a reason to send.</summary>
+    /// <param name="reason">The reason.</param>
+    /// <param name="isRetry">True to send again after a failure.</param>
+    /// <returns>True if the caller must now send, until <see cref="TryTake"/> returns false or it calls <see cref="Fail"/>.</returns>
+    public bool Want(SendReason reason, bool isRetry)
+    {
+        lock (_gate)
+        {
+            if (reason > _reason)
+                _reason = reason;
+            if (_phase == Phase.Sending || (_phase == Phase.Failed && !isRetry))
+                return false;
+            _phase = Phase.Sending;
+            return true;
+        }
+    }
+
+    /// <summary>Returns the next message. Returns false, and ends the sending, if there is no reason for one.</summary>
+    public bool TryTake(out NextMessage message)
+    {
+        lock (_gate)
+        {
+            Invariant.Holds(_phase == Phase.Sending, "Only the caller that was told to send takes messages.");
+            (message, _reason) = (new(_reason, _term, _next, _toldCommit, _isProbing), SendReason.None);
+            if (message.Reason == SendReason.None)
+                _phase = Phase.Idle;
+            else if (_round.End < _next)
+                _round = (lastIndex(), time.GetTimestamp());
+            return _phase == Phase.Sending;
+        }
+    }
+
+    /// <summary>Ends the sending, because the message has failed.</summary>
+    public void Fail()
+    {
+        lock (_gate)
+        {
+            Invariant.Holds(_phase == Phase.Sending, "Only a message that is under way can fail.");
+            (_phase, _failures) = (Phase.Failed, (_failures.Count + 1, _failures.Count == 0 ? time.GetTimestamp() : _failures.Since));
+        }
+    }
+
+    /// <summary>Sets whether the next messages are probes.</summary>
+    public void SetProbing(bool isProbing)
+    {
+        lock (_gate)
+            _isProbing = isProbing;
+    }
+
+    /// <summary>Records that the member has the log up to an entry on disk. Returns true if that is more than before.</summary>
+    public bool Acknowledge(long term, long index, long toldCommit)
+    {
+        lock (_gate)
+        {
+            if (_term != term)
+                return false;
+            var before = _flushed;
+            (_failures, _toldCommit) = (default, Math.Max(_toldCommit, toldCommit));
+            Move(Math.Max(_flushed, index), Math.Max(_next, index + 1));
+            if (index >= _round.End)
+                _upToDateAt = _round.Began;
+            return _flushed > before;
+        }
+    }
+
+    /// <summary>Records that the member's log is equal to the leader's up to this entry at most.</summary>
+    public void TakeBack(long term, long index)
+    {
+        lock (_gate)
+        {
+            if (_term != term)
+                return;
+            _failures = default;
+            Move(Math.Min(_flushed, index), Math.Min(_next, index + 1));
+        }
+    }
+
+    /// <summary>Records the commit index that the member reports. After a restart, it may have lost a higher one.</summary>
+    public void LowerCommit(long commitIndex)
+    {
+        lock (_gate)
+            _toldCommit = Math.Min(_toldCommit, commitIndex);
+    }
+
+    private void Move(long flushed, long next)
+    {
+        Invariant.Holds(flushed >= 0 && flushed < next, "The next entry for a member follows the entries that it has.");
+        (_flushed, _next) = (flushed, next);
+    }
+}

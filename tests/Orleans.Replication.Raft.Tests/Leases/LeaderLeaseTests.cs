@@ -1,0 +1,88 @@
+using Microsoft.Extensions.Time.Testing;
+using Orleans.Replication.Raft.Tests.Cluster;
+
+namespace Orleans.Replication.Raft.Tests.Leases;
+
+/// <summary>Tests the phases of a leader's lease (SAFETY S9).</summary>
+public sealed class LeaderLeaseTests
+{
+    private const long Term = 3;
+
+    private static readonly RaftGroupOptions Options = new() { Voters = [], Tables = [] };
+    private static readonly GroupConfiguration Three = Voters("me", "b", "c");
+
+    private readonly FakeTimeProvider _clock = new();
+    private readonly LeaderLease _lease;
+    private readonly LeaderLease.Voter _voter;
+
+    public LeaderLeaseTests()
+    {
+        _lease = new LeaderLease(Options, "me", _clock);
+        _voter = _lease.Add("b");
+        _lease.Begin(Term);
+    }
+
+    private bool IsHeld => _lease.IsHeld(Term, Three);
+
+    [Fact]
+    public void A_lease_needs_a_majority_and_ends_with_its_promises()
+    {
+        Assert.False(IsHeld);
+        Confirm();
+        Assert.True(IsHeld);
+        _clock.Advance(Options.MinElectionTimeout);
+        Assert.False(IsHeld);
+    }
+
+    [Fact]
+    public void Repetitions_of_a_shared_heartbeat_extend_the_lease_but_confirm_no_read()
+    {
+        var series = new HeartbeatSeries(_clock);
+        _voter.Confirm(Term, series, Options.MinElectionTimeout);
+        _clock.Advance(Options.MinElectionTimeout);
+        Assert.True(series.TryExtend(series.Now));
+        Assert.True(IsHeld);
+        Assert.False(_lease.IsConfirmedSince(Term, 0, Three));
+    }
+
+    [Fact]
+    public void A_later_ballot_ends_the_lease_before_it_is_on_disk()
+    {
+        Confirm();
+        _lease.OnBallot(Term);
+        Assert.True(IsHeld);
+        _lease.OnBallot(Term + 1);
+        Confirm();
+        Assert.False(IsHeld);
+    }
+
+    [Fact]
+    public void The_only_voter_has_no_lease_in_a_term_that_it_does_not_lead()
+    {
+        Assert.True(_lease.IsHeld(Term, Voters("me")));
+        _lease.OnBallot(Term + 1);
+        Assert.False(_lease.IsHeld(Term + 1, Voters("me")));
+    }
+
+    [Fact]
+    public void A_lease_that_was_given_up_does_not_start_again_in_its_term()
+    {
+        _lease.GiveUp(Term);
+        Confirm();
+        Assert.False(IsHeld);
+        Assert.Throws<InvariantException>(() => _lease.Begin(Term));
+    }
+
+    [Fact]
+    public void A_late_answer_of_a_removed_voter_does_not_count_after_it_was_added_again()
+    {
+        _lease.Remove("b");
+        _lease.Add("b");
+        Confirm();
+        Assert.False(IsHeld);
+    }
+
+    internal static GroupConfiguration Voters(params string[] ids) => GroupConfiguration.Of([.. ids.Select(TestMember.Peer)]);
+
+    private void Confirm() => _voter.Confirm(Term, _clock.GetTimestamp(), Options.MinElectionTimeout);
+}
