@@ -6,6 +6,7 @@
 #                                                         two with --quick. Systems that are not installed are left out:
 #                                                         apt-get install redis-server postgresql etcd-server linux-perf (which counts synchronous writes)
 #   build/bench.sh storage --settings NAME=VALUE ...      the same grain storage write on silos with one environment variable each, beside silos with the defaults
+#   build/bench.sh against COMMIT [--quick]               the same grain storage write on silos of this checkout beside silos of a commit
 #   build/bench.sh shards [--quick] [--json FILE]         the same grain storage write on a set of 16 shards beside one group, on the same three silos
 #   build/bench.sh kommander [--quick] [--json FILE]      16 Raft groups without Orleans beside 16 partitions of Kommander (NuGet): proposals of 256 bytes, and the start
 #   build/bench.sh clustering [--rounds N] [--json FILE]  three silos with the membership table in their Raft group beside the same in PostgreSQL: cold start, rolling
@@ -29,7 +30,7 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | shards | kommander | clustering | recovery | restart | state-sizes | reads | calls | write-cost | groups | transports | frames) command="$1"; shift ;;
+  storage | against | shards | kommander | clustering | recovery | restart | state-sizes | reads | calls | write-cost | groups | transports | frames) command="$1"; shift ;;
 esac
 
 arguments=()
@@ -37,6 +38,16 @@ case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
   storage | clustering | recovery | restart | state-sizes | reads | calls | write-cost | groups) arguments=(--work "$root/artifacts/$command") ;;
   shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
+  against)
+    commit="$(git -C "$root" rev-parse --verify --short "${1:?usage: build/bench.sh against COMMIT}^{commit}")"
+    shift
+    other="$root/artifacts/commits/$commit"
+    [ -d "$other" ] || { mkdir -p "$other" && git -C "$root" archive "$commit" | tar -x -C "$other"; }
+    other="$other/tests/Orleans.Replication.Benchmarks"
+    dotnet build "$other" -c Release -v q --nologo -p:RunAnalyzers=false >&2
+    arguments=(--work "$root/artifacts/against" --against "$other/bin/Release/net10.0/Orleans.Replication.Benchmarks.dll")
+    command=storage
+    ;;
   kommander)
     dotnet build "$project/Kommander" -c Release -v q --nologo >&2
     arguments=(--work "$root/artifacts/kommander" --callers 16 64 256 --kommander "$project/Kommander/bin/Release/net10.0/Orleans.Replication.Benchmarks.Kommander.dll")

@@ -57,6 +57,9 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
     /// <summary>The number of shards that the silos have besides the group <c>default</c>.</summary>
     public int Shards { get; init; }
 
+    /// <summary>Another build of this program that runs the silo; null for this one.</summary>
+    public string? Program { get; init; }
+
     /// <summary>Plans silos of one cluster, with empty folders below one.</summary>
     /// <param name="folder">The folder above theirs.</param>
     /// <param name="count">The number of silos.</param>

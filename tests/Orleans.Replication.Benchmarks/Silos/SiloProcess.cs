@@ -4,7 +4,7 @@ namespace Orleans.Replication.Benchmarks.Silos;
 internal sealed class SiloProcess : AnsweringProcess
 {
     private SiloProcess(BenchSilo silo, IReadOnlyDictionary<string, string>? environment)
-        : base([ThisProgram, .. ServeSiloCommand.ArgumentsFor(silo)], $"{silo.Folder}.log", environment)
+        : base([silo.Program ?? ThisProgram, .. ServeSiloCommand.ArgumentsFor(silo)], $"{silo.Folder}.log", environment)
     {
     }
 

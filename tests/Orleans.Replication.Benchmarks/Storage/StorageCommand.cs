@@ -22,6 +22,11 @@ internal sealed class StorageCommand : Command
         DefaultValueFactory = _ => [],
     };
 
+    private readonly Option<FileInfo?> _against = new("--against")
+    {
+        Description = "Compares with silos of another build of this program, instead of other systems.",
+    };
+
     private readonly Option<int> _shards = new("--shards") { Description = "Compares a set of this many shards with one group on the same silos, instead of other systems." };
     private readonly Option<FileInfo?> _kommander = new("--kommander") { Description = "Compares Raft groups without Orleans with those of Kommander. The value is the program of the folder Kommander." };
     private readonly Option<FileInfo?> _json = new("--json") { Description = "Also write the JSON object to this file." };
@@ -30,7 +35,8 @@ internal sealed class StorageCommand : Command
 
     public StorageCommand() : base("storage", "Measures durable writes beside Redis, PostgreSQL and etcd.")
     {
-        foreach (var option in (Option[])[_quick, _callers, _rounds, _seconds, _settings, _shards, _kommander, _json, _picture, _work])
+        Option[] options = [_quick, _callers, _rounds, _seconds, _settings, _against, _shards, _kommander, _json, _picture, _work];
+        foreach (var option in options)
             Options.Add(option);
         SetAction(RunAsync);
     }
@@ -42,6 +48,7 @@ internal sealed class StorageCommand : Command
         var plan = Plan(arguments);
         await using var systems = new StorageSystems(work.FullName, new LoadSettings(), Console.Error);
         var comparisons = arguments.GetRequiredValue(_settings) is { Length: > 0 } settings ? await systems.CompareSettingsAsync(settings, cancellationToken)
+            : arguments.GetValue(_against) is { } other ? await systems.CompareBuildsAsync(other.FullName, cancellationToken)
             : arguments.GetValue(_shards) is > 0 and var shards ? await systems.CompareShardsAsync(shards, cancellationToken)
             : arguments.GetValue(_kommander) is { } program ? await systems.CompareKommanderAsync(program.FullName, cancellationToken)
             : await systems.CompareSystemsAsync(cancellationToken);

@@ -59,6 +59,22 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
         return [Compare(Write, targets)];
     }
 
+    /// <summary>This build beside another one.</summary>
+    /// <param name="program">This program, built from another commit.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public async Task<IReadOnlyList<StorageComparison>> CompareBuildsAsync(string program, CancellationToken cancellationToken)
+    {
+        var targets = new List<ILoadTarget>();
+        foreach (var (name, build) in ((string, string?)[])[("this build", null), ("other build", program)])
+        {
+            var plan = BenchSilo.Plan(Path.Combine(folder, name), 3).Select(silo => silo with { Program = build });
+            var silos = Keep(await SiloCluster.StartAsync([.. plan], Defaults, () => [], cancellationToken));
+            targets.Add(silos.Target<IStoredGrain>(name, load.Keys));
+        }
+
+        return [Compare(Write, targets)];
+    }
+
     /// <summary>A group beside a shard set, on the same three silos.</summary>
     /// <param name="shards">The number of shards. Each silo has a replica of each.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
