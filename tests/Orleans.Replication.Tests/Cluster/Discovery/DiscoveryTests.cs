@@ -107,8 +107,9 @@ public sealed class DiscoveryTests : IDisposable
         await StartAsync(silos[2]);
         await Wait.UntilAsync("it is ready", async () => (await CheckReadinessAsync(added)).Status == HealthStatus.Healthy);
         await silos[2].StopAsync();
-        result = await CheckReadinessAsync(added);
-        Assert.True(result.Status == HealthStatus.Healthy, result.Description);
+
+        // The stopped voter may have been the leader. Once ready, a silo needs only the next leader, and not all voters.
+        await Wait.UntilAsync("it is still ready", async () => (await CheckReadinessAsync(added)).Status == HealthStatus.Healthy);
         foreach (var silo in silos)
             await silo.DisposeAsync();
     }
