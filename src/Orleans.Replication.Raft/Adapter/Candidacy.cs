@@ -52,8 +52,15 @@ internal sealed class Candidacy(EngineContext engine, MemberSet members) : ICand
         engine.Silence.Lower(response.Silences);
 
         // The engine ignores the term in the answer to a pre-vote. A voter that is two terms ahead would refuse forever.
-        if (response.Term > term + 1 && response.Term > engine.Term && _enteringTerm.IsCompleted)
-            _enteringTerm = engine.Start("entering a term", token => _cluster.EnterTermAsync(response.Term, token));
+        if (response.Term > term + 1)
+            EnterTerm(response.Term);
+    }
+
+    /// <summary>Makes this member a follower without a leader in a term that a peer has reported, if that term is higher.</summary>
+    public void EnterTerm(long term)
+    {
+        if (term > engine.Term && _enteringTerm.IsCompleted)
+            _enteringTerm = engine.Start("entering a term", token => _cluster.EnterTermAsync(term, token));
     }
 
     public void OnVote(long term, string voter) => ImmutableInterlocked.Update(ref _votes, votes => votes.With(term, voter));

@@ -36,7 +36,7 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
         _candidacy = new Candidacy(Context, _members);
         _voting = new Voting(Context, _members, _candidacy);
         _following = new Following(Context, _members, _candidacy);
-        Rounds = new LeaderRounds(Context, _members, _following);
+        Rounds = new LeaderRounds(Context, _members, _candidacy, _following);
         _leading = new Leading(Context, _members, Rounds);
         _transfer = new LeadershipTransfer(Context, _members);
         setup.Snapshots.Used = _log.ForgetBeforeSnapshot;

@@ -34,7 +34,7 @@ internal interface ILeader
     /// <inheritdoc cref="Log.ILogOwner.Commit"/>
     void Commit();
 
-    /// <summary>Called when a member has reported a higher term than the leader's.</summary>
+    /// <summary>Called when a member has reported a higher term. The leader steps down.</summary>
     void OnHigherTerm(string member, long term);
 
     /// <summary>Called when the leader's log cannot be read.</summary>
@@ -46,10 +46,7 @@ internal interface ILeader
 /// from its <see cref="Quiescence"/> with a linearizable read, and when a member does not answer. A write wakes it only on a member
 /// with few groups (<see cref="SharedHeartbeats.HasManyGroups"/>).
 /// </summary>
-/// <param name="engine">The engine.</param>
-/// <param name="members">Its members.</param>
-/// <param name="following">Has the last report of another leader about the disks.</param>
-internal sealed partial class LeaderRounds(EngineContext engine, MemberSet members, Following following) : ILeader
+internal sealed partial class LeaderRounds(EngineContext engine, MemberSet members, Candidacy candidacy, Following following) : ILeader
 {
     /// <summary>How often a quiescent group sends its own heartbeats, for clocks and disk alarms. All groups send them together.</summary>
     private static readonly TimeSpan OwnHeartbeatInterval = TimeSpan.FromSeconds(10);
@@ -164,11 +161,9 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
 
     public void OnHigherTerm(string member, long term)
     {
-        // A voter also reports its term to the engine, with the answer to the next heartbeat. Then the engine steps down.
-        if (members.FindVoter(member) is not null)
-            SendHeartbeats();
-        else if (members.FindLearner(member) is not null)
-            _ = engine.Start("stepping down", token => StepDownBelowAsync(term, token));
+        // The engine does not know the learners, and ignores an answer that comes after those of a majority (SAFETY S21).
+        if (members.Find(member) is not null)
+            candidacy.EnterTerm(term);
     }
 
     public void OnLogFailed(Exception exception)
@@ -228,14 +223,6 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
             await Task.Delay(engine.Options.MinElectionTimeout * ClusterTiming.HeartbeatPart, engine.Setup.Time, leadership)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
-    }
-
-    /// <summary>A learner knows a later election. As for a voter, the leader steps down, and the next term will be higher.</summary>
-    private async Task StepDownBelowAsync(long term, CancellationToken cancellationToken)
-    {
-        await engine.Cluster.StepDownAsync(cancellationToken).ConfigureAwait(false);
-        if (term > engine.Term)
-            await engine.Log.UpdateTermAsync(term, resetLastVote: true, cancellationToken).ConfigureAwait(false);
     }
 
     private async Task ReportAsync(Task committing)

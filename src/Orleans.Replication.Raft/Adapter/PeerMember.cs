@@ -123,7 +123,9 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
         // would take its state for fresh.
         var heartbeat = Stamp(new Append { Term = term, CommitIndex = _log.LastCommittedEntryIndex });
         var response = await AppendAsync(_channels.Elections!, heartbeat, timeout, token).ConfigureAwait(false);
-        if (response.Result != 0)
+        if (response.Term > term)
+            _leader.OnHigherTerm(Peer.Id, response.Term);
+        else if (response.Result != 0)
             Log.OnHeartbeat(term, flushed, response.LastIndex, response.CommitIndex);
         if (response.LostCommands)
             _leader.ProbeLinks();

@@ -1,3 +1,5 @@
+using Orleans.Replication.Raft.Adapter;
+
 namespace Orleans.Replication.Simulator.Scenarios;
 
 /// <summary>The loss of a leader in a fast world.</summary>
@@ -20,6 +22,23 @@ internal static class Failover
         var median = pauses.Order().ElementAt(pauses.Count / 2);
         sim.Note($"the median pause is {median}");
         sim.Require(median < Seconds(1.2), $"The median pause is {median}.");
+    }
+
+    /// <summary>DotNext ends a round of heartbeats with the first majority, and ignores the term in a later answer.</summary>
+    [Scenario]
+    public static async Task A_distant_voter_with_a_higher_term_gets_a_leader_again(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var distant = cluster.Followers[1];
+        foreach (var link in sim.Network.LinksOf(distant.Machine))
+            link.RoundTrip = Ms(80);
+        await cluster.RequireWriteAsync([distant], Seconds(5));
+
+        // As after an election that it has lost. It lacks the next entry, so it cannot win another one.
+        await distant.CallAsync(group =>
+            ((DotNextEngine)group.Started!.Engine).Context.Cluster.EnterTermAsync(group.GetStatus().Term + 1, default));
+        await cluster.RequireWriteAsync([cluster.Leader], Seconds(10));
+        await cluster.RequireWriteAsync([distant], Seconds(10));
     }
 
     [Scenario]
