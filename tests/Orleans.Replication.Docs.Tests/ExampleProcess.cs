@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Text;
-using Orleans.Replication.Tests.Silos;
+using Orleans.Replication.Testing.Silos;
 
 namespace Orleans.Replication.Docs.Tests;
 

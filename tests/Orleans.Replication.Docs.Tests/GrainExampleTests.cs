@@ -1,7 +1,7 @@
 using System.Net;
 using System.Text.RegularExpressions;
 using Orleans.Replication.Libp2p;
-using Orleans.Replication.Tests.Silos;
+using Orleans.Replication.Testing.Silos;
 
 namespace Orleans.Replication.Docs.Tests;
 
@@ -50,12 +50,16 @@ public sealed partial class GrainExampleTests
         await silo.RunChecksAsync();
     }
 
-    [Fact]
-    public async Task The_test_of_a_grain_prints_what_is_left()
+    [Theory]
+    [InlineData("new InMemoryReplicatedState")]
+    [InlineData("new InProcessTestClusterBuilder")]
+    [InlineData("new TestClusterBuilder")]
+    public async Task The_tests_of_a_grain_pass(string text)
     {
-        using var program = new ExampleProcess(new("docs/replicated-grains.md", "CreateTempSubdirectory") { Types = [GettingStarted] });
+        using var program = new ExampleProcess(new("docs/testing-grains.md", text) { Types = [GettingStarted] });
 
-        Assert.Equal(["7"], await program.RunToEndAsync());
+        // A failed assertion of the page ends the program with an error.
+        Assert.Empty(await program.RunToEndAsync());
     }
 
     /// <summary>Sends the requests for a single silo. The comment behind each has the answer, or the status of a refusal.</summary>

@@ -14,7 +14,7 @@ public sealed class TemplateTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     [Fact]
-    public async Task A_project_from_the_template_builds_and_has_the_analyzer()
+    public async Task A_project_from_the_template_passes_its_tests_and_has_the_analyzer()
     {
         var cache = Environment.GetEnvironmentVariable("NUGET_PACKAGES")
             ?? Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".nuget", "packages");
@@ -28,7 +28,9 @@ public sealed class TemplateTests : IDisposable
 
         await DotnetAsync("new", "install", Feed.Find("Orleans.Replication.Templates"));
         await DotnetAsync("new", "replicated-silo", "-o", "Shop", "--no-update-check");
-        Assert.DoesNotContain("warning", await DotnetAsync("build", "Shop"), StringComparison.Ordinal);
+        Assert.Contains("identity.key", await File.ReadAllLinesAsync(Path.Combine(_folder.FullName, "Shop", ".gitignore")));
+        Assert.DoesNotContain("warning", await DotnetAsync("build", "Shop/Tests"), StringComparison.Ordinal);
+        Assert.Contains("Total: 2, Errors: 0, Failed: 0", await DotnetAsync("Shop/Tests/bin/Debug/net10.0/Shop.Tests.dll"), StringComparison.Ordinal);
 
         var grain = Path.Combine(_folder.FullName, "Shop", "StockGrain.cs");
         await File.WriteAllTextAsync(grain, (await File.ReadAllTextAsync(grain)).Replace("[GenerateSerializer, Immutable, ", "[Immutable, ", StringComparison.Ordinal));

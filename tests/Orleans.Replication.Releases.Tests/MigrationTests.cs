@@ -4,7 +4,7 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Tests.Silos;
+using Orleans.Replication.Testing.Silos;
 
 namespace Orleans.Replication.Releases.Tests;
 

@@ -1,7 +1,7 @@
 using System.Formats.Tar;
 using System.Globalization;
 using System.IO.Compression;
-using Orleans.Replication.Tests.Silos;
+using Orleans.Replication.Testing.Silos;
 
 namespace Orleans.Replication.Releases.Tests;
 

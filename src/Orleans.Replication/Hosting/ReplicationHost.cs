@@ -170,10 +170,16 @@ internal sealed partial class ReplicationHost(
         {
             await CleanUpAsync().ConfigureAwait(false);
             if (error is RaftStorageException or UnreadableStateException or IOException or UnauthorizedAccessException)
-                throw new ReplicationConfigurationException($"The data folder '{folder}' cannot be used: {error.Message}", error);
+                throw new ReplicationConfigurationException($"The data folder '{folder}' cannot be used: {error.Message}{HintForTests()}", error);
             throw;
         }
     }
+
+    /// <summary>By default, all silos of Orleans' test clusters use the same folder, and an earlier test may have left data in it.</summary>
+    private static string HintForTests() => Type.GetType("Orleans.TestingHost.TestCluster, Orleans.TestingHost") is null
+        ? ""
+        : " In a test cluster, do not set folders: add the package Orleans.Replication.Testing, and call AddRaftReplication() on "
+            + "the builder of the cluster.";
 
     /// <summary>The group <c>default</c> decides the cluster version for all groups.</summary>
     private int ReadClusterVersion() => Find(ReplicationGroups.Default)?.ClusterVersion ?? ClusterVersions.Unstated;

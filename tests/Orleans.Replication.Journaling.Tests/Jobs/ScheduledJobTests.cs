@@ -1,7 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Orleans.Hosting;
-using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 using Orleans.Runtime.Placement;
@@ -41,7 +40,7 @@ public sealed class ScheduledJobTests
     [Fact]
     public async Task A_job_of_a_silo_that_stopped_without_a_handover_runs_on_another_silo()
     {
-        await using var cluster = await SiloCluster.CreateAsync(3, silo => UseJobs(silo));
+        await using var cluster = await TestSilos.CreateAsync(3, silo => UseJobs(silo));
         var stopped = cluster.Address(0);
         RequestContext.Set(IPlacementDirector.PlacementHintKey, stopped);
         await cluster.Grains(0).GetGrain<IAlarmGrain>("elsewhere").SetAsync(DateTimeOffset.UtcNow.AddSeconds(10), "rice");

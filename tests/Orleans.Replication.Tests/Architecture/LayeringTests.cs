@@ -17,6 +17,7 @@ public sealed class LayeringTests
     [InlineData("Orleans.Replication", "Orleans.Replication.Abstractions,Orleans.Replication.Libp2p,Orleans.Replication.Raft")]
     [InlineData("Orleans.Replication.Journaling", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Recipes", "Orleans.Replication,Orleans.Replication.Abstractions")]
+    [InlineData("Orleans.Replication.Testing", "Orleans.Replication")]
     public void Project_references_have_one_direction(string project, string allowed)
     {
         var references = References(project, "ProjectReference").Select(path => Path.GetFileNameWithoutExtension(path)!);

@@ -44,8 +44,8 @@ public sealed class ReplicationStartTests : IDisposable
     [Fact]
     public async Task The_error_for_a_silo_that_is_not_in_the_peers_contains_its_peer_id()
     {
-        var stranger = ThreeSilos.MakePeer(_folder.Sub("stranger"), 4001);
-        var own = ThreeSilos.MakePeer(_folder.Sub("own"), 4002).Split('/')[^1];
+        var stranger = TestSilo.MakePeer(_folder.Sub("stranger"), 4001);
+        var own = TestSilo.MakePeer(_folder.Sub("own"), 4002).Split('/')[^1];
         var error = await RefusedAsync(options =>
         {
             options.DataDirectory = _folder.Sub("own");
@@ -85,7 +85,7 @@ public sealed class ReplicationStartTests : IDisposable
     public async Task Unknown_peers_of_an_existing_group_are_refused_with_the_command_that_adds_them()
     {
         var folder = _folder.Sub("silo");
-        var peers = new[] { folder, _folder.Sub("second"), _folder.Sub("third") }.Zip(FreePorts.Take(3), ThreeSilos.MakePeer).ToList();
+        var peers = new[] { folder, _folder.Sub("second"), _folder.Sub("third") }.Zip(FreePorts.Take(3), TestSilo.MakePeer).ToList();
         await using (await TestSilo.StartOneAsync(folder))
         {
         }
@@ -106,7 +106,7 @@ public sealed class ReplicationStartTests : IDisposable
     [Fact]
     public async Task A_peer_address_with_a_name_requires_a_listen_address()
     {
-        var own = ThreeSilos.MakePeer(_folder.Sub("silo"), 4001).Replace("/ip4/127.0.0.1", "/dns4/silo1.example", StringComparison.Ordinal);
+        var own = TestSilo.MakePeer(_folder.Sub("silo"), 4001).Replace("/ip4/127.0.0.1", "/dns4/silo1.example", StringComparison.Ordinal);
         Assert.Contains("Write the address to listen on", await RefusedAsync(options => options.Peers.Add(own)), StringComparison.Ordinal);
     }
 

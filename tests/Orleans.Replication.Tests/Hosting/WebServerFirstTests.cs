@@ -24,7 +24,7 @@ public sealed class WebServerFirstTests : IDisposable
     [Trait("Takes", "long")]
     public async Task Health_endpoints_answer_with_the_reason_while_the_silo_waits_for_a_majority()
     {
-        string[] peers = [ThreeSilos.MakePeer(_folder.Sub("0"), FreePorts.Take(1)[0]), .. Enumerable.Range(0, 2).Select(_ => MissingPeer())];
+        string[] peers = [TestSilo.MakePeer(_folder.Sub("0"), FreePorts.Take(1)[0]), .. Enumerable.Range(0, 2).Select(_ => MissingPeer())];
         var (app, url) = Build(peers);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
         var starting = app.StartInTimeAsync(stop.Token);

@@ -13,7 +13,7 @@ public sealed class KeyValueOrderedStartTests
         const int Silos = 3;
         using var folder = new TestFolder();
         using var http = new HttpClient();
-        var peers = FreePorts.Take(Silos).Select((port, i) => ThreeSilos.MakePeer(folder.Sub($"silo{i}"), port)).ToArray();
+        var peers = FreePorts.Take(Silos).Select((port, i) => TestSilo.MakePeer(folder.Sub($"silo{i}"), port)).ToArray();
         var (silos, urls) = (new List<KeyValueProcess>(), new List<string>());
         try
         {

@@ -17,7 +17,8 @@ internal sealed class TestSilo : IAsyncDisposable
     private bool _running;
     private bool _failed;
 
-    private TestSilo(IHost host) => _host = host;
+    /// <summary>Also wraps the host of a silo that <see cref="TestSilos"/> starts and stops.</summary>
+    public TestSilo(IHost host) => _host = host;
 
     public IServiceProvider Services => _host.Services;
 
@@ -62,6 +63,9 @@ internal sealed class TestSilo : IAsyncDisposable
         return silo;
     }
 
+    /// <summary>Makes the identity in a data folder, and returns the peer's address.</summary>
+    public static string MakePeer(string folder, int port) => $"/ip4/127.0.0.1/tcp/{port}/p2p/{TestMember.CreateIdentity(folder)}";
+
     public async Task StartAsync(CancellationToken cancellationToken = default)
     {
         try
@@ -101,11 +105,4 @@ internal sealed class TestSilo : IAsyncDisposable
         builder.UseOrleans(silo => configure(silo.UseSmallCaches()));
         return new TestSilo(builder.Build());
     }
-}
-
-/// <summary>Settings of silos that share their process with many others.</summary>
-internal static class SmallCaches
-{
-    /// <summary>Limits the cache of grain addresses. By default, each silo reserves 19 MB for it, and at every start of a silo, Orleans collects all garbage of the process several times.</summary>
-    public static ISiloBuilder UseSmallCaches(this ISiloBuilder silo) => silo.Configure<GrainDirectoryOptions>(directory => directory.CacheSize = 1_000);
 }

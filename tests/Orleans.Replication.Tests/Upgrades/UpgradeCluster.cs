@@ -11,7 +11,7 @@ internal sealed class UpgradeCluster : IAsyncDisposable
 
     public UpgradeCluster()
     {
-        var peers = FreePorts.Take(3).Select((port, i) => ThreeSilos.MakePeer(_folder.Sub($"silo{i}"), port)).ToArray();
+        var peers = FreePorts.Take(3).Select((port, i) => TestSilo.MakePeer(_folder.Sub($"silo{i}"), port)).ToArray();
         _arguments = [.. peers.Select((_, i) => (string[])[_folder.Sub($"silo{i}"), .. FreePorts.Take(2).Select(port => $"{port}"), string.Join(',', peers)])];
     }
 

@@ -70,7 +70,16 @@ internal static class HistoryReader
 /// <param name="Floor">See <see cref="HistoryView"/>.</param>
 /// <param name="Published">See <see cref="HistoryView"/>.</param>
 /// <param name="IsAhead">True if the requested version is higher than <paramref name="Published"/>.</param>
-internal readonly record struct PastChange(RecordedChange? Change, long Floor, long Published, bool IsAhead = false);
+internal readonly record struct PastChange(RecordedChange? Change, long Floor, long Published, bool IsAhead = false)
+{
+    /// <summary>Returns the change that was found for a version of a group.</summary>
+    /// <exception cref="VersionNotKeptException">The change is no longer kept.</exception>
+    /// <exception cref="ArgumentOutOfRangeException">The group has not reached the version.</exception>
+    public RecordedChange Require(string group, long version) => Change ?? throw (IsAhead
+        ? new ArgumentOutOfRangeException(
+            nameof(version), version, $"Group '{group}' has not reached this version. The last version is {Published}.")
+        : new VersionNotKeptException(version, Math.Min(Floor, Published) + 1));
+}
 
 /// <summary>Finds the state at a version in the history of this replica.</summary>
 internal sealed class PastState(RaftGroup group, byte[] key, StateHistory history)
@@ -84,9 +93,6 @@ internal sealed class PastState(RaftGroup group, byte[] key, StateHistory histor
         // After the barrier, the replica has every committed change. If the replica still does not have the version, the group has not reached it.
         if (history.Read(key, long.MaxValue).Published < version)
             await group.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
-        var found = HistoryReader.ReadAt(history, group.GetReader(IStatesTable.TableName), key, version);
-        return found.Change ?? throw (found.IsAhead
-            ? new ArgumentOutOfRangeException(nameof(version), version, $"Group '{group.Name}' has not reached this version. The last version is {found.Published}.")
-            : new VersionNotKeptException(version, Math.Min(found.Floor, found.Published) + 1));
+        return HistoryReader.ReadAt(history, group.GetReader(IStatesTable.TableName), key, version).Require(group.Name, version);
     }
 }

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Tests.Grains;
 using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Cluster.Administration;
@@ -15,7 +16,7 @@ public sealed class ManagerTests(ThreeSilos silos) : IClassFixture<ThreeSilos>
     [Fact]
     public async Task Every_silo_can_return_the_status_take_snapshots_and_backups_and_transfer_leadership()
     {
-        await silos[0].Group.WaitForLeaderAsync(Cancelled);
+        await silos.Grains(0).GetGrain<IReplicatedBasketGrain>("in the backup").Add(1);
         Assert.Equal(ReplicationGroups.Default, Assert.Single(Manager(0).GetStatus()).Name);
         Assert.Equal(3, Manager(1).GetStatus(ReplicationGroups.Default).Members.Count);
         Assert.True(await Manager(2).TakeSnapshotAsync(ReplicationGroups.Default, Cancelled) > 0);
@@ -26,7 +27,7 @@ public sealed class ManagerTests(ThreeSilos silos) : IClassFixture<ThreeSilos>
                 Assert.True((await Manager(1).BackupAsync(ReplicationGroups.Default, file, stale: false, Cancelled)).Index > 0);
             var verified = await RaftBackup.VerifyAsync(path, cancellationToken: Cancelled);
             Assert.Empty(verified.Problems);
-            Assert.Contains("membership", string.Join(' ', verified.Records.Keys), StringComparison.OrdinalIgnoreCase);
+            Assert.Contains("states", string.Join(' ', verified.Records.Keys), StringComparison.OrdinalIgnoreCase);
         }
         finally
         {

@@ -21,7 +21,7 @@ public sealed class MemberManagerTests(ThreeSilos silos) : IClassFixture<ThreeSi
     {
         using var folder = new TestFolder();
         var ports = FreePorts.Take(2);
-        var address = ThreeSilos.MakePeer(folder.Sub("fourth"), ports[0]);
+        var address = TestSilo.MakePeer(folder.Sub("fourth"), ports[0]);
         var fourth = address[(address.LastIndexOf('/') + 1)..];
         await using var joining = TestSilo.Create(silo => silo.UseRaftClustering().AddRaftReplication(options =>
         {
@@ -69,7 +69,7 @@ public sealed class MemberManagerTests(ThreeSilos silos) : IClassFixture<ThreeSi
     {
         var known = silos[0].Replication.GetAddresses(silos[0].Replication.PeerId)[0];
         using var folder = new TestFolder();
-        var stranger = ThreeSilos.MakePeer(folder.Sub("stranger"), 1);
+        var stranger = TestSilo.MakePeer(folder.Sub("stranger"), 1);
         var nobody = stranger[(stranger.LastIndexOf('/') + 1)..];
         var before = Manager(0).GetStatus(Group).Members.Select(member => (member.Id, member.Role));
 

@@ -36,7 +36,7 @@ public sealed class RemovedSiloTests
         await RequireNoRightsAsync(thief, at);
 
         // The options still name the three silos.
-        await silos[2].StopAsync();
+        await silos.StopAsync(2);
         await silos.RestartAsync(0);
         await silos[0].Group.WaitForLeaderAsync(Cancelled);
         await RequireNoRightsAsync(thief, at);

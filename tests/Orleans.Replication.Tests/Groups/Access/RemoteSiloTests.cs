@@ -26,7 +26,7 @@ public sealed class RemoteSiloTests : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         var ports = FreePorts.Take(Replicas + (2 * (Replicas + 2)));
-        var peers = ports.Take(Replicas).Select((port, i) => ThreeSilos.MakePeer(_folder.Sub($"silo{i}"), port)).ToArray();
+        var peers = ports.Take(Replicas).Select((port, i) => TestSilo.MakePeer(_folder.Sub($"silo{i}"), port)).ToArray();
         var primary = new IPEndPoint(IPAddress.Loopback, ports[Replicas]);
         for (var i = 0; i < Replicas + 2; i++)
             _silos.Add(Create(i, ports[Replicas + (2 * i)], ports[Replicas + (2 * i) + 1], primary, peers));

@@ -10,7 +10,10 @@ using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Providers.Clustering;
 
-/// <summary>Real silos in this process, each with its own host, ports and data folder, whose peers speak libp2p over loopback.</summary>
+/// <summary>
+/// Silos with replicated clustering and Orleans' real connections, which a test starts and stops one by one. Tests that
+/// need neither use <see cref="TestSilos"/>, which starts and stops faster.
+/// </summary>
 internal sealed class SiloCluster : IAsyncDisposable
 {
     private readonly TestFolder _folder = new();
@@ -133,7 +136,7 @@ internal sealed class SiloCluster : IAsyncDisposable
         public Member(string folder, Action<ISiloBuilder>? configure)
         {
             (_folder, _configure) = (folder, configure);
-            Peer = ThreeSilos.MakePeer(folder, FreePorts.Take(1)[0]);
+            Peer = TestSilo.MakePeer(folder, FreePorts.Take(1)[0]);
             Move();
         }
 

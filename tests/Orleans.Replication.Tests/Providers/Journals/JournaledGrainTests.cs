@@ -1,5 +1,4 @@
 using Orleans.Hosting;
-using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Providers.Journals;
@@ -10,11 +9,10 @@ public sealed class JournaledGrainTests
     [Fact]
     public async Task Confirmed_events_survive_a_restart_of_the_silo()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1, WithJournals);
+        await using var cluster = await TestSilos.CreateAsync(1, WithJournals);
         await Ledger(cluster).NameAsync("Касса");
         await Ledger(cluster).BookAllAsync([1, 2, 3]);
-        await cluster.StopAsync(0);
-        await cluster.StartAsync(0);
+        await cluster.RestartAsync(0);
         Assert.Equal((6, "Касса", 4), await Ledger(cluster).LookAsync());
         await Ledger(cluster).BookAsync(4);
         Assert.Equal((10, "Касса", 5), await Ledger(cluster).ReadAsync());
@@ -23,7 +21,7 @@ public sealed class JournaledGrainTests
     [Fact]
     public async Task Confirmed_events_can_be_read_and_invalid_ranges_are_refused()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1, WithJournals);
+        await using var cluster = await TestSilos.CreateAsync(1, WithJournals);
         await Ledger(cluster).BookAllAsync([1, 2, 3, 4]);
         AssertAmounts(await Ledger(cluster).AmountsAsync(1, 3), 2, 3);
         AssertAmounts(await Ledger(cluster).AmountsAsync(0, 4), 1, 2, 3, 4);
@@ -34,7 +32,7 @@ public sealed class JournaledGrainTests
     [Fact]
     public async Task A_cleared_journal_starts_again()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1, WithJournals);
+        await using var cluster = await TestSilos.CreateAsync(1, WithJournals);
         await Ledger(cluster).BookAllAsync([1, 2]);
         await Ledger(cluster).ClearAsync();
         Assert.Equal((0, "", 0), await Ledger(cluster).LookAsync());
@@ -46,7 +44,7 @@ public sealed class JournaledGrainTests
     [Fact]
     public async Task An_event_that_is_too_large_is_refused_when_it_is_raised_and_the_grain_continues()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1, silo =>
+        await using var cluster = await TestSilos.CreateAsync(1, silo =>
         {
             WithJournals(silo);
             silo.AddRaftReplication(options => options.MaxCommandBytes = 4096);
@@ -61,7 +59,7 @@ public sealed class JournaledGrainTests
     [Fact]
     public async Task Activations_on_all_silos_receive_new_events_automatically()
     {
-        await using var cluster = await SiloCluster.CreateAsync(3, WithJournals);
+        await using var cluster = await TestSilos.CreateAsync(3, WithJournals);
         var instances = Replicated(cluster);
         foreach (var instance in instances)
             await instance.LookAsync();
@@ -80,7 +78,7 @@ public sealed class JournaledGrainTests
     [Trait("Takes", "long")]
     public async Task Events_that_several_activations_raise_at_once_are_all_stored_exactly_once()
     {
-        await using var cluster = await SiloCluster.CreateAsync(3, WithJournals);
+        await using var cluster = await TestSilos.CreateAsync(3, WithJournals);
         var instances = Replicated(cluster);
         await Task.WhenAll(Enumerable.Range(0, 30).Select(i => instances[i % 3].BookAsync(i)));
         await WaitUntilAllKnowAsync(instances, (435, "", 30));
@@ -92,7 +90,7 @@ public sealed class JournaledGrainTests
     [Trait("Takes", "long")]
     public async Task One_of_several_conditional_events_at_the_same_version_succeeds()
     {
-        await using var cluster = await SiloCluster.CreateAsync(3, WithJournals);
+        await using var cluster = await TestSilos.CreateAsync(3, WithJournals);
         var instances = Replicated(cluster);
         await instances[0].BookAsync(100);
         await WaitUntilAllKnowAsync(instances, (100, "", 1));
@@ -105,9 +103,9 @@ public sealed class JournaledGrainTests
 
     private static void AssertAmounts(int[] actual, params int[] expected) => Assert.Equal(expected, actual);
 
-    private static ILedgerGrain Ledger(SiloCluster cluster) => cluster.Grains(0).GetGrain<ILedgerGrain>("1", typeof(LedgerGrain).FullName);
+    private static ILedgerGrain Ledger(TestSilos cluster) => cluster.Grains(0).GetGrain<ILedgerGrain>("1", typeof(LedgerGrain).FullName);
 
-    private static ILedgerGrain[] Replicated(SiloCluster cluster) =>
+    private static ILedgerGrain[] Replicated(TestSilos cluster) =>
         [.. Enumerable.Range(0, 3).Select(silo => (ILedgerGrain)cluster.Grains(silo).GetGrain<IReplicatedLedgerGrain>("1"))];
 
     private static async Task WaitUntilAllKnowAsync(ILedgerGrain[] instances, (int Sum, string Name, int Version) expected)

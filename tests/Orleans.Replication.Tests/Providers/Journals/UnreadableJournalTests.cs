@@ -1,6 +1,5 @@
 using Orleans.Hosting;
 using Orleans.Replication.Tests.Groups;
-using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Storage;
 
@@ -13,7 +12,7 @@ public sealed class UnreadableJournalTests
     public async Task A_grain_with_an_unreadable_journal_answers_every_call_with_an_error_until_it_is_readable()
     {
         var code = new Code();
-        await using var cluster = await SiloCluster.CreateAsync(1, silo => WithJournals(silo, code));
+        await using var cluster = await TestSilos.CreateAsync(1, silo => WithJournals(silo, code));
         var ledger = await BookAsync(cluster);
         await UseOldCodeAsync(code, ledger);
 
@@ -35,7 +34,7 @@ public sealed class UnreadableJournalTests
     public async Task An_unreadable_journal_can_be_cleared()
     {
         var code = new Code();
-        await using var cluster = await SiloCluster.CreateAsync(1, silo => WithJournals(silo, code));
+        await using var cluster = await TestSilos.CreateAsync(1, silo => WithJournals(silo, code));
         var ledger = await BookAsync(cluster);
         await UseOldCodeAsync(code, ledger);
 
@@ -50,7 +49,7 @@ public sealed class UnreadableJournalTests
     public async Task An_activation_that_receives_an_unreadable_event_does_not_answer_from_earlier_events()
     {
         var codes = new List<Code>();
-        await using var cluster = await SiloCluster.CreateAsync(3, silo =>
+        await using var cluster = await TestSilos.CreateAsync(3, silo =>
         {
             codes.Add(new());
             WithJournals(silo, codes[^1]);
@@ -71,7 +70,7 @@ public sealed class UnreadableJournalTests
         await Wait.UntilAsync("the cleared journal", async () => await Record.ExceptionAsync(instances[2].LookAsync) is null && await instances[2].LookAsync() == (0, "", 0));
     }
 
-    private static async Task<ILedgerGrain> BookAsync(SiloCluster cluster)
+    private static async Task<ILedgerGrain> BookAsync(TestSilos cluster)
     {
         var ledger = cluster.Grains(0).GetGrain<ILedgerGrain>("1", typeof(LedgerGrain).FullName);
         await ledger.BookAsync(100);

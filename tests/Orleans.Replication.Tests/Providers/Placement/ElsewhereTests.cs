@@ -17,7 +17,7 @@ public sealed class ElsewhereTests : IDisposable
     [Fact]
     public async Task Calls_from_a_silo_without_the_group_are_served_by_a_silo_that_has_it()
     {
-        var peers = FreePorts.Take(3).Select((port, i) => ThreeSilos.MakePeer(_folder.Sub($"silo{i}"), port)).ToArray();
+        var peers = FreePorts.Take(3).Select((port, i) => TestSilo.MakePeer(_folder.Sub($"silo{i}"), port)).ToArray();
         var silos = Enumerable.Range(0, 3).Select(i => Create(i, peers, hasGroup: true)).ToList();
         try
         {

@@ -1,5 +1,5 @@
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Hosting;
-using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Providers.Reminders;
@@ -12,24 +12,22 @@ public sealed class RemindersInSilosTests
     [Fact]
     public async Task A_reminder_fires_until_it_is_removed_and_no_row_remains()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1, WithReminders);
+        await using var cluster = await TestSilos.CreateAsync(1, WithReminders);
         var clock = cluster.Grains(0).GetGrain<IClockGrain>("1");
         await clock.SetAsync(Often);
         await Wait.UntilAsync("the reminder has fired three times", async () => (await clock.GetAsync()).Ticks >= 3);
         await clock.UnsetAsync();
-        Assert.Empty((await cluster.Reminders(0).ReadRows(0, 0)).Reminders);
+        Assert.Empty((await cluster.Services(0).GetRequiredService<IReminderTable>().ReadRows(0, 0)).Reminders);
     }
 
     [Fact]
     [Trait("Takes", "long")]
     public async Task Reminders_of_a_stopped_silo_fire_on_the_others()
     {
-        await using var cluster = await SiloCluster.CreateAsync(3, WithReminders);
+        await using var cluster = await TestSilos.CreateAsync(3, WithReminders);
         var clocks = Enumerable.Range(0, 12).Select(i => cluster.Grains(0).GetGrain<IClockGrain>($"{i}")).ToArray();
         await Task.WhenAll(clocks.Select(clock => clock.SetAsync(Often)));
-        var gone = cluster.Address(2);
         await cluster.StopAsync(2);
-        await cluster.WaitUntilAllSeeAsync(gone, SiloStatus.Dead);
         var before = (await Task.WhenAll(clocks.Select(clock => clock.GetAsync()))).Select(answer => answer.Ticks).ToArray();
         for (var i = 0; i < clocks.Length; i++)
         {
@@ -41,9 +39,9 @@ public sealed class RemindersInSilosTests
     [Fact]
     public async Task A_reminder_whose_first_due_time_passed_while_the_cluster_was_down_fires_after_the_start()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1, WithReminders);
+        await using var cluster = await TestSilos.CreateAsync(1, WithReminders);
         var start = DateTime.UtcNow.AddSeconds(2);
-        await cluster.Reminders(0).UpsertRow(new()
+        await cluster.Services(0).GetRequiredService<IReminderTable>().UpsertRow(new()
         {
             GrainId = Grain(cluster).GetGrainId(),
             ReminderName = "late",
@@ -52,24 +50,23 @@ public sealed class RemindersInSilosTests
         });
         await cluster.StopAsync(0);
         await Wait.UntilAsync("the reminder is due", () => Task.FromResult(DateTime.UtcNow > start));
-        await cluster.StartAsync(0);
+        await cluster.RestartAsync(0);
         await Wait.UntilAsync("the reminder has fired after the restart", async () => (await Grain(cluster).GetAsync()).Ticks > 0);
     }
 
     [Fact]
     public async Task A_reminder_that_was_due_while_the_cluster_was_down_fires_after_the_start()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1, WithReminders);
+        await using var cluster = await TestSilos.CreateAsync(1, WithReminders);
         await cluster.Grains(0).GetGrain<IClockGrain>("1").SetAsync(Often);
-        await cluster.StopAsync(0);
-        await cluster.StartAsync(0);
+        await cluster.RestartAsync(0);
 
         // Only the reminder activates the grain's count: a call alone leaves it at zero.
         var clock = cluster.Grains(0).GetGrain<IClockGrain>("1");
         await Wait.UntilAsync("the reminder has fired after the restart", async () => (await clock.GetAsync()).Ticks > 0);
     }
 
-    private static IClockGrain Grain(SiloCluster cluster) => cluster.Grains(0).GetGrain<IClockGrain>("late");
+    private static IClockGrain Grain(TestSilos cluster) => cluster.Grains(0).GetGrain<IClockGrain>("late");
 
     private static void WithReminders(ISiloBuilder silo) => silo
         .UseRaftReminderService()

@@ -14,7 +14,7 @@ public sealed class QuorumLossTests : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        var peers = FreePorts.Take(3).Select((port, i) => ThreeSilos.MakePeer(_folder.Sub($"silo{i}"), port)).ToArray();
+        var peers = FreePorts.Take(3).Select((port, i) => TestSilo.MakePeer(_folder.Sub($"silo{i}"), port)).ToArray();
 
         // Not the group's own clustering: the silo could not even join.
         _silo = TestSilo.CreateAlone(silo => silo.AddRaftReplication(options =>

@@ -42,7 +42,7 @@ public sealed class RestartTests
         for (var round = 1; round <= 3; round++)
         {
             var down = round % 3;
-            await silos[down].StopAsync();
+            await silos.StopAsync(down);
             for (var i = 0; i < 50; i++)
                 await silos[(down + 1) % 3].Grains.GetGrain<IReplicatedBasketGrain>($"g{i}").Add(1);
             await silos.RestartAsync(down);

@@ -3,7 +3,7 @@ using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Tests.Grains;
 using Orleans.Replication.Tests.Groups.Tables;
-using Orleans.Replication.Tests.Providers.Clustering;
+using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Providers.Storage;
@@ -15,14 +15,14 @@ public sealed class FullDiskTests
     public async Task A_silo_with_a_nearly_full_disk_starts_reads_and_deletes_but_refuses_writes()
     {
         long? reserve = null;
-        await using var cluster = await SiloCluster.CreateAsync(1, silo => silo.Configure<RaftReplicationOptions>(options => options.MinFreeDiskBytes = reserve));
+        await using var cluster = await TestSilos.CreateAsync(1, silo => silo.Configure<RaftReplicationOptions>(options => options.MinFreeDiskBytes = reserve));
         await cluster.Grains(0).GetGrain<IVaultGrain>("1").SetAsync(1);
         await Basket().ApplyAsync(new Add(5));
         await cluster.StopAsync(0);
 
         // No disk has so much.
         reserve = 1L << 60;
-        await cluster.StartAsync(0);
+        await cluster.RestartAsync(0);
         var vault = cluster.Grains(0).GetGrain<IVaultGrain>("1");
         Assert.Equal(1, await vault.GetAsync());
         Assert.Contains("nearly full", (await Assert.ThrowsAsync<OrleansException>(() => vault.SetAsync(2))).Message, StringComparison.Ordinal);

@@ -1,5 +1,4 @@
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 using Orleans.Storage;
@@ -12,17 +11,16 @@ public sealed class PersistentStateTests
     [Fact]
     public async Task The_state_of_a_grain_survives_a_restart_of_the_silo()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1);
+        await using var cluster = await TestSilos.CreateAsync(1);
         await cluster.Grains(0).GetGrain<IVaultGrain>("сейф/1").SetAsync(5);
-        await cluster.StopAsync(0);
-        await cluster.StartAsync(0);
+        await cluster.RestartAsync(0);
         Assert.Equal(5, await cluster.Grains(0).GetGrain<IVaultGrain>("сейф/1").GetAsync());
     }
 
     [Fact]
     public async Task A_conflict_deactivates_the_grain_and_the_next_call_reads_the_stored_state()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1);
+        await using var cluster = await TestSilos.CreateAsync(1);
         var vault = cluster.Grains(0).GetGrain<IVaultGrain>("1");
         await vault.SetAsync(5);
         var before = await vault.WhoAsync();
@@ -37,7 +35,7 @@ public sealed class PersistentStateTests
     [Fact]
     public async Task A_cleared_state_can_be_written_again()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1);
+        await using var cluster = await TestSilos.CreateAsync(1);
         var vault = cluster.Grains(0).GetGrain<IVaultGrain>("1");
         await vault.SetAsync(5);
         await vault.ClearAsync();
@@ -49,7 +47,7 @@ public sealed class PersistentStateTests
     [Fact]
     public async Task An_unreadable_state_causes_an_error_until_its_grain_clears_it()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1);
+        await using var cluster = await TestSilos.CreateAsync(1);
         var vault = cluster.Grains(0).GetGrain<IVaultGrain>("1");
         var storage = cluster.Services(0).GetRequiredService<IGrainStorage>();
         await storage.WriteStateAsync("vault", vault.GetGrainId(), new GrainState<string>("no vault"));
@@ -69,7 +67,7 @@ public sealed class PersistentStateTests
     [Fact]
     public async Task A_state_that_becomes_readable_again_has_its_old_value()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1);
+        await using var cluster = await TestSilos.CreateAsync(1);
         var vault = cluster.Grains(0).GetGrain<IVaultGrain>("1");
         var storage = cluster.Services(0).GetRequiredService<IGrainStorage>();
         var state = new GrainState<string>("no vault");
@@ -85,9 +83,7 @@ public sealed class PersistentStateTests
     [Trait("Takes", "long")]
     public async Task A_grain_keeps_its_state_when_it_moves_to_another_silo()
     {
-        await using var cluster = await SiloCluster.CreateAsync(3);
-        for (var i = 0; i < 3; i++)
-            await cluster.WaitUntilAllSeeAsync(cluster.Address(i), SiloStatus.Active);
+        await using var cluster = await TestSilos.CreateAsync(3);
         var vault = cluster.Grains(0).GetGrain<IVaultGrain>("1");
         await vault.SetAsync(5);
         var before = await vault.WhoAsync();
@@ -98,7 +94,7 @@ public sealed class PersistentStateTests
         Assert.Equal(6, await vault.GetAsync());
     }
 
-    private static async Task WriteBehindTheGrainsBackAsync(SiloCluster cluster, GrainId grain, int amount)
+    private static async Task WriteBehindTheGrainsBackAsync(TestSilos cluster, GrainId grain, int amount)
     {
         var storage = cluster.Services(0).GetRequiredService<IGrainStorage>();
         var state = new GrainState<Vault>();

@@ -1,5 +1,4 @@
 using Orleans.Hosting;
-using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Providers.Streams;
@@ -10,28 +9,26 @@ public sealed class PubSubStoreTests
     [Fact]
     public async Task Subscriptions_survive_a_restart_of_the_silo_until_they_end()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1, WithStreams);
+        await using var cluster = await TestSilos.CreateAsync(1, WithStreams);
         await Listener(cluster).SubscribeAsync();
         await Listener(cluster).SayAsync(1);
         await WaitUntilHeardAsync(cluster, 1);
 
-        await cluster.StopAsync(0);
-        await cluster.StartAsync(0);
+        await cluster.RestartAsync(0);
         await Listener(cluster).SayAsync(2);
         await WaitUntilHeardAsync(cluster, 2);
 
         await Listener(cluster).UnsubscribeAsync();
-        await cluster.StopAsync(0);
-        await cluster.StartAsync(0);
+        await cluster.RestartAsync(0);
         await Listener(cluster).SubscribeAsync();
         await Listener(cluster).SayAsync(3);
         await WaitUntilHeardAsync(cluster, 3);
     }
 
-    private static IListenerGrain Listener(SiloCluster cluster) => cluster.Grains(0).GetGrain<IListenerGrain>("Ада/1");
+    private static IListenerGrain Listener(TestSilos cluster) => cluster.Grains(0).GetGrain<IListenerGrain>("Ада/1");
 
     // Once: a subscription that had outlived its end would hear it a second time.
-    private static Task WaitUntilHeardAsync(SiloCluster cluster, int number) =>
+    private static Task WaitUntilHeardAsync(TestSilos cluster, int number) =>
         Wait.UntilAsync($"{number} is heard", async () => (await Listener(cluster).HeardAsync()).Count(heard => heard == number) == 1);
 
     private static void WithStreams(ISiloBuilder silo) => silo.AddMemoryStreams(ListenerGrain.ProviderName).AddRaftGrainStorage("PubSubStore");

@@ -1,5 +1,4 @@
 using Orleans.Hosting;
-using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 using Orleans.Transactions;
@@ -15,12 +14,11 @@ public sealed class TransactionsInSilosTests
     [Fact]
     public async Task A_transaction_on_two_grains_is_applied_completely_or_not_at_all_and_survives_a_restart()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1, WithTransactions);
+        await using var cluster = await TestSilos.CreateAsync(1, WithTransactions);
         await Account(cluster, 0, "Ада").AddAsync(100);
         await cluster.Grains(0).GetGrain<ITransferGrain>(0).MoveAsync("Ада", "Bob", 30);
         await Assert.ThrowsAnyAsync<OrleansTransactionException>(() => cluster.Grains(0).GetGrain<ITransferGrain>(0).MoveAsync("Ада", "Bob", 71));
-        await cluster.StopAsync(0);
-        await cluster.StartAsync(0);
+        await cluster.RestartAsync(0);
         Assert.Equal(70, await Account(cluster, 0, "Ада").GetAsync());
         Assert.Equal(30, await Account(cluster, 0, "Bob").GetAsync());
     }
@@ -29,7 +27,7 @@ public sealed class TransactionsInSilosTests
     [Trait("Takes", "long")]
     public async Task Concurrent_transfers_from_all_silos_keep_the_sum()
     {
-        await using var cluster = await SiloCluster.CreateAsync(3, WithTransactions);
+        await using var cluster = await TestSilos.CreateAsync(3, WithTransactions);
         foreach (var account in Accounts)
             await DepositAsync(Account(cluster, 0, account), 100);
         await Task.WhenAll(Enumerable.Range(0, 3).Select(silo => TransferAroundAsync(cluster, silo)));
@@ -44,7 +42,7 @@ public sealed class TransactionsInSilosTests
     [Fact]
     public async Task Grains_that_are_deactivated_immediately_after_a_commit_answer_the_next_call()
     {
-        await using var cluster = await SiloCluster.CreateAsync(1, silo => WithTransactions(silo.AddIncomingGrainCallFilter<DeactivationAfterCommit>()));
+        await using var cluster = await TestSilos.CreateAsync(1, silo => WithTransactions(silo.AddIncomingGrainCallFilter<DeactivationAfterCommit>()));
         await Account(cluster, 0, "Ада").AddAsync(100);
         for (var i = 1; i <= 20; i++)
         {
@@ -53,9 +51,9 @@ public sealed class TransactionsInSilosTests
         }
     }
 
-    private static IAccountGrain Account(SiloCluster cluster, int silo, string name) => cluster.Grains(silo).GetGrain<IAccountGrain>(name);
+    private static IAccountGrain Account(TestSilos cluster, int silo, string name) => cluster.Grains(silo).GetGrain<IAccountGrain>(name);
 
-    private static async Task TransferAroundAsync(SiloCluster cluster, int silo)
+    private static async Task TransferAroundAsync(TestSilos cluster, int silo)
     {
         var grain = cluster.Grains(silo).GetGrain<ITransferGrain>(0);
         for (var i = silo; i < silo + 6; i++)

@@ -1,11 +1,12 @@
 using System.Net;
 using System.Net.Sockets;
 
-namespace Orleans.Replication.Tests.Silos;
+namespace Orleans.Replication.Testing.Silos;
 
 /// <summary>
-/// Finds ports on loopback that stay free until they are used. They are below the ports for outgoing connections (from 32768 on Linux, 49152 elsewhere). A process returns no port twice, and test
-/// processes that run at the same time use different blocks of ports.
+/// Finds ports on loopback that stay free until they are used. They are below the ports for outgoing connections (from
+/// 32768 on Linux, 49152 elsewhere). A port is not handed out again before it is returned. Test processes that run at the
+/// same time use different blocks of ports.
 /// </summary>
 internal static class FreePorts
 {
@@ -22,6 +23,16 @@ internal static class FreePorts
     {
         lock (Unused)
             return [.. Enumerable.Range(0, count).Select(_ => TakeOne())];
+    }
+
+    /// <summary>Returns ports that nothing listens on any more, so that a long test run does not use up all ports.</summary>
+    public static void Return(IEnumerable<int> ports)
+    {
+        lock (Unused)
+        {
+            foreach (var port in ports)
+                Unused.Enqueue(port);
+        }
     }
 
     private static int TakeOne()

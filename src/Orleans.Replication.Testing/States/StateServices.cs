@@ -1,0 +1,21 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Providers.States;
+using Orleans.Serialization;
+
+namespace Orleans.Replication.Testing.States;
+
+/// <summary>The services that a state needs outside a silo: the serializers, and the runner of operations.</summary>
+internal static class StateServices
+{
+    private static readonly Lazy<IServiceProvider> Default = new(() => Create(configure: null));
+
+    /// <summary>The services with Orleans' generated serializers. Shared, because finding these takes long.</summary>
+    public static IServiceProvider Shared => Default.Value;
+
+    public static IServiceProvider Create(Action<ISerializerBuilder>? configure) => new ServiceCollection()
+        .AddSerializer(configure)
+        .AddSingleton<OperationRunner>()
+        .AddSingleton(typeof(StateSerializer<>))
+        .BuildServiceProvider();
+}
