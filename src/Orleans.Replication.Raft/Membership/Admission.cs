@@ -132,7 +132,7 @@ internal sealed partial class Admission(
         if (engine.Leader is not { } leader)
             return;
         await engine.AdmitAsync(leader, cancellationToken).ConfigureAwait(false);
-        folder.Admit(answers.Max(answer => answer.Response.KnownEpoch?.Number ?? 0));
+        folder.Admit(Epoch.After(answers.Max(answer => answer.Response.KnownEpoch?.Number ?? 0), engine.AppliedIndex));
         LogAdmitted(options.Name, leader);
     }
 

@@ -17,11 +17,19 @@ internal sealed record Epoch(long Number, string Id)
     /// </summary>
     private const long RoomForUnseen = 1_000_000;
 
+    /// <summary>A member that is removed and added again is admitted at a later log entry, and so in a much later epoch.</summary>
+    private const long EpochsPerEntry = 1_000;
+
+    /// <summary>Returns the first epoch of a founder.</summary>
+    public static Epoch First() => new(1, Genesis.NewFolderId());
+
     public Epoch Next() => new(Number + 1, Genesis.NewFolderId());
 
     /// <summary>Returns the first epoch of a member that was admitted with an empty folder.</summary>
-    /// <param name="known">The last epoch of its old folder that a peer knows; 0 if there is none.</param>
-    public static Epoch After(long known) => new(known == 0 ? 1 : known + RoomForUnseen, Genesis.NewFolderId());
+    /// <param name="known">The last epoch of its old folder that an answering peer knows, or 0. Other peers may still know one.</param>
+    /// <param name="appliedIndex">The last log entry that the member has applied.</param>
+    public static Epoch After(long known, long appliedIndex) =>
+        new(Math.Max(known, appliedIndex * EpochsPerEntry) + RoomForUnseen, Genesis.NewFolderId());
 
     /// <summary>True if a folder in this epoch is an older copy, because the member was already in the known epoch.</summary>
     public bool HasLost(Epoch known) => Number < known.Number || (Number == known.Number && Id != known.Id);

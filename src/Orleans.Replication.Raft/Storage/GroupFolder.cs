@@ -112,7 +112,7 @@ internal sealed class GroupFolder : IDisposable
 
             if (members.Admitted)
             {
-                members = members with { Epoch = members.Epoch?.Next() ?? Epoch.After(0) };
+                members = members with { Epoch = members.Epoch?.Next() ?? Epoch.First() };
                 members.Write(MembersPath(path));
             }
 
@@ -171,8 +171,8 @@ internal sealed class GroupFolder : IDisposable
     }
 
     /// <summary>Saves that this member may vote.</summary>
-    /// <param name="knownEpoch">The last epoch of this member's former folder that a peer knows; 0 if there is none.</param>
-    public void Admit(long knownEpoch) => Change(members => members with { Admitted = true, Epoch = Epoch.After(knownEpoch) });
+    /// <param name="epoch">Its first epoch (<see cref="Epoch.After"/>).</param>
+    public void Admit(Epoch epoch) => Change(members => members with { Admitted = true, Epoch = epoch });
 
     /// <summary>Starts and saves a new epoch of this member.</summary>
     public void BeginEpoch() => Change(members => members with { Epoch = members.Epoch?.Next() });
@@ -205,7 +205,13 @@ internal sealed class GroupFolder : IDisposable
     public void Confirm(Genesis genesis) => Change(members => members with { Genesis = genesis });
 
     /// <summary>Saves that the group is founded with this agreement, and that this member may vote.</summary>
-    public void Found(Genesis genesis) => Change(members => members with { Genesis = genesis, Incarnation = genesis.Incarnation, Admitted = true, Epoch = members.Epoch?.Next() ?? Epoch.After(0) });
+    public void Found(Genesis genesis) => Change(members => members with
+    {
+        Genesis = genesis,
+        Incarnation = genesis.Incarnation,
+        Admitted = true,
+        Epoch = members.Epoch?.Next() ?? Epoch.First(),
+    });
 
     /// <summary>Saves that this member is about to send its first answer that depends on its term or vote. From then on, a log without a term and a vote means that data was lost.</summary>
     public void BeginVote() => Change(members => members with { VoteBegun = true });

@@ -108,6 +108,14 @@ public sealed class OlderCopyTests
         Assert.Equal(hasLost, new Epoch(own, ownId).HasLost(new Epoch(known, knownId)));
 
     /// <summary>The start of a member announces its epoch, but waits only a short time for the answers.</summary>
+    [Fact]
+    public void A_new_folder_is_no_older_copy_for_a_peer_that_alone_knows_the_former_one()
+    {
+        var second = Epoch.After(known: 0, appliedIndex: 10);
+        Assert.False(second.HasLost(Epoch.First().Next()));
+        Assert.False(Epoch.After(known: 0, appliedIndex: 12).HasLost(second.Next().Next().Next()));
+    }
+
     private static Task WaitUntilEpochIsKnownAsync(TestCluster cluster, TestMember member) => Eventually.TrueAsync(
         $"the peers to know the epoch of {member.Id}",
         () => cluster.Members.Where(peer => peer != member).All(peer =>
