@@ -135,7 +135,10 @@ internal sealed class ContainerSilos : IAsyncDisposable
             try
             {
                 await Eventually.PollAsync(
-                    async token => await All[silo].Client.GetHealthAsync("ready", token) == 200, $"{All[silo]} to be ready", cancellationToken);
+                    async token => await All[silo].Client.GetHealthAsync("ready", token) == 200,
+                    $"{All[silo]} to be ready",
+                    cancellationToken,
+                    Eventually.StartLimit);
             }
             catch (TimeoutException error)
             {

@@ -61,7 +61,7 @@ public sealed class SnapshotCrashTests(ITestOutputHelper output)
         cluster.DiskOf(wiped).Wipe();
 
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
-        var load = writes.RunAsync([leader, .. others], writers: 16, stop.Token);
+        var load = writes.RunAsync([leader, .. others], writers: 32, stop.Token);
         await writes.WaitForAsync(500, Cancelled);
         await wiped.StartAsync();
 

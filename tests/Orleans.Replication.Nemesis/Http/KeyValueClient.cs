@@ -83,7 +83,7 @@ internal sealed class KeyValueClient(int port, string? networkNamespace = null) 
             using var response = await _http.GetAsync($"/health/{check}", cancellationToken);
             return (int)response.StatusCode;
         }
-        catch (HttpRequestException)
+        catch (Exception error) when (error is HttpRequestException or TaskCanceledException { InnerException: TimeoutException })
         {
             return 0;
         }

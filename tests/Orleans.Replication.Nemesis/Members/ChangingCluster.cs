@@ -7,7 +7,7 @@ namespace Orleans.Replication.Nemesis.Members;
 /// <summary>A cluster of processes that begins as one silo, and to which silos are added and from which they are removed, as an operator does it over HTTP.</summary>
 internal sealed class ChangingCluster : IAsyncDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan Patience = Eventually.StartLimit;
 
     private readonly string _folder = Directory.CreateTempSubdirectory("orleans-replication-members-").FullName;
     private readonly List<KeyValueSilo> _all = [];

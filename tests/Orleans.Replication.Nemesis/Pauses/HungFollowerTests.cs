@@ -15,6 +15,9 @@ public sealed class HungFollowerTests(ITestOutputHelper output)
     /// <summary>More than twice the time-out of a message with log entries.</summary>
     private static readonly TimeSpan HangsFor = TimeSpan.FromSeconds(5);
 
+    /// <summary>The number of writes that are measured before and after the hang.</summary>
+    private static readonly int Measured = NemesisSettings.IsLong ? 1000 : 200;
+
     private readonly Random _random = new(NemesisSettings.Seed);
     private readonly WriteTimes _times = new();
 
@@ -51,7 +54,7 @@ public sealed class HungFollowerTests(ITestOutputHelper output)
 
         // Nobody calls the one that hangs: that call would be as long as its caller is patient.
         var load = writes.RunAsync([leader, other], writers: 8, stop.Token);
-        await writes.WaitForAsync(1000, Cancelled);
+        await writes.WaitForAsync(Measured, Cancelled);
 
         hung.Pause();
         _times.Begin(Hung);
@@ -65,7 +68,7 @@ public sealed class HungFollowerTests(ITestOutputHelper output)
         hung.Resume();
         await writes.WaitForAsync(writes.AcknowledgedCount + 100, Cancelled);
         _times.Begin(Resumed);
-        await writes.WaitForAsync(writes.AcknowledgedCount + 1000, Cancelled);
+        await writes.WaitForAsync(writes.AcknowledgedCount + Measured, Cancelled);
         await stop.CancelAsync();
         await load;
     }

@@ -49,6 +49,7 @@ public sealed class ShortPauseTests
     private async Task CountAsync(KeyValueSilo silo, int counter, CancellationToken stop)
     {
         using var client = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{silo.HttpPort}") };
+        var pace = new Pace();
         while (!stop.IsCancellationRequested)
         {
             using var one = new StringContent("1");
@@ -56,7 +57,7 @@ public sealed class ShortPauseTests
             var answer = await response.Content.ReadAsStringAsync(Cancelled);
             if (answer != $"{Interlocked.Increment(ref _calls[counter])}")
                 _failures.Enqueue($"{silo}, call {_calls[counter]} of counter {counter}: {answer}");
-            await Pace.WaitAsync(Pace.Default, stop);
+            await pace.WaitAsync(stop);
         }
     }
 

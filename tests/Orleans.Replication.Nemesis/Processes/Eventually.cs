@@ -5,6 +5,9 @@ namespace Orleans.Replication.Nemesis.Processes;
 /// <summary>Waits for conditions, never for time: a deadline that passes is an error that says what was waited for.</summary>
 internal static class Eventually
 {
+    /// <summary>The limit for a wait that includes the start of a process. A busy machine slows that down more than anything else.</summary>
+    public static readonly TimeSpan StartLimit = TimeSpan.FromMinutes(3);
+
     private static readonly TimeSpan Period = TimeSpan.FromMilliseconds(5);
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 

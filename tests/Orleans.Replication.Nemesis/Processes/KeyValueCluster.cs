@@ -65,7 +65,7 @@ internal sealed class KeyValueCluster : IAsyncDisposable
     public static async Task WaitUntilReadyAsync(IEnumerable<KeyValueSilo> silos, CancellationToken cancellationToken = default)
     {
         foreach (var silo in silos)
-            await WaitAsync(silo, FindLackAsync, $"{silo} to name a leader and to answer a read", cancellationToken);
+            await WaitAsync(silo, FindLackAsync, $"{silo} to name a leader and to answer a read", cancellationToken, Eventually.StartLimit);
     }
 
     /// <summary>Waits until the running silos agree on a leader that runs.</summary>
@@ -136,7 +136,8 @@ internal sealed class KeyValueCluster : IAsyncDisposable
         : null;
 
     private static async Task WaitAsync(
-        KeyValueSilo silo, Func<KeyValueSilo, CancellationToken, Task<string?>> findLack, string what, CancellationToken cancellationToken)
+        KeyValueSilo silo, Func<KeyValueSilo, CancellationToken, Task<string?>> findLack, string what, CancellationToken cancellationToken,
+        TimeSpan? limit = null)
     {
         string? lack = null;
         try
@@ -150,7 +151,8 @@ internal sealed class KeyValueCluster : IAsyncDisposable
                     return lack is null;
                 },
                 what,
-                cancellationToken);
+                cancellationToken,
+                limit);
         }
         catch (Exception error) when (error is TimeoutException or InvalidOperationException)
         {

@@ -40,14 +40,14 @@ internal sealed class WorkingSilos : IAsyncDisposable
     }
 
     /// <summary>Waits until the silos have reported something.</summary>
-    /// <exception cref="InvalidOperationException">It did not come within a minute; says what the silos wrote last.</exception>
+    /// <exception cref="InvalidOperationException">It did not come in time; says what the silos wrote last.</exception>
     public async Task<T> WaitForAsync<T>(Func<T?> find, string what, CancellationToken cancellationToken)
         where T : class
     {
         T? found = null;
         try
         {
-            await Eventually.HoldsAsync(() => (found = find()) is not null, what, cancellationToken);
+            await Eventually.HoldsAsync(() => (found = find()) is not null, what, cancellationToken, Eventually.StartLimit);
             return found!;
         }
         catch (TimeoutException error)

@@ -10,7 +10,7 @@ namespace Orleans.Replication.Nemesis.Workloads;
 /// </summary>
 /// <param name="counter">The counter.</param>
 /// <param name="pauses">Is given every acknowledgement.</param>
-/// <param name="interval">The time from one call of a client to its next; null for <see cref="Pace.Default"/>.</param>
+/// <param name="interval">The time from one call of a client to its next; see <see cref="Pace"/>.</param>
 internal sealed class Increments(string counter, PauseWatch? pauses = null, TimeSpan? interval = null)
 {
     private readonly ConcurrentQueue<long> _answers = new();
@@ -42,7 +42,8 @@ internal sealed class Increments(string counter, PauseWatch? pauses = null, Time
 
     private async Task AddAsync(IReadOnlyList<KeyValueSilo> silos, int client, CancellationToken stop)
     {
-        for (var target = client; !stop.IsCancellationRequested; await Pace.WaitAsync(interval ?? Pace.Default, stop))
+        var pace = new Pace(interval);
+        for (var target = client; !stop.IsCancellationRequested; await pace.WaitAsync(stop))
         {
             var (outcome, value) = await silos[target % silos.Count].Client.AddAsync(counter, 1, stop);
             if (outcome == CallOutcome.Acknowledged)

@@ -1,18 +1,27 @@
 namespace Orleans.Replication.Nemesis.Workloads;
 
-/// <summary>Limits the load of a short run, so that several drills can share two cores.</summary>
-internal static class Pace
+/// <summary>Limits the calls of one client, so that several drills can share two cores.</summary>
+/// <param name="interval">The time from one call to the next, or zero for no limit. Null is 100 ms, and zero in a long run.</param>
+internal sealed class Pace(TimeSpan? interval = null)
 {
-    /// <summary>The time from one call of a client to its next. Zero in a long run.</summary>
-    public static TimeSpan Default { get; } = TimeSpan.FromMilliseconds(NemesisSettings.IsLong ? 0 : 100);
+    private const int MaxRestMs = 500;
 
-    /// <summary>Waits for the next multiple of the period. So all clients call at the same moment, and their calls overlap.</summary>
-    public static async Task WaitAsync(TimeSpan period, CancellationToken stop)
+    private readonly long _intervalMs = (long?)interval?.TotalMilliseconds ?? (NemesisSettings.IsLong ? 0 : 100);
+    private long _began = Environment.TickCount64;
+
+    /// <summary>Waits for the turn of the next call.</summary>
+    public async Task WaitAsync(CancellationToken stop)
     {
-        var milliseconds = (long)period.TotalMilliseconds;
-        if (milliseconds == 0)
+        if (_intervalMs == 0)
             return;
-        var rest = TimeSpan.FromMilliseconds(milliseconds - (Environment.TickCount64 % milliseconds));
-        await Task.Delay(rest, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+        // Slow calls are a sign of a busy machine. Then the client rests longer, and leaves time for silos that are starting.
+        var now = Environment.TickCount64;
+        var rested = now + Math.Min(3 * (now - _began), MaxRestMs);
+
+        // All clients call at multiples of the interval, so their calls overlap.
+        var next = ((rested / _intervalMs) + 1) * _intervalMs;
+        await Task.Delay(TimeSpan.FromMilliseconds(next - now), stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        _began = Environment.TickCount64;
     }
 }

@@ -55,6 +55,7 @@ internal sealed class Registers(string prefix, int seed)
 
     private async Task CallAsync(IReadOnlyList<KeyValueSilo> silos, int client, Random random, CancellationToken stop)
     {
+        var pace = new Pace();
         while (!stop.IsCancellationRequested)
         {
             // A read may come to any silo: what one has acknowledged, every other has to show.
@@ -62,7 +63,7 @@ internal sealed class Registers(string prefix, int seed)
             var key = string.Create(CultureInfo.InvariantCulture, $"{prefix}-{Volatile.Read(ref _era)}-{random.Next(Keys)}");
             if (!await (random.Next(10) < 6 ? ReadAsync(silo, client, key, stop) : WriteAsync(silo, client, key, stop)))
                 await Patiently.PauseAsync(stop);
-            await Pace.WaitAsync(Pace.Default, stop);
+            await pace.WaitAsync(stop);
         }
     }
 

@@ -27,10 +27,10 @@ internal sealed class UniqueWrites
     public int AcknowledgedCount => _acknowledged.Count;
 
     /// <summary>Writes until told to stop, each writer to one of the silos, and to the next when that one fails.</summary>
-    /// <param name="interval">The time from one call of a writer to its next; null for <see cref="Pace.Default"/>.</param>
+    /// <param name="interval">The time from one call of a writer to its next; see <see cref="Pace"/>.</param>
     public Task RunAsync(IReadOnlyList<KeyValueSilo> silos, int writers, CancellationToken stop, TimeSpan? interval = null) =>
         Task.WhenAll(Enumerable.Range(0, writers).Select(
-            writer => Task.Run(() => WriteAsync(silos, writer, interval ?? Pace.Default, stop), CancellationToken.None)));
+            writer => Task.Run(() => WriteAsync(silos, writer, new Pace(interval), stop), CancellationToken.None)));
 
     /// <summary>Writes at full speed, brings the fault about as soon as so many writes were acknowledged, and stops.</summary>
     public async Task UntilAsync(IReadOnlyList<KeyValueSilo> silos, int acknowledged, Action fault, CancellationToken cancellationToken)
@@ -63,9 +63,9 @@ internal sealed class UniqueWrites
         return [.. lost];
     }
 
-    private async Task WriteAsync(IReadOnlyList<KeyValueSilo> silos, int writer, TimeSpan interval, CancellationToken stop)
+    private async Task WriteAsync(IReadOnlyList<KeyValueSilo> silos, int writer, Pace pace, CancellationToken stop)
     {
-        for (var target = writer; !stop.IsCancellationRequested; await Pace.WaitAsync(interval, stop))
+        for (var target = writer; !stop.IsCancellationRequested; await pace.WaitAsync(stop))
         {
             var key = $"{_prefix}-{Interlocked.Increment(ref _started)}";
             var began = Stopwatch.GetTimestamp();
