@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Groups;
@@ -38,7 +38,8 @@ internal static class RemoteAccess
         services.AddSingleton<IConfigurationValidator, RaftAccessOptionsValidator>();
         services.AddStates();
         services.AddSingleton<AccessClient>();
-        services.AddKeyedSingleton<IGroupClient>(KeyedService.AnyKey, (provider, name) => new RemoteGroupClient(
-            provider.GetRequiredService<AccessClient>(), (string)name!, provider.GetRequiredService<TimeProvider>(), provider.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RemoteJournals)));
+        services.TryAddSingleton<LifecycleLoops>();
+        services.AddKeyedSingleton<IGroupClient>(
+            KeyedService.AnyKey, (provider, name) => ActivatorUtilities.CreateInstance<RemoteGroupClient>(provider, name!));
     }
 }

@@ -5,13 +5,16 @@ using Orleans.Runtime;
 
 namespace Orleans.Replication.Lifecycle;
 
-/// <summary>Background loops that run while the silo runs.</summary>
-internal sealed class LifecycleLoops(ILoggerFactory loggers)
+/// <summary>The background loops of a silo or a client. A failed loop is logged, and fails the health check <c>tasks</c>.</summary>
+internal sealed class LifecycleLoops(ILoggerFactory loggers, TimeProvider time)
 {
-    private readonly Loops _loops = new("this silo", loggers.CreateLogger(LogCategories.LifecycleLoops), TimeProvider.System);
+    private readonly Loops _loops = new("this silo", loggers.CreateLogger(LogCategories.LifecycleLoops), time);
 
     /// <inheritdoc cref="Loops.Problem"/>
     public string? Problem => _loops.Problem;
+
+    /// <inheritdoc cref="Loops.Run"/>
+    public Task Run(string name, Func<CancellationToken, Task> loop, CancellationToken stopping) => _loops.Run(name, loop, stopping);
 
     /// <summary>Runs a loop from a stage of the silo's start to the same stage of its stop. The stop cancels the loop and waits until it has ended.</summary>
     /// <param name="lifecycle">The silo's lifecycle.</param>

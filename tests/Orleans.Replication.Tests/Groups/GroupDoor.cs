@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 
@@ -45,7 +46,8 @@ internal sealed class GroupDoor : IAsyncDisposable
         NullLoggerFactory.Instance);
 
     /// <summary>The group as a process without a replica uses it.</summary>
-    public static RemoteGroupClient Group(AccessClient client) => new(client, ReplicationGroups.Default, TimeProvider.System, NullLogger.Instance);
+    public static RemoteGroupClient Group(AccessClient client, string group = ReplicationGroups.Default, LifecycleLoops? loops = null) => new(
+        client, group, TimeProvider.System, loops ?? new(NullLoggerFactory.Instance, TimeProvider.System), NullLoggerFactory.Instance);
 
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()

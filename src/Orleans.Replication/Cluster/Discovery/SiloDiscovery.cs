@@ -27,6 +27,7 @@ internal sealed partial class SiloDiscovery(
     IOptions<RaftReplicationOptions> options,
     IOptions<ClusterOptions> cluster,
     TimeProvider time,
+    LifecycleLoops loops,
     ILoggerFactory loggers) : IAsyncDisposable
 {
     private const string FileName = "founders";
@@ -127,7 +128,7 @@ internal sealed partial class SiloDiscovery(
 
     /// <summary>Starts to search for members that are not connected.</summary>
     /// <param name="missing">Returns the number of these members.</param>
-    public void Follow(Func<int> missing) => _following = FollowAsync(missing, _stopping.Token);
+    public void Follow(Func<int> missing) => _following = loops.Run("discovery", stop => FollowAsync(missing, stop), _stopping.Token);
 
     /// <summary>Creates the proof for another silo that this silo knows the secret.</summary>
     public string ProveTo(string peer) => RpcToken.Prove(options.Value.ClusterSecret, transport.PeerId, peer);

@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
@@ -16,7 +17,13 @@ namespace Orleans.Replication.Cluster.Joining;
 /// does not ask, because an operator removed it on purpose.
 /// </summary>
 internal sealed partial class JoinClient(
-    ISiloTransport transport, IReplicationHost host, IOptions<RaftReplicationOptions> options, IOptions<ClusterOptions> cluster, TimeProvider time, ILoggerFactory loggers) : IAsyncDisposable
+    ISiloTransport transport,
+    IReplicationHost host,
+    IOptions<RaftReplicationOptions> options,
+    IOptions<ClusterOptions> cluster,
+    TimeProvider time,
+    LifecycleLoops loops,
+    ILoggerFactory loggers) : IAsyncDisposable
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan StartInterval = TimeSpan.FromMilliseconds(100);
@@ -36,14 +43,14 @@ internal sealed partial class JoinClient(
     public void Begin(ClusterPeers members)
     {
         if (options.Value.JoinToken is { } token)
-            _asking = AskAsync(members, token);
+            _asking = loops.Run("requests to join", _ => AskAsync(members, token), _stopping.Token);
     }
 
     /// <summary>Starts to prove the token to the voters of groups without a leader (<see cref="ProvenPeers"/>).</summary>
     public void BeginIntroductions()
     {
         if (options.Value.JoinToken is { } token)
-            _introducing = IntroduceAsync(token);
+            _introducing = loops.Run("introductions to voters", _ => IntroduceAsync(token), _stopping.Token);
     }
 
     public async ValueTask DisposeAsync()

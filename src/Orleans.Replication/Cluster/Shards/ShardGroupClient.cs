@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Groups.States;
-using Orleans.Replication.Model;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Cluster.Shards;
@@ -11,7 +11,14 @@ namespace Orleans.Replication.Cluster.Shards;
 /// <summary>
 /// Uses a shard on a silo of the cluster. Each call goes to the replica of this silo if it can serve, and to another silo otherwise. So replicas can move while calls run.
 /// </summary>
-internal sealed class ShardGroupClient(string name, ShardReplicas shards, GroupTables tables, ILocalReplicas host, TimeProvider time, ILoggerFactory loggers) : IGroupClient, IAsyncDisposable
+internal sealed class ShardGroupClient(
+    string name,
+    ShardReplicas shards,
+    GroupTables tables,
+    ILocalReplicas host,
+    TimeProvider time,
+    LifecycleLoops loops,
+    ILoggerFactory loggers) : IGroupClient, IAsyncDisposable
 {
     private readonly Lock _lock = new();
     private LocalGroupClient? _local;
@@ -49,7 +56,7 @@ internal sealed class ShardGroupClient(string name, ShardReplicas shards, GroupT
         get
         {
             lock (_lock)
-                return _remote ??= new(shards.Access, name, time, loggers.CreateLogger(LogCategories.RemoteJournals), tables.FeedOf(name));
+                return _remote ??= new(shards.Access, name, time, loops, loggers, tables.FeedOf(name));
         }
     }
 

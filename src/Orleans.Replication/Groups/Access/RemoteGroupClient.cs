@@ -3,6 +3,8 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Groups.Messages;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Groups.Access;
@@ -11,16 +13,20 @@ namespace Orleans.Replication.Groups.Access;
 /// <param name="access">Sends the requests.</param>
 /// <param name="group">The name of the group.</param>
 /// <param name="time">The clock.</param>
-/// <param name="logger">Logs lost watches of journals.</param>
+/// <param name="loops">Runs the watch of the journals.</param>
 /// <param name="feed">Receives the changes of the journals. Null for a feed that only this client uses.</param>
-internal sealed class RemoteGroupClient(AccessClient access, string group, TimeProvider time, ILogger logger, JournalFeed? feed = null) : IGroupClient, IAsyncDisposable
+internal sealed class RemoteGroupClient(
+    AccessClient access, string group, TimeProvider time, LifecycleLoops loops, ILoggerFactory loggers, JournalFeed? feed = null)
+    : IGroupClient, IAsyncDisposable
 {
     /// <summary>A table that every group has, in every release, and that callers without a replica may read.</summary>
     private const string ProbedTable = "membership";
 
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
 
-    private readonly RemoteJournals _journals = new(access, group, feed ?? new(), time, logger);
+    private readonly RemoteJournals _journals =
+        new(access, group, feed ?? new(), time, loops, loggers.CreateLogger(LogCategories.RemoteJournals));
+
     private volatile bool _isUnanswered;
 
     /// <inheritdoc/>

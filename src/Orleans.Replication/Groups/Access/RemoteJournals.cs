@@ -1,7 +1,7 @@
-using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Groups.Messages;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Network.Rpc;
 
 namespace Orleans.Replication.Groups.Access;
@@ -10,7 +10,8 @@ namespace Orleans.Replication.Groups.Access;
 /// Notifies the activations on this silo when their journals change. All activations share one watch on a silo that has a replica. The watch starts with the first subscription. After an
 /// interruption, the watch starts again, perhaps on another silo. Then all activations are notified, because changes may have been missed.
 /// </summary>
-internal sealed partial class RemoteJournals(AccessClient access, string group, JournalFeed feed, TimeProvider time, ILogger logger) : IAsyncDisposable
+internal sealed partial class RemoteJournals(
+    AccessClient access, string group, JournalFeed feed, TimeProvider time, LifecycleLoops loops, ILogger logger) : IAsyncDisposable
 {
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(5);
@@ -40,12 +41,13 @@ internal sealed partial class RemoteJournals(AccessClient access, string group, 
     private Task Begin()
     {
         if (ExecutionContext.IsFlowSuppressed())
-            return Task.Run(FollowAsync);
+            return Task.Run(RunAsync);
         using (ExecutionContext.SuppressFlow())
-            return Task.Run(FollowAsync);
+            return Task.Run(RunAsync);
     }
 
-    [SuppressMessage("Design", "CA1031", Justification = "Nothing awaits this task. Every exception is logged, and the watch is retried.")]
+    private Task RunAsync() => loops.Run($"watch of the journals of {group}", _ => FollowAsync(), _stopping.Token);
+
     private async Task FollowAsync()
     {
         var pause = FirstPause;
@@ -80,11 +82,11 @@ internal sealed partial class RemoteJournals(AccessClient access, string group, 
             {
                 return;
             }
-            catch (Exception error) when (isSaid || error is IOException or InvalidDataException or TimeoutException or ReplicationUnavailableException or OperationCanceledException)
+            catch (Exception error) when (IsInterruption(error) || (isSaid && IsRefusal(error)))
             {
                 LogLost(error, group);
             }
-            catch (Exception error)
+            catch (Exception error) when (IsRefusal(error))
             {
                 isSaid = true;
                 LogFailed(error, group);
@@ -94,6 +96,11 @@ internal sealed partial class RemoteJournals(AccessClient access, string group, 
             pause = pause < LongestPause ? pause * 2 : LongestPause;
         }
     }
+
+    private static bool IsInterruption(Exception error) =>
+        error is IOException or InvalidDataException or TimeoutException or ReplicationUnavailableException or OperationCanceledException;
+
+    private static bool IsRefusal(Exception error) => error is ReplicationException or ArgumentException;
 
     private void Tell(TableChanges changes)
     {

@@ -12,6 +12,7 @@ using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Raft;
@@ -317,7 +318,7 @@ public sealed class DiscoveryTests : IDisposable
     {
         var environment = new SiloEnvironment(new ServiceCollection().BuildServiceProvider(), loggers);
         var cluster = Options.Create(new ClusterOptions { ClusterId = "test" });
-        return new(transport, environment, options, cluster, time, loggers);
+        return new(transport, environment, options, cluster, time, new LifecycleLoops(loggers, time), loggers);
     }
 
     private static Task<bool> HasLoggedAsync(string pattern) => Task.FromResult(Regex.IsMatch(TestContext.Current.TestOutputHelper!.Output, pattern));

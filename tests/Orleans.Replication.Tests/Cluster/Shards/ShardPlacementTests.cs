@@ -8,6 +8,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Providers.Storage;
+using Orleans.Replication.Tests.Groups;
 using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Replication.Tests.Silos;
 
@@ -126,7 +127,7 @@ public sealed class ShardPlacementTests
 
     private static async Task<int> CountStatesAsync(AccessClient client, int shard)
     {
-        await using var group = new RemoteGroupClient(client, $"{ShardSilos.Set}.{shard}", TimeProvider.System, NullLogger.Instance);
+        await using var group = GroupDoor.Group(client, $"{ShardSilos.Set}.{shard}");
         using var states = await group.ReadAsync(GrainStorageTable.TableName, [RecordRange.Prefix(default)], Cancelled);
         return states.Scan(default).Count();
     }
