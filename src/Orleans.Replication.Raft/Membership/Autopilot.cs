@@ -95,34 +95,6 @@ internal sealed partial class Autopilot(
     private partial void LogNotChanged(Exception exception, string group, MemberChange change, string id);
 }
 
-/// <summary>
-/// Measures how long each member has not answered this leader. Only time in which the leader has checked counts. For example, if the leader's process was stopped for an hour, no
-/// member could answer, but this says nothing about the members. So the time between two checks is limited.
-/// </summary>
-/// <param name="longestGap">The maximum time between two checks that is counted.</param>
-/// <param name="time">The clock.</param>
-internal sealed class VoterSilence(TimeSpan longestGap, TimeProvider time)
-{
-    private Dictionary<string, TimeSpan> _silence = [];
-    private long? _lookedAt;
-
-    /// <summary>Checks the members. Call this often. A new member starts with zero.</summary>
-    public void Look(IEnumerable<string> members, Func<string, bool> hasAnswered)
-    {
-        var now = time.GetTimestamp();
-        var passed = _lookedAt is { } before ? time.GetElapsedTime(before, now) : TimeSpan.Zero;
-        if (passed > longestGap)
-            passed = longestGap;
-        _lookedAt = now;
-        _silence = members.ToDictionary(id => id, id => hasAnswered(id) || !_silence.TryGetValue(id, out var silence) ? TimeSpan.Zero : silence + passed);
-    }
-
-    /// <summary>Resets all times. Call this when this member has become the leader again.</summary>
-    public void Clear() => (_silence, _lookedAt) = ([], null);
-
-    public TimeSpan Of(string member) => _silence.GetValueOrDefault(member);
-}
-
 /// <summary>The processes that have asked this member to join the group, and are not members yet. Their number is limited, and each one must repeat its request.</summary>
 internal sealed class WaitingPeers(TimeProvider time)
 {

@@ -8,17 +8,18 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Raft.Membership;
 using Orleans.Replication.Raft.Rules;
 using Hello = Orleans.Replication.Network.Rpc.Hello;
 
 namespace Orleans.Replication.Cluster.Shards;
 
 /// <summary>
-/// Changes the <see cref="ShardMap"/>s on the silo that leads the group <c>default</c>. It regularly asks all silos which shards they lead, and writes the next map of <see cref="ShardPlan"/>. A silo that does
-/// not answer is away at first. It is lost after <see cref="RaftOptions.DeadVoterGracePeriod"/>. The followers measure this time too, so it survives a change of the leader.
+/// Changes the <see cref="ShardMap"/>s on the silo that leads the group <c>default</c>. It regularly asks all silos which
+/// shards they lead, and writes the next map of <see cref="ShardPlan"/>. A silo that does not answer is away at first. It is
+/// lost after <see cref="RaftOptions.DeadVoterGracePeriod"/>. The group measures this time, across changes of its leader.
 /// </summary>
-internal sealed partial class ShardBalancer(ILocalReplicas host, ISiloTransport transport, IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers)
+internal sealed partial class ShardBalancer(
+    ILocalReplicas host, ISiloTransport transport, IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers)
 {
     /// <summary>The maximum number of shards that receive a replica at the same time. It limits the network and disk load of the moves.</summary>
     private const int MaxMoves = 4;
@@ -31,7 +32,6 @@ internal sealed partial class ShardBalancer(ILocalReplicas host, ISiloTransport 
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.ShardBalancer);
     private readonly RequestTimeouts<string> _timeouts = new(RequestTimeout, time);
-    private readonly VoterSilence _silence = new(longestGap: Interval + (RequestTimeouts<string>.MaxFactor * RequestTimeout), time);
     private readonly Dictionary<string, long> _answeredAt = [];
     private readonly ConcurrentDictionary<(string Shard, string Incarnation), bool> _loggedIgnored = [];
     private long _term;
@@ -53,8 +53,6 @@ internal sealed partial class ShardBalancer(ILocalReplicas host, ISiloTransport 
                 var group = host.GetGroup(ReplicationGroups.Default);
                 if (group.LedMembers is { } members)
                     await BalanceAsync(group, members, cancellationToken).ConfigureAwait(false);
-                else if (group.GetStatus() is { Leader: not null } status) // Without a leader, this silo may be the one that is cut off.
-                    _silence.Look(status.Members.Select(member => member.Id), IsConnected);
             }
             catch (Exception error) when (!cancellationToken.IsCancellationRequested)
             {
@@ -219,17 +217,15 @@ internal sealed partial class ShardBalancer(ILocalReplicas host, ISiloTransport 
         {
             foreach (var member in members)
                 _answeredAt[member.Id] = time.GetTimestamp();
-            _silence.Look(members.Select(member => member.Id), _ => true);
             return;
         }
 
         var (answered, led, prepared) = await CollectAsync(members, isPatient: true, cancellationToken).ConfigureAwait(false);
         foreach (var silo in answered)
             _answeredAt[silo] = time.GetTimestamp();
-        _silence.Look(members.Select(member => member.Id), answered.Contains);
 
         _settled = answered.Count == members.Count ? (time.GetTimestamp(), status.AppliedIndex) : null;
-        var silos = members.ToDictionary(member => member.Id, member => PresenceOf(member.Id));
+        var silos = members.ToDictionary(member => member.Id, member => PresenceOf(group, member.Id));
         foreach (var (name, set) in options.Value.Shards)
         {
             if (ShardMaps.Find(group, name) is not var (map, version))
@@ -255,11 +251,15 @@ internal sealed partial class ShardBalancer(ILocalReplicas host, ISiloTransport 
 
     private bool IsConnected(string silo) => silo == host.PeerId || transport.IsConnected(silo);
 
-    private SiloPresence PresenceOf(string silo)
+    private SiloPresence PresenceOf(RaftGroup group, string silo)
     {
-        if (_answeredAt.TryGetValue(silo, out var at) && time.GetElapsedTime(at) < Patience)
+        var unanswered = _answeredAt.TryGetValue(silo, out var at) ? time.GetElapsedTime(at) : TimeSpan.MaxValue;
+        if (unanswered < Patience)
             return SiloPresence.Active;
-        return _silence.Of(silo) < options.Value.DeadVoterGracePeriod ? SiloPresence.Away : SiloPresence.Lost;
+
+        // A silo can answer this class while its replica of the group is out of service, so both times must have passed.
+        var grace = options.Value.DeadVoterGracePeriod;
+        return unanswered >= grace && group.SilenceOf(silo) >= grace ? SiloPresence.Lost : SiloPresence.Away;
     }
 
     private static Dictionary<string, RaftMemberRole>? ReadMembers(GroupStatus? group) =>
