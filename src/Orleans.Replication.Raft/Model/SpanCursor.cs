@@ -22,18 +22,15 @@ internal ref struct SpanCursor(ReadOnlyMemory<byte> source)
 
     public ulong ReadVarint()
     {
-        var value = 0UL;
-        for (var shift = 0; shift < 64; shift += 7)
+        var status = Varint.TryRead(_rest.Span, out var value, out var count);
+        if (status != OperationStatus.Done)
         {
-            var b = ReadByte();
-            if (shift == 63 && b > 1)
-                break;
-            value |= (ulong)(b & 0x7f) << shift;
-            if (b < 0x80)
-                return value;
+            throw new LogFormatException(
+                status == OperationStatus.NeedMoreData ? "The bytes end within a number." : "A number is longer than 64 bits.");
         }
 
-        throw new LogFormatException("A number is longer than 64 bits.");
+        _rest = _rest[count..];
+        return value;
     }
 
     public ReadOnlyMemory<byte> ReadBytes()
@@ -71,6 +68,23 @@ internal static class Varint
             destination[count++] = (byte)(value | 0x80);
         destination[count++] = (byte)value;
         return count;
+    }
+
+    /// <summary>Reads the number at the start of the bytes. A number of more than 64 bits is invalid.</summary>
+    /// <param name="count">The encoded size of the number, in bytes.</param>
+    public static OperationStatus TryRead(ReadOnlySpan<byte> source, out ulong value, out int count)
+    {
+        (value, count) = (0, 0);
+        foreach (var next in source)
+        {
+            if (count == MaxBytes - 1 && next > 1)
+                return OperationStatus.InvalidData;
+            value |= (ulong)(next & 0x7f) << (7 * count++);
+            if (next < 0x80)
+                return OperationStatus.Done;
+        }
+
+        return OperationStatus.NeedMoreData;
     }
 
     /// <summary>Appends a number.</summary>

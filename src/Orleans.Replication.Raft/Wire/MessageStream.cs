@@ -2,6 +2,7 @@ using System.Buffers;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
 using Google.Protobuf;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Raft.Wire;
 
@@ -22,7 +23,7 @@ internal sealed class MessageStream(IDuplexPipe pipe, int maxMessageBytes)
         var size = message.CalculateSize();
         if (size > maxMessageBytes)
             throw new ProtocolViolationException($"A message of {size} bytes cannot be sent. The limit is {maxMessageBytes} bytes.");
-        WriteLength((uint)size);
+        pipe.Output.Advance(Varint.Write(pipe.Output.GetSpan(MaxVarintBytes), (ulong)size));
         message.WriteTo(pipe.Output);
         return size;
     }
@@ -82,36 +83,22 @@ internal sealed class MessageStream(IDuplexPipe pipe, int maxMessageBytes)
     private bool TryReadFrame(ref ReadOnlySequence<byte> buffer, out ReadOnlySequence<byte> frame)
     {
         frame = default;
-        var reader = new SequenceReader<byte>(buffer);
-        var length = 0UL;
-        for (var i = 0; ; i++)
+        Span<byte> prefix = stackalloc byte[(int)Math.Min(buffer.Length, MaxVarintBytes)];
+        buffer.Slice(0, prefix.Length).CopyTo(prefix);
+        if (Varint.TryRead(prefix, out var length, out var count) != OperationStatus.Done)
         {
-            if (i == MaxVarintBytes)
+            if (prefix.Length == MaxVarintBytes)
                 throw new ProtocolViolationException("The length of a message is not a valid 32-bit varint.");
-            if (!reader.TryRead(out var b))
-                return false;
-            length |= (ulong)(b & 0x7f) << (7 * i);
-            if (b < 0x80)
-                break;
+            return false;
         }
 
         if (length > (ulong)maxMessageBytes)
             throw new ProtocolViolationException($"The other side wants to send a message of {length} bytes. The limit is {maxMessageBytes} bytes.");
-        if (reader.Remaining < (long)length)
+        if (buffer.Length - count < (long)length)
             return false;
-        frame = buffer.Slice(reader.Position, (long)length);
+        frame = buffer.Slice(count, (long)length);
         buffer = buffer.Slice(frame.End);
         return true;
-    }
-
-    private void WriteLength(uint length)
-    {
-        var span = pipe.Output.GetSpan(MaxVarintBytes);
-        var count = 0;
-        for (; length >= 0x80; length >>= 7)
-            span[count++] = (byte)(length | 0x80);
-        span[count++] = (byte)length;
-        pipe.Output.Advance(count);
     }
 }
 

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Text;
+using Orleans.Replication.Libp2p;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 
@@ -86,9 +87,8 @@ internal sealed class FieldWriter : IBufferWriter<byte>, IDisposable
     /// <summary>Writes a length, or the number of fields that follow, as a varint (LEB128).</summary>
     public FieldWriter Count(int value)
     {
-        for (; value > 0x7F; value >>= 7)
-            Byte((byte)(value | 0x80));
-        return Byte((byte)value);
+        Varint.Write(Take(Varint.Length((uint)value)), (uint)value);
+        return this;
     }
 
     /// <summary>Writes the length of the bytes, then the bytes.</summary>
@@ -243,19 +243,11 @@ internal ref struct FieldReader
     /// <summary>Reads a length or the number of fields that follow. Each field has at least one byte, so the value cannot be greater than the number of remaining bytes.</summary>
     public int Count()
     {
-        var value = 0L;
-        for (var shift = 0; shift < 32; shift += 7)
-        {
-            var next = Byte();
-            value |= (long)(next & 0x7F) << shift;
-            if (next > 0x7F)
-                continue;
-
-            // Accept only the shortest encoding of a value. Otherwise one name could have several keys.
-            return value <= _left.Length && (next != 0 || shift == 0) ? (int)value : throw Malformed();
-        }
-
-        throw Malformed();
+        // Only the shortest encoding of a value is valid. Otherwise one name could have several keys.
+        if (Varint.TryRead(_left, out var value, out var bytes) != OperationStatus.Done)
+            throw Malformed();
+        _left = _left[bytes..];
+        return value <= (ulong)_left.Length ? (int)value : throw Malformed();
     }
 
     /// <summary>Reads bytes. The result shares the memory of the record.</summary>

@@ -1,5 +1,7 @@
+using System.Buffers;
 using System.IO.Pipelines;
 using Google.Protobuf;
+using Orleans.Replication.Libp2p;
 
 namespace Orleans.Replication.Network.Rpc;
 
@@ -43,15 +45,18 @@ internal sealed class MessageStream(IDuplexPipe stream)
     public async ValueTask<int?> ReadLengthAsync(int maxBytes, CancellationToken cancellationToken)
     {
         const int MaxVarintBytes = 5;
-        var next = new byte[1];
-        var length = 0U;
-        for (var i = 0; i < MaxVarintBytes; i++)
+        var prefix = new byte[MaxVarintBytes];
+        for (var read = 0; read < prefix.Length; read++)
         {
-            if (await _input.ReadAsync(next, cancellationToken).ConfigureAwait(false) == 0)
-                return i == 0 ? null : throw new InvalidDataException("The stream ended within the length of a message.");
-            length |= (uint)(next[0] & 0x7f) << (7 * i);
-            if (next[0] < 0x80)
-                return length <= maxBytes ? (int)length : throw new InvalidDataException($"A message has {length} bytes; the limit is {maxBytes}.");
+            if (await _input.ReadAsync(prefix.AsMemory(read, 1), cancellationToken).ConfigureAwait(false) == 0)
+                return read == 0 ? null : throw new InvalidDataException("The stream ended within the length of a message.");
+            var status = Varint.TryRead(prefix.AsSpan(0, read + 1), out var length, out _);
+            if (status == OperationStatus.InvalidData)
+                break;
+            if (status == OperationStatus.Done && length > (ulong)maxBytes)
+                throw new InvalidDataException($"A message has {length} bytes; the limit is {maxBytes}.");
+            if (status == OperationStatus.Done)
+                return (int)length;
         }
 
         throw new InvalidDataException("The length of a message is not a varint of 32 bits.");
