@@ -1,5 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Swarm;
+using Orleans.Replication.Libp2p.Transport;
+using Orleans.Replication.Libp2p.Yamux;
 
 namespace Orleans.Replication.Libp2p;
 
@@ -139,7 +143,7 @@ public sealed partial class Libp2pHost
             connection.BeginClose(YamuxErrorCode.Gated);
 
         _simultaneousDials.OnChanged(connection.RemotePeer);
-        _metrics.ConnectionChanged(1, connection);
+        _metrics.ConnectionChanged(1, connection.Direction, connection.Security);
         Log.PeerConnected(_swarm.Logger, connection.RemotePeer.ToShortString(), connection.Direction, connection.RemoteAddress);
         NotifyKept(connection.RemotePeer);
         if (connection.RelayLimits is { } limits)
@@ -189,7 +193,7 @@ public sealed partial class Libp2pHost
         }
 
         _simultaneousDials.OnChanged(connection.RemotePeer);
-        _metrics.ConnectionChanged(-1, connection);
+        _metrics.ConnectionChanged(-1, connection.Direction, connection.Security);
         Log.PeerDisconnected(_swarm.Logger, connection.RemotePeer.ToShortString(), connection.Error);
         NotifyKept(connection.RemotePeer);
     }

@@ -1,4 +1,6 @@
 using System.Net;
+using Orleans.Replication.Libp2p.Swarm;
+using Orleans.Replication.Libp2p.Yamux;
 
 namespace Orleans.Replication.Libp2p;
 

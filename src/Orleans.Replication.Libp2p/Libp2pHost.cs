@@ -5,6 +5,14 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
+using Orleans.Replication.Libp2p.Addresses;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Protocols;
+using Orleans.Replication.Libp2p.Relay;
+using Orleans.Replication.Libp2p.Security;
+using Orleans.Replication.Libp2p.Swarm;
+using Orleans.Replication.Libp2p.Transport;
+using Orleans.Replication.Libp2p.Yamux;
 
 namespace Orleans.Replication.Libp2p;
 
@@ -15,7 +23,7 @@ namespace Orleans.Replication.Libp2p;
 /// <remarks>
 /// The remote peer proves its identity before any other protocol is used. When this host dials, the peer must be the dialled one.
 /// </remarks>
-public sealed partial class Libp2pHost : IAsyncDisposable
+public sealed partial class Libp2pHost : IProtocolHost, IAsyncDisposable
 {
     private readonly Libp2pOptions _options;
     private readonly SwarmContext _swarm;
@@ -70,7 +78,8 @@ public sealed partial class Libp2pHost : IAsyncDisposable
         _security = [.. options.Security.Select(NewSecurity)];
         _upgrader = new Upgrader(_swarm, _security, Admit);
         var resolver = new AddressResolver(new NameService([.. options.NameServers]));
-        _dialer = new Dialer(_swarm, PeerId, _connections, AddressBook, resolver, _upgrader, Register, _stoppingToken);
+        _dialer = new Dialer(
+            _swarm, PeerId, _connections, AddressBook, resolver, _upgrader, RelayClient.ConnectAsync, Register, _stoppingToken);
         _simultaneousDials = new SimultaneousDials(_swarm, _connections, PeerId);
         _description = new OwnDescription(this, _swarm);
         _push = new IdentifyPush(_swarm, _connections, _description);
@@ -151,6 +160,10 @@ public sealed partial class Libp2pHost : IAsyncDisposable
     internal Libp2pOptions Options => _options;
 
     internal SwarmContext Swarm => _swarm;
+
+    PeerIdentity IProtocolHost.Identity => Identity;
+
+    SwarmContext IProtocolHost.Swarm => _swarm;
 
     /// <summary>Cancelled when the host starts to stop.</summary>
     internal CancellationToken Stopping => _stoppingToken;

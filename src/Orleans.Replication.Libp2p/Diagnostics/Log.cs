@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Diagnostics;
 
 /// <summary>The log messages of the host. They contain shortened peer ids, and no payload.</summary>
 internal static partial class Log

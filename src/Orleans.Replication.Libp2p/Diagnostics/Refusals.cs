@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Logging;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Diagnostics;
 
 /// <summary>
 /// Counts refusals, and logs each kind at most once a minute, with the number of refusals that were not logged. Otherwise a peer that floods the host

@@ -1,7 +1,8 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
+using Orleans.Replication.Libp2p.Yamux;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Diagnostics;
 
 /// <summary>The metrics of the host, in the meter <c>Orleans.Replication.Libp2p</c>. docs/operations.md lists them.</summary>
 internal sealed class Libp2pMetrics : IDisposable
@@ -43,11 +44,11 @@ internal sealed class Libp2pMetrics : IDisposable
 
     public void Dispose() => _meter.Dispose();
 
-    internal void ConnectionChanged(int change, Libp2pConnection connection) =>
-        _connections.Add(change, Tag(connection.Direction), new("security", connection.Security.Value));
+    internal void ConnectionChanged(int change, ConnectionDirection direction, ProtocolId security) =>
+        _connections.Add(change, Tag(direction), new("security", security.Value));
 
-    internal void HandshakeEnded(TimeSpan duration, Libp2pConnection connection) =>
-        _handshakeSeconds.Record(duration.TotalSeconds, Tag(connection.Direction), new("security", connection.Security.Value));
+    internal void HandshakeEnded(TimeSpan duration, ConnectionDirection direction, ProtocolId security) =>
+        _handshakeSeconds.Record(duration.TotalSeconds, Tag(direction), new("security", security.Value));
 
     internal void HandshakeFailed(ConnectionDirection direction, Exception error) =>
         _handshakeFailures.Add(1, Tag(direction), new("reason", ReasonOf(error)));

@@ -1,9 +1,9 @@
 using System.Diagnostics.Metrics;
 using Microsoft.Extensions.DependencyInjection.Extensions;
-using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Libp2p.Hosting;
 
 namespace Microsoft.Extensions.DependencyInjection;
 
@@ -35,29 +35,4 @@ public static class Libp2pServiceCollectionExtensions
         return new Libp2pHost(
             options, services.GetService<ILoggerFactory>(), services.GetService<TimeProvider>(), services.GetService<IMeterFactory>());
     }
-}
-
-/// <summary>Validates the options when the application starts.</summary>
-internal sealed class Libp2pOptionsValidator : IValidateOptions<Libp2pOptions>
-{
-    public ValidateOptionsResult Validate(string? name, Libp2pOptions options)
-    {
-        try
-        {
-            options.Validate();
-            return ValidateOptionsResult.Success;
-        }
-        catch (ArgumentException error)
-        {
-            return ValidateOptionsResult.Fail(error.Message);
-        }
-    }
-}
-
-/// <summary>Starts and stops the host with the application.</summary>
-internal sealed class Libp2pHostedService(Libp2pHost host) : IHostedService
-{
-    public Task StartAsync(CancellationToken cancellationToken) => host.StartAsync(cancellationToken);
-
-    public Task StopAsync(CancellationToken cancellationToken) => host.StopAsync(cancellationToken);
 }

@@ -1,10 +1,9 @@
-using System.ComponentModel;
 using System.Runtime.InteropServices;
 using System.Runtime.Versioning;
 using System.Security.Cryptography;
 using Microsoft.Win32.SafeHandles;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Identity;
 
 /// <summary>
 /// The file with a peer's private key. It is created atomically: the key is written and synced under a temporary name, then linked to the final name
@@ -173,20 +172,6 @@ internal static class IdentityFile
             CryptographicOperations.ZeroMemory(bytes);
         }
     }
-}
-
-/// <summary>
-/// The identity file cannot be used: it is damaged, contains another kind of key, or all users can access it. The host never overwrites it, because
-/// with a new identity this peer would no longer be a member of its cluster.
-/// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class IdentityFileException : Libp2pException
-{
-    internal IdentityFileException(string path, string problem, Exception? innerException = null)
-        : base($"The identity file '{path}' {problem}", innerException) => Path = path;
-
-    /// <summary>The path of the file.</summary>
-    public string Path { get; }
 }
 
 /// <summary>System calls for durable files that .NET does not offer.</summary>

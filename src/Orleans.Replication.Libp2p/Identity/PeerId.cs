@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
-using SimpleBase;
+using Orleans.Replication.Libp2p.Multiformats;
+using Base58 = SimpleBase.Base58;
 
 namespace Orleans.Replication.Libp2p;
 

@@ -3,6 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.Security.Cryptography;
 using Google.Protobuf;
 using NSec.Cryptography;
+using Orleans.Replication.Libp2p.Identity;
 
 namespace Orleans.Replication.Libp2p;
 

@@ -1,7 +1,7 @@
 using System.Buffers;
 using SimpleBase;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Multiformats;
 
 /// <summary>Encodes and decodes the text forms of binary values in multiformats. Decoders return false for invalid text.</summary>
 internal static class Multibase

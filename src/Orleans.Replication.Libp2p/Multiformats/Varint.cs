@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Numerics;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Multiformats;
 
 /// <summary>The unsigned varint of multiformats: LEB128 in its minimal form, at most nine bytes.</summary>
 internal static class Varint

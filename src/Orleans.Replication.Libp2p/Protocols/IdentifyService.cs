@@ -1,7 +1,10 @@
 using System.Threading.Channels;
 using Google.Protobuf;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Records;
+using Orleans.Replication.Libp2p.Swarm;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Protocols;
 
 /// <summary>
 /// Identify and identify push (libp2p specs, identify/README.md). A peer sends information about itself, on request (identify) or after a change
@@ -18,7 +21,7 @@ internal sealed class IdentifyService(SwarmContext swarm, OwnDescription descrip
     /// <summary>go-libp2p and js-libp2p open one stream at a time. Two are enough.</summary>
     private const int MaxStreamsPerConnection = 2;
 
-    internal void Register(Libp2pHost host)
+    internal void Register(IProtocolHost host)
     {
         var options = new StreamHandlerOptions { MaxStreamsPerConnection = MaxStreamsPerConnection };
         host.SetStreamHandler(Protocol, AnswerAsync, options);
@@ -135,7 +138,7 @@ internal sealed class IdentifyPush(SwarmContext swarm, ConnectionTable connectio
 }
 
 /// <summary>The information about this host that identify sends. Some fields differ for each peer.</summary>
-internal sealed class OwnDescription(Libp2pHost host, SwarmContext swarm)
+internal sealed class OwnDescription(IProtocolHost host, SwarmContext swarm)
 {
     private readonly Lock _lock = new();
     private SignedPeerRecord? _record;
@@ -161,9 +164,9 @@ internal sealed class OwnDescription(Libp2pHost host, SwarmContext swarm)
         var record = Record;
         var message = new IdentifyMessage
         {
-            PublicKey = ByteString.CopyFrom(host.PublicKey.Protobuf.Span),
-            ProtocolVersion = host.Options.ProtocolVersion,
-            AgentVersion = host.Options.AgentVersion,
+            PublicKey = ByteString.CopyFrom(host.Identity.PublicKey.Protobuf.Span),
+            ProtocolVersion = swarm.Options.ProtocolVersion,
+            AgentVersion = swarm.Options.AgentVersion,
             ObservedAddr = ByteString.CopyFrom(connection.RemoteAddress.Bytes.Span),
             SignedPeerRecord = ByteString.CopyFrom(record.Envelope.Span),
         };

@@ -1,8 +1,8 @@
 using System.Buffers;
-using System.IO.Pipelines;
 using System.Security.Cryptography;
+using Orleans.Replication.Libp2p.Swarm;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Protocols;
 
 /// <summary>The ping protocol (libp2p specs, ping/ping.md): the remote peer returns 32 random bytes. One stream can carry many pings.</summary>
 internal static class PingService
@@ -14,10 +14,10 @@ internal static class PingService
     /// <summary>The limit of inbound ping streams for each peer, from the specs.</summary>
     private const int MaxStreamsPerConnection = 2;
 
-    internal static void Register(Libp2pHost host) =>
+    internal static void Register(IProtocolHost host) =>
         host.SetStreamHandler(Protocol, EchoAsync, new StreamHandlerOptions { MaxStreamsPerConnection = MaxStreamsPerConnection });
 
-    internal static async ValueTask<TimeSpan> PingAsync(Libp2pHost host, PeerId peer, CancellationToken cancellationToken)
+    internal static async ValueTask<TimeSpan> PingAsync(IProtocolHost host, PeerId peer, CancellationToken cancellationToken)
     {
         var payload = new byte[PayloadBytes];
         RandomNumberGenerator.Fill(payload);

@@ -2,8 +2,14 @@ using System.Collections.Concurrent;
 using System.Net;
 using System.Net.Sockets;
 using Google.Protobuf;
+using Orleans.Replication.Libp2p.Addresses;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Multiformats;
+using Orleans.Replication.Libp2p.Protocols;
+using Orleans.Replication.Libp2p.Swarm;
+using Orleans.Replication.Libp2p.Transport;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Relay;
 
 /// <summary>
 /// Replaces relayed connections with direct ones (libp2p specs, relay/DCUtR.md). The peer that has accepted the relayed connection first dials the
@@ -54,7 +60,7 @@ internal sealed class HolePuncher(
     /// </summary>
     private readonly ConcurrentDictionary<PeerId, bool> _replacing = new();
 
-    internal void Register(Libp2pHost host) => host.SetStreamHandler(Protocol, AnswerAsync, new StreamHandlerOptions { MaxStreamsPerConnection = MaxAttempts });
+    internal void Register(IProtocolHost host) => host.SetStreamHandler(Protocol, AnswerAsync, new StreamHandlerOptions { MaxStreamsPerConnection = MaxAttempts });
 
     /// <summary>Called when a peer has sent its addresses. Starts to replace the connection if it is relayed and the peer has opened it.</summary>
     internal void OnIdentified(Libp2pConnection connection)

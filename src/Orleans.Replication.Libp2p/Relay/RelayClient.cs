@@ -1,7 +1,12 @@
 using System.Collections.Frozen;
 using Google.Protobuf;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Multiformats;
+using Orleans.Replication.Libp2p.Protocols;
+using Orleans.Replication.Libp2p.Swarm;
+using Orleans.Replication.Libp2p.Transport;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Relay;
 
 /// <summary>
 /// Uses relays (libp2p specs, relay/circuit-v2.md). For each relay in the listen addresses, it keeps a reservation, so that other peers can connect
@@ -52,7 +57,7 @@ internal sealed class RelayClient
     /// <summary>The addresses at which other peers can connect with this host now, through relays.</summary>
     internal IEnumerable<Multiaddr> ListenAddresses => _reservations.Values.SelectMany(reservation => reservation.Addresses);
 
-    internal void Register(Libp2pHost host)
+    internal void Register(IProtocolHost host)
     {
         if (_reservations.Count > 0)
             host.SetStreamHandler(StopProtocol, AcceptAsync, new StreamHandlerOptions { AllowPeer = _reservations.ContainsKey });
@@ -70,7 +75,7 @@ internal sealed class RelayClient
     {
         var request = new HopMessage { Type = HopMessage.Types.Type.Connect, Peer = new() { Id = ByteString.CopyFrom(peer.Multihash.Span) } };
         var (stream, answer) = await RequestAsync(relay, request, cancellationToken).ConfigureAwait(false);
-        return new RelayedConnection(stream, RelayLimits.From(answer.Limit));
+        return new RelayedConnection(stream, RelayLimits.From(answer.Limit?.Duration ?? 0, answer.Limit?.Data ?? 0));
     }
 
     /// <summary>Sends a request to a relay.</summary>
@@ -120,7 +125,7 @@ internal sealed class RelayClient
             if (place is null)
                 return;
 
-            var connection = new RelayedConnection(stream, RelayLimits.From(limit));
+            var connection = new RelayedConnection(stream, RelayLimits.From(limit?.Duration ?? 0, limit?.Data ?? 0));
             await _upgrade(connection, place).ConfigureAwait(false);
             await connection.Ended.ConfigureAwait(false);
         }

@@ -1,7 +1,10 @@
 using System.Threading.Channels;
 using Google.Protobuf;
+using Orleans.Replication.Libp2p.Addresses;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Swarm;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Relay;
 
 /// <summary>
 /// Keeps a reservation at one relay: makes it whenever the relay is connected, and renews it before it expires. The relay drops the reservation when

@@ -1,6 +1,12 @@
 using Google.Protobuf;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Multiformats;
+using Orleans.Replication.Libp2p.Protocols;
+using Orleans.Replication.Libp2p.Records;
+using Orleans.Replication.Libp2p.Swarm;
+using Orleans.Replication.Libp2p.Yamux;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Relay;
 
 /// <summary>
 /// Relays connections between peers that cannot reach each other directly (libp2p specs, relay/circuit-v2.md). A peer with a reservation can be
@@ -9,7 +15,7 @@ namespace Orleans.Replication.Libp2p;
 /// <param name="host">The host that relays.</param>
 /// <param name="connections">The connections of the host.</param>
 /// <param name="options">Permissions and limits.</param>
-internal sealed class RelayServer(Libp2pHost host, ConnectionTable connections, RelayServerOptions options)
+internal sealed class RelayServer(IProtocolHost host, ConnectionTable connections, RelayServerOptions options)
 {
     /// <summary>Number of streams that a peer may have open beyond its relayed connections, so that it receives the reason of a refusal.</summary>
     private const int SpareStreamsPerPeer = 4;
@@ -108,7 +114,7 @@ internal sealed class RelayServer(Libp2pHost host, ConnectionTable connections, 
         var reservation = new ReservationMessage { Expire = seconds, Voucher = ByteString.CopyFrom(NewVoucher(peer, seconds)) };
         reservation.Addrs.AddRange(host.AnnouncedAddresses
             .Where(address => address.Relay is null)
-            .Select(address => ByteString.CopyFrom(address.WithPeerId(host.PeerId).Bytes.Span)));
+            .Select(address => ByteString.CopyFrom(address.WithPeerId(host.Identity.PeerId).Bytes.Span)));
         var answer = new HopMessage { Type = HopMessage.Types.Type.Status, Status = RelayStatus.Ok, Reservation = reservation };
         await AnswerAsync(stream, answer, cancellationToken).ConfigureAwait(false);
     }
@@ -140,7 +146,7 @@ internal sealed class RelayServer(Libp2pHost host, ConnectionTable connections, 
     {
         var voucher = new ReservationVoucherMessage
         {
-            Relay = ByteString.CopyFrom(host.PeerId.Multihash.Span),
+            Relay = ByteString.CopyFrom(host.Identity.PeerId.Multihash.Span),
             Peer = ByteString.CopyFrom(peer.Multihash.Span),
             Expiration = expires,
         };

@@ -1,6 +1,6 @@
 using System.IO.Pipelines;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Security;
 
 /// <summary>Secures connections with this peer's identity. A host has one instance for each security protocol. Thread-safe.</summary>
 internal interface ISecureTransport : IDisposable

@@ -2,8 +2,9 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
+using Orleans.Replication.Libp2p.Transport;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Security;
 
 /// <summary>
 /// A connection secured by Noise. Written data is buffered as plaintext; a flush encrypts all of it into frames of maximum size and sends them at

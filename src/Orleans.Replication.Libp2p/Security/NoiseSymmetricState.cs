@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.Security.Cryptography;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Security;
 
 /// <summary>The symmetric state of the handshake (Noise §5.2), with SHA-256: the chaining key, the transcript hash and the cipher.</summary>
 internal sealed class NoiseSymmetricState : IDisposable

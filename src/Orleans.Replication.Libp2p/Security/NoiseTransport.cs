@@ -5,7 +5,7 @@ using Google.Protobuf;
 using Microsoft.AspNetCore.Connections;
 using NSec.Cryptography;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Security;
 
 /// <summary>Secures connections with Noise XX (<c>/noise</c>) and this peer's identity.</summary>
 internal sealed class NoiseTransport : ISecureTransport

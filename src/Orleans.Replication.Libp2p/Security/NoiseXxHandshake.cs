@@ -2,7 +2,7 @@ using System.Security.Cryptography;
 using NSec.Cryptography;
 using NSecPublicKey = NSec.Cryptography.PublicKey;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Security;
 
 /// <summary>
 /// The three messages of Noise_XX_25519_ChaChaPoly_SHA256 (Noise §7.5), without framing and libp2p payloads: <c>→ e</c>, <c>← e, ee, s, es</c>, <c>→

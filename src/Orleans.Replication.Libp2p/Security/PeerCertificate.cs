@@ -1,8 +1,9 @@
 using System.Formats.Asn1;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Orleans.Replication.Libp2p.Identity;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Security;
 
 /// <summary>
 /// The certificate with which a peer proves its identity in TLS (libp2p specs, tls/tls.md). The certificate is self-signed with a temporary key. An

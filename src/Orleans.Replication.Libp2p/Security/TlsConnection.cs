@@ -3,8 +3,9 @@ using System.IO.Pipelines;
 using System.Net.Security;
 using System.Runtime.CompilerServices;
 using Microsoft.AspNetCore.Connections;
+using Orleans.Replication.Libp2p.Transport;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Security;
 
 /// <summary>A connection secured by TLS. Written data is buffered; a flush encrypts all of it into records and sends them at once.</summary>
 internal sealed class TlsConnection : SecureConnection

@@ -5,7 +5,7 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text;
 using Microsoft.AspNetCore.Connections;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Security;
 
 /// <summary>Secures connections with TLS 1.3 (<c>/tls/1.0.0</c>; libp2p specs, tls/tls.md) and this peer's identity.</summary>
 /// <remarks>

@@ -2,7 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using DnsClient;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Swarm;
 
 /// <summary>
 /// Resolves the names in addresses (libp2p specs, addressing/README.md). <c>/dns</c>, <c>/dns4</c> and <c>/dns6</c> use address records.

@@ -1,8 +1,10 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Sockets;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Yamux;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Swarm;
 
 /// <summary>
 /// The secured connections of a host, within its limits. When a limit is reached, a new connection displaces the one without stream traffic for the

@@ -1,7 +1,9 @@
 using System.Net;
 using System.Net.Sockets;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Transport;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Swarm;
 
 /// <summary>
 /// Dials peers by their ids. Resolves the names in a peer's addresses, then dials several addresses in parallel, until one leads to a connection with
@@ -13,6 +15,7 @@ namespace Orleans.Replication.Libp2p;
 /// <param name="addresses">The known addresses of peers.</param>
 /// <param name="resolver">Resolves names in addresses.</param>
 /// <param name="upgrader">Secures and multiplexes the sockets.</param>
+/// <param name="connectThrough">Asks a relay for a connection with a peer.</param>
 /// <param name="register">Adds a new connection to the host. Throws when the connection is refused.</param>
 /// <param name="stopping">Cancelled when the host stops. A dial may continue after its caller has cancelled.</param>
 internal sealed class Dialer(
@@ -22,6 +25,7 @@ internal sealed class Dialer(
     AddressBook addresses,
     AddressResolver resolver,
     Upgrader upgrader,
+    Func<Libp2pConnection, PeerId, CancellationToken, Task<RelayedConnection>> connectThrough,
     Action<Libp2pConnection> register,
     CancellationToken stopping)
 {
@@ -215,7 +219,7 @@ internal sealed class Dialer(
         {
             var further = relayAddresses.Select(address => address.WithoutPeerId()).OfType<Multiaddr>().ToArray();
             var connection = await ConnectAsync(relay, further, tracker, linked.Token).ConfigureAwait(false);
-            transport = await RelayClient.ConnectAsync(connection, peer, linked.Token).ConfigureAwait(false);
+            transport = await connectThrough(connection, peer, linked.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException error) when (timeout.IsCancellationRequested)
         {
@@ -248,7 +252,7 @@ internal sealed class Dialer(
 
     /// <summary>
     /// Connects a socket. A relay in the listen addresses is dialled from the listen port, because the peers of this host need the public port that a
-    /// NAT has for it (<see cref="HolePuncher"/>). This fails while an earlier connection from the same port is not over yet.
+    /// NAT has for it (<see cref="Relay.HolePuncher"/>). This fails while an earlier connection from the same port is not over yet.
     /// </summary>
     private static async Task<Socket> ConnectAsync(IPEndPoint endPoint, IPEndPoint? local, CancellationToken cancellationToken)
     {

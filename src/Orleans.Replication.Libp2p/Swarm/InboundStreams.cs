@@ -1,7 +1,10 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Multistream;
+using Orleans.Replication.Libp2p.Yamux;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Swarm;
 
 /// <summary>The inbound streams of one connection: negotiates their protocols, checks permissions and limits, and runs the handlers.</summary>
 internal sealed class InboundStreams(Libp2pConnection connection, SwarmContext swarm)

@@ -1,6 +1,7 @@
 using System.Threading.Channels;
+using Orleans.Replication.Libp2p.Diagnostics;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Swarm;
 
 /// <summary>
 /// Keeps one peer connected until it is disposed: dials whenever there is no connection, with random delays that increase after each failure.

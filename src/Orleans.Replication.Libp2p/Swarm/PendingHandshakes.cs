@@ -1,6 +1,7 @@
 using System.Net;
+using Orleans.Replication.Libp2p.Diagnostics;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Swarm;
 
 /// <summary>
 /// The inbound connections whose peers have not proven their identity yet. Their number is limited, in total and for each remote address. When a

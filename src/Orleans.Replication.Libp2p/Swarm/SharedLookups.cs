@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Swarm;
 
 /// <summary>
 /// Runs at most one look-up for each name, and lets all callers wait for it. A look-up continues when its callers stop waiting:

@@ -1,4 +1,7 @@
-namespace Orleans.Replication.Libp2p;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Yamux;
+
+namespace Orleans.Replication.Libp2p.Swarm;
 
 /// <summary>
 /// Removes redundant connections. When two peers dial each other at the same time, they get two connections. Both peers choose the same one: the

@@ -1,7 +1,8 @@
 using System.Net;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Libp2p.Diagnostics;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Swarm;
 
 /// <summary>The objects that all parts of a running host share.</summary>
 internal sealed class SwarmContext(Libp2pOptions options, ILoggerFactory loggers, TimeProvider time, Libp2pMetrics metrics)

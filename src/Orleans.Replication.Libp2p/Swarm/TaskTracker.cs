@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Swarm;
 
 /// <summary>
 /// Tracks background tasks until they end. Reports their exceptions, and <see cref="DrainAsync"/> waits for all of them.

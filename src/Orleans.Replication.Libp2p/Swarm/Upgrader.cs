@@ -1,8 +1,13 @@
 using System.IO.Pipelines;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Multistream;
+using Orleans.Replication.Libp2p.Security;
+using Orleans.Replication.Libp2p.Transport;
+using Orleans.Replication.Libp2p.Yamux;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Swarm;
 
 /// <summary>
 /// Turns a TCP socket, or a stream through a relay, into a <see cref="Libp2pConnection"/>: negotiates the security protocol, secures the connection,
@@ -46,7 +51,7 @@ internal sealed class Upgrader(
             var connection = await UpgradeAsync(transport, expected, direction, linked.Token).ConfigureAwait(false);
             if (direction == ConnectionDirection.Outbound)
                 await connection.ConfirmAsync(linked.Token).ConfigureAwait(false);
-            swarm.Metrics.HandshakeEnded(swarm.Time.GetElapsedTime(started), connection);
+            swarm.Metrics.HandshakeEnded(swarm.Time.GetElapsedTime(started), connection.Direction, connection.Security);
             activity?.SetTag("libp2p.peer", connection.RemotePeer.ToString()).SetTag("libp2p.security", connection.Security.Value);
             return connection;
         }

@@ -3,7 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Transport;
 
 /// <summary>
 /// A pipe reader with one pooled array. Unconsumed data is always contiguous, so that frames can be parsed and decrypted without copying. Reads

@@ -1,7 +1,7 @@
 using System.IO.Pipelines;
 using System.Net;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Transport;
 
 /// <summary>A connection with a peer that is not secured yet: a TCP socket, or a stream through a relay.</summary>
 internal interface ITransportConnection : IDuplexPipe, IDisposable

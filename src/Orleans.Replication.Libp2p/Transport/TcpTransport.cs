@@ -4,8 +4,9 @@ using System.Net.Sockets;
 using System.Runtime.CompilerServices;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Libp2p.Diagnostics;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Transport;
 
 /// <summary>
 /// A connected TCP socket as a duplex pipe. Each read receives into a large buffer, and each flush sends all buffered data. Socket errors are

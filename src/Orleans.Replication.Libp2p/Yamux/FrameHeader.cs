@@ -1,7 +1,7 @@
 using System.Buffers.Binary;
 using System.IO.Pipelines;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Yamux;
 
 /// <summary>
 /// The header of a frame: 12 bytes, big endian. Version 0 (1 byte), type (1), flags (2), stream id (4), length (4). Only data frames have a body. In

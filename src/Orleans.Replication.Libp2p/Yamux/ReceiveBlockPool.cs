@@ -1,6 +1,6 @@
 using System.Buffers;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Yamux;
 
 /// <summary>
 /// The memory for received data that the application has not read yet. It consists of blocks of one size, which are reused; the last returned block

@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Yamux;
 
 /// <summary>
 /// The receive window of one stream: how much the peer may send. The peer gets new credit when the application has consumed half of the window. New

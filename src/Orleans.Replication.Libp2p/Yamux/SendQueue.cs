@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Yamux;
 
 /// <summary>
 /// The frames and streams that wait for the session's writer. Its size is limited: one ping, a few pongs, a maximum number of refusals, and each

@@ -1,7 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.AspNetCore.Connections;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Yamux;
 
 /// <summary>
 /// The end of a session: by <see cref="CloseAsync"/>, by <see cref="DisposeAsync"/>, by the peer's go-away, or by an error in a loop. All of them
@@ -149,13 +149,3 @@ internal sealed partial class YamuxSession
             ? new("The yamux session was closed.")
             : new($"The yamux session ended: {error.Message}", error);
 }
-
-/// <summary>The peer ended the session with a go-away whose code is not <see cref="YamuxErrorCode.Normal"/>.</summary>
-internal sealed class YamuxGoAwayException(YamuxErrorCode code)
-    : ConnectionResetException($"The peer ended the session: {code} (0x{(uint)code:x}).")
-{
-    public YamuxErrorCode Code { get; } = code;
-}
-
-/// <summary>The peer violated the yamux protocol, and the error affects the whole session. The session ended with a go-away.</summary>
-internal sealed class YamuxProtocolException(string message) : ConnectionResetException(message);

@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Yamux;
 
 /// <summary>Pings in both directions, and the timers: detects lost connections, and resets streams that the peer does not end.</summary>
 internal sealed partial class YamuxSession

@@ -3,7 +3,7 @@ using System.IO.Pipelines;
 using System.Threading.Tasks.Sources;
 using Microsoft.AspNetCore.Connections;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Yamux;
 
 /// <summary>
 /// The writer. It writes the queued frames (first control frames, then the streams in turn) to the transport's output, and flushes once for each

@@ -3,7 +3,7 @@ using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
 using Microsoft.AspNetCore.Connections;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Yamux;
 
 /// <summary>The receiving direction. The session's read loop adds data, and the application reads it through <see cref="StreamInput"/>.</summary>
 internal sealed partial class YamuxStream

@@ -2,7 +2,7 @@ using System.Buffers;
 using System.IO.Pipelines;
 using System.Runtime.CompilerServices;
 
-namespace Orleans.Replication.Libp2p;
+namespace Orleans.Replication.Libp2p.Yamux;
 
 /// <summary>
 /// The sending direction. The application writes through <see cref="StreamOutput"/>, the read loop adds credit, and the session's writer sends.

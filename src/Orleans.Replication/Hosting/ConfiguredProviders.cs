@@ -1,7 +1,6 @@
 using Microsoft.Extensions.Configuration;
 using Orleans.Configuration;
 using Orleans.GrainDirectory;
-using Orleans.Hosting;
 using Orleans.Providers;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Model;

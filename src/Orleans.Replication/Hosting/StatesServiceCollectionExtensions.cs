@@ -2,14 +2,12 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
-using Orleans.Hosting;
 using Orleans.Metadata;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Model;
 using Orleans.Replication.Placement;
 using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.States;
-using Orleans.Runtime;
 using Orleans.Runtime.Hosting;
 
 namespace Orleans.Replication.Hosting;

@@ -1,5 +1,3 @@
-using Orleans.Runtime;
-
 namespace Orleans.Replication.Lifecycle;
 
 /// <summary>The stages of the silo lifecycle (<see cref="ServiceLifecycleStage"/>) in which replication starts and stops.</summary>

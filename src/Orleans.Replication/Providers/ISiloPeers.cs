@@ -1,5 +1,3 @@
-using Orleans.Runtime;
-
 namespace Orleans.Replication.Providers;
 
 /// <summary>Knows the peer ids of Orleans' silos. Registered only when the silos' membership table is in a group.</summary>

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 using BenchmarkDotNet.Attributes;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Libp2p.Security;
 
 namespace Orleans.Replication.Benchmarks.Frames;
 

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using BenchmarkDotNet.Attributes;
 using Microsoft.Extensions.Logging.Abstractions;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Libp2p.Yamux;
 
 namespace Orleans.Replication.Benchmarks.Frames;
 

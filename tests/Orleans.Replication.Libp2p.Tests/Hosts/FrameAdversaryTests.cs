@@ -1,5 +1,6 @@
 using CsCheck;
 using Orleans.Replication.Libp2p.Tests.Support;
+using Orleans.Replication.Libp2p.Yamux;
 
 namespace Orleans.Replication.Libp2p.Tests.Hosts;
 

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using CsCheck;
 using Google.Protobuf;
+using Orleans.Replication.Libp2p.Identity;
 using Orleans.Replication.Libp2p.Tests.Support;
 
 namespace Orleans.Replication.Libp2p.Tests.Identity;

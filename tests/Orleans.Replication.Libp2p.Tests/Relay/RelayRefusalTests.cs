@@ -1,5 +1,7 @@
 using CsCheck;
 using Google.Protobuf;
+using Orleans.Replication.Libp2p.Multiformats;
+using Orleans.Replication.Libp2p.Relay;
 using Orleans.Replication.Libp2p.Tests.Support;
 
 namespace Orleans.Replication.Libp2p.Tests.Relay;

@@ -1,5 +1,8 @@
 using System.Net;
+using Orleans.Replication.Libp2p.Multiformats;
+using Orleans.Replication.Libp2p.Relay;
 using Orleans.Replication.Libp2p.Tests.Support;
+using Orleans.Replication.Libp2p.Transport;
 
 namespace Orleans.Replication.Libp2p.Tests.Relay;
 

@@ -1,6 +1,12 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Net;
+using Orleans.Replication.Libp2p.Diagnostics;
+using Orleans.Replication.Libp2p.Multistream;
+using Orleans.Replication.Libp2p.Security;
+using Orleans.Replication.Libp2p.Swarm;
+using Orleans.Replication.Libp2p.Transport;
+using Orleans.Replication.Libp2p.Yamux;
 
 namespace Orleans.Replication.Libp2p.Tests.Support;
 

@@ -1,3 +1,5 @@
+using Orleans.Replication.Libp2p.Yamux;
+
 namespace Orleans.Replication.Libp2p.Tests.Support;
 
 /// <summary>A stream without any negotiation, for what a well-behaved host would not send.</summary>

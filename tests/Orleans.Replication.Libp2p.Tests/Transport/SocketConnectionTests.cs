@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Security.Cryptography;
 using Microsoft.AspNetCore.Connections;
 using Orleans.Replication.Libp2p.Tests.Support;
+using Orleans.Replication.Libp2p.Transport;
 
 namespace Orleans.Replication.Libp2p.Tests.Transport;
 

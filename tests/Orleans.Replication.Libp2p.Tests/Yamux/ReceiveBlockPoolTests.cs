@@ -1,4 +1,5 @@
 using System.Buffers;
+using Orleans.Replication.Libp2p.Yamux;
 
 namespace Orleans.Replication.Libp2p.Tests.Yamux;
 

@@ -1,3 +1,5 @@
+using Orleans.Replication.Libp2p.Yamux;
+
 namespace Orleans.Replication.Libp2p.Tests.Yamux;
 
 /// <summary>

@@ -3,6 +3,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Security.Cryptography;
 using Microsoft.AspNetCore.Connections;
+using Orleans.Replication.Libp2p.Yamux;
 
 namespace Orleans.Replication.Libp2p.Tests.Yamux;
 

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Security.Cryptography;
 using Microsoft.AspNetCore.Connections;
+using Orleans.Replication.Libp2p.Yamux;
 
 namespace Orleans.Replication.Libp2p.Tests.Yamux;
 

@@ -1,6 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
-using Orleans.Replication.Libp2p;
+using Orleans.Replication.Libp2p.Swarm;
 
 namespace Orleans.Replication.Cluster.Discovery;
 

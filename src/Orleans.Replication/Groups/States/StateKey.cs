@@ -1,6 +1,5 @@
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Tables;
-using Orleans.Runtime;
 
 namespace Orleans.Replication.Groups.States;
 

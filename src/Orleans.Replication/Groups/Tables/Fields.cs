@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.Text;
-using Orleans.Replication.Libp2p;
+using Orleans.Replication.Libp2p.Multiformats;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 

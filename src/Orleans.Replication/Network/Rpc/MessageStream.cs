@@ -1,7 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using Google.Protobuf;
-using Orleans.Replication.Libp2p;
+using Orleans.Replication.Libp2p.Multiformats;
 
 namespace Orleans.Replication.Network.Rpc;
 

@@ -4,6 +4,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Libp2p.Connections;
 using Orleans.Replication.Rpc;
 
 namespace Orleans.Replication.Network.Transport;

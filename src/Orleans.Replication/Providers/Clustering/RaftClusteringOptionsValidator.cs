@@ -1,7 +1,6 @@
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Providers.Clustering.Membership;
-using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Clustering;
 

@@ -1,5 +1,4 @@
 using Orleans.Configuration;
-using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Streams;
 

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using Microsoft.Extensions.Logging.Abstractions;
+using Orleans.Replication.Libp2p.Yamux;
 
 namespace Orleans.Replication.Libp2p.Tests.Yamux;
 

@@ -2,7 +2,6 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Raft;
-using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Clustering.Membership;
 
