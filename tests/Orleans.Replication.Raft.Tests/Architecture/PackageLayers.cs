@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using ArchUnitNET.Domain;
+using ArchUnitNET.Domain.Dependencies;
 using ArchUnitNET.Loader;
 
 namespace Orleans.Replication.Raft.Tests.Architecture;
@@ -15,11 +16,16 @@ internal sealed partial class PackageLayers
 
     private readonly string _package;
     private readonly string[] _layers;
-    private readonly List<(string Path, string Folder, string Text)> _files;
-    private readonly Dictionary<string, string> _folders = [];
-    private readonly List<(string From, IType To)> _uses;
+    private readonly List<SourceFile> _files;
 
-    /// <param name="layers">The folders, lowest first. A folder may use only those before it.</param>
+    /// <summary>The files that declare a type, by its full name. The file of the lowest layer is the first.</summary>
+    private readonly ILookup<string, SourceFile> _parts;
+    private readonly List<Use> _uses;
+
+    /// <param name="layers">
+    /// The folders, lowest first. A folder may use only those before it. A subfolder that is not listed belongs to its parent.
+    /// "A/*" stands for all subfolders of A, which must not use each other.
+    /// </param>
     public PackageLayers(System.Reflection.Assembly assembly, params string[] layers)
     {
         (_package, _layers) = (assembly.GetName().Name!, layers);
@@ -27,61 +33,35 @@ internal sealed partial class PackageLayers
         _files = [..
             from file in Directory.EnumerateFiles(source, "*", SearchOption.AllDirectories)
             let path = Path.GetRelativePath(source, file).Replace('\\', '/')
-            let folder = path.Contains('/', StringComparison.Ordinal) ? path.Split('/')[0] : Root
-            where Path.GetExtension(path) is ".cs" or ".proto" && folder is not ("bin" or "obj")
-            orderby Array.IndexOf(layers, folder)
-            select (path, folder, File.ReadAllText(file))];
-
-        // A partial type belongs to the lowest folder that has a part of it.
-        foreach (var (_, folder, text) in _files)
-        {
-            foreach (Match type in Declaration().Matches(text))
-                _folders.TryAdd(type.Groups["name"].Value, folder);
-        }
+            where Path.GetExtension(path) is ".cs" or ".proto" && path.Split('/')[0] is not ("bin" or "obj")
+            let folder = path.Contains('/', StringComparison.Ordinal) ? path[..path.LastIndexOf('/')] : Root
+            orderby Rank(LayerOf(folder))
+            select new SourceFile(path, folder, LayerOf(folder), File.ReadAllText(file))];
+        _parts = _files.SelectMany(file => Declaration().Matches(file.Text), (file, type) => (File: file, Name: type.Groups["name"]))
+            .ToLookup(part => $"{part.File.Namespace}.{part.Name}", part => part.File);
 
         _uses = [..
             from type in new ArchLoader().LoadAssembly(assembly).Build().Types
-            where IsOwn(type)
+            where _parts.Contains(FullNameOf(type))
             from dependency in type.Dependencies
+            let origin = (dependency as IMemberTypeDependency)?.OriginMember
+            // For a record, the compiler generates this method from the members of all its parts.
+            where origin?.Name.StartsWith("PrintMembers(", StringComparison.Ordinal) != true
             from target in dependency.TargetGenericArguments.Select(argument => argument.Type).Append(dependency.Target)
             where target is not GenericParameter
-            select (NameOf(type), target)];
+            let targetMember = (dependency as IMemberMemberDependency)?.TargetMember
+            select new Use(type, LayerOf(type, origin)!, target, LayerOf(target, targetMember))];
     }
 
-    public IEnumerable<string> FoldersWithoutLayer() => _files.Select(file => file.Folder).Except(_layers);
+    /// <summary>Fails for each violation that is not an exception, and for each exception that is no longer needed.</summary>
+    public static void AssertOnly(IEnumerable<string> found, params string[] exceptions)
+    {
+        var violations = found.ToList();
+        Assert.True(!violations.Except(exceptions).Any(), $"Not allowed:\n{string.Join('\n', violations.Except(exceptions))}");
+        Assert.Empty(exceptions.Except(violations));
+    }
 
-    /// <summary>The references in the compiled code that lead to a higher layer, as "From -> To".</summary>
-    public IEnumerable<string> UpwardReferences() =>
-        _uses.Where(use => IsOwn(use.To) && Rank(_folders[NameOf(use.To)]) > Rank(_folders[use.From]))
-            .Select(use => $"{use.From} -> {NameOf(use.To)}").Distinct().Order();
-
-    /// <summary>The using lines that name a higher layer. They also show the use of constants, which the compiler inlines.</summary>
-    public IEnumerable<string> UpwardUsings() =>
-        from file in _files
-        from line in Regex.Matches(file.Text, $@"^(global )?using (?:static |\w+ = )?{Regex.Escape(_package)}\.(\w+)", RegexOptions.Multiline)
-        where line.Groups[1].Success || Rank(line.Groups[2].Value) > Rank(file.Folder)
-        select $"{file.Path}: {line.Value}";
-
-    /// <summary>The files with an internal type that does not have the namespace of its folder.</summary>
-    public IEnumerable<string> FilesInWrongNamespace() =>
-        from file in _files
-        where Declaration().Matches(file.Text).Any(type => type.Value.StartsWith("internal", StringComparison.Ordinal))
-        where !file.Text.Contains($"namespace {_package}{(file.Folder == Root ? "" : "." + file.Folder)};", StringComparison.Ordinal)
-        select file.Path;
-
-    /// <summary>The types outside of a folder that use a library.</summary>
-    public IEnumerable<string> UsersOf(string library, string outside) =>
-        _uses.Where(use => use.To.FullName.StartsWith(library + ".", StringComparison.Ordinal) && _folders[use.From] != outside)
-            .Select(use => use.From).Distinct().Order();
-
-    private int Rank(string folder) => Array.IndexOf(_layers, folder);
-
-    private bool IsOwn(IType type) => type.FullName.StartsWith(_package + ".", StringComparison.Ordinal) && _folders.ContainsKey(NameOf(type));
-
-    /// <summary>The name of the outermost type, without its namespace and type parameters.</summary>
-    private static string NameOf(IType type) => type.FullName.Split('+', '/', '`', '[', '&')[0].Split('.')[^1];
-
-    private static string FindRepository()
+    public static string FindRepository()
     {
         var folder = new DirectoryInfo(AppContext.BaseDirectory);
         while (!File.Exists(Path.Combine(folder.FullName, "Orleans.Replication.slnx")))
@@ -89,8 +69,79 @@ internal sealed partial class PackageLayers
         return folder.FullName;
     }
 
+    public IEnumerable<string> FoldersWithoutLayer() => _files.Select(file => file.Layer).Where(layer => Rank(layer) < 0).Distinct();
+
+    /// <summary>The references in the compiled code that lead to a higher layer, or to one beside it, as "From -> To".</summary>
+    public IEnumerable<string> UpwardReferences() =>
+        _uses.Where(use => use.ToLayer is not null && !MayUse(use.FromLayer, use.ToLayer))
+            .Select(use => $"{NameOf(use.From)} -> {NameOf(use.To)}").Distinct().Order();
+
+    /// <summary>The using lines that name such a layer. They also show the use of constants, which the compiler inlines.</summary>
+    public IEnumerable<string> UpwardUsings() =>
+        from file in _files
+        from line in Regex.Matches(file.Text, $@"(?m)^(global )?using (?:static |\w+ = )?{Regex.Escape(_package)}\.([\w.]+)")
+        where line.Groups[1].Success || !MayUse(file.Layer, LayerOf(line.Groups[2].Value.Replace('.', '/')))
+        select $"{file.Path}: {line.Value}";
+
+    /// <summary>The files with an internal type that has neither the namespace of its folder nor that of its layer.</summary>
+    public IEnumerable<string> FilesInWrongNamespace() =>
+        from file in _files
+        where Declaration().Matches(file.Text).Any(type => type.Value.StartsWith("internal", StringComparison.Ordinal))
+        where file.Namespace != NamespaceOf(file.Folder) && file.Namespace != NamespaceOf(file.Layer)
+        select file.Path;
+
+    /// <summary>The types outside of a folder that use a library.</summary>
+    public IEnumerable<string> UsersOf(string library, string outside) =>
+        _uses.Where(use => use.To.FullName.StartsWith(library + ".", StringComparison.Ordinal) && use.FromLayer != outside)
+            .Select(use => NameOf(use.From)).Distinct().Order();
+
+    /// <summary>The name of the outermost type, without its type parameters.</summary>
+    private static string FullNameOf(IType type) => type.FullName.Split('+', '/', '`', '[', '&')[0];
+
+    private static string NameOf(IType type) => FullNameOf(type).Split('.')[^1];
+
+    private static string? ParentOf(string folder) => folder.LastIndexOf('/') is var end and > 0 ? folder[..end] : null;
+
+    private string NamespaceOf(string folder) => folder == Root ? _package : $"{_package}.{folder.Replace('/', '.')}";
+
+    private bool MayUse(string from, string to) => from == to || Rank(to) < Rank(from);
+
+    private int Rank(string layer) => Array.IndexOf(_layers, _layers.Contains(layer) ? layer : $"{ParentOf(layer)}/*");
+
+    private string LayerOf(string folder) => Rank(folder) < 0 && ParentOf(folder) is { } parent ? LayerOf(parent) : folder;
+
+    /// <summary>A member of a partial type belongs to the lowest layer that declares a member with its name.</summary>
+    /// <returns>Null for a type of another package.</returns>
+    private string? LayerOf(IType type, IMember? member)
+    {
+        var parts = _parts[FullNameOf(type)];
+        if (member is null || !parts.Skip(1).Any())
+            return parts.FirstOrDefault()?.Layer;
+        var name = MemberName().Match(member.Name).Value;
+        return (parts.FirstOrDefault(part => part.Members.Contains(name)) ?? parts.First()).Layer;
+    }
+
     [GeneratedRegex(
         @"^(?:(?:public|internal)(?: [a-z]+)*? (?:delegate \S+|class|struct|interface|enum|record)|message|enum) (?<name>[A-Z]\w*)",
         RegexOptions.Multiline)]
     private static partial Regex Declaration();
+
+    [GeneratedRegex(@"^    (?:public|internal|private) [^=\n]*? (?<name>[A-Z]\w*)(?:<[\w, ]+>)?(?:\(| =>| \{|\r?$)", RegexOptions.Multiline)]
+    private static partial Regex MemberDeclaration();
+
+    /// <summary>Finds the name from the source in a compiled name, such as "get_Name()".</summary>
+    [GeneratedRegex(@"(?<=^(?:get_|set_|<)?)[A-Z]\w*")]
+    private static partial Regex MemberName();
+
+    [GeneratedRegex(@"^(?:namespace |option csharp_namespace = "")(?<name>[\w.]+)", RegexOptions.Multiline)]
+    private static partial Regex NamespaceDeclaration();
+
+    private sealed record SourceFile(string Path, string Folder, string Layer, string Text)
+    {
+        public string Namespace { get; } = NamespaceDeclaration().Match(Text).Groups["name"].Value;
+
+        public HashSet<string> Members { get; } = [.. MemberDeclaration().Matches(Text).Select(member => member.Groups["name"].Value)];
+    }
+
+    private sealed record Use(IType From, string FromLayer, IType To, string? ToLayer);
 }

@@ -1,3 +1,5 @@
+using static Orleans.Replication.Raft.Tests.Architecture.PackageLayers;
+
 namespace Orleans.Replication.Raft.Tests.Architecture;
 
 /// <summary>Holds the layers of the Raft package (docs/architecture.md). An exception that is no longer needed fails too.</summary>
@@ -14,9 +16,7 @@ public sealed class RaftLayerTests
     public void Each_folder_is_a_layer() => AssertOnly(Layers.FoldersWithoutLayer());
 
     [Fact]
-    public void Code_uses_no_higher_layer() => AssertOnly(
-        Layers.UpwardReferences(),
-        "RaftGroup -> MemberVersions"); // A method of the first release. It is a part of RaftGroup, in the folder Compatibility.
+    public void Code_uses_no_higher_layer() => AssertOnly(Layers.UpwardReferences());
 
     [Fact]
     public void Using_lines_name_no_higher_layer() => AssertOnly(Layers.UpwardUsings());
@@ -31,11 +31,4 @@ public sealed class RaftLayerTests
         Layers.UsersOf("DotNext.Net", outside: "Adapter").Union(Layers.UsersOf("DotNext.IO", outside: "Adapter")),
         // DotNext reads and writes the log through its own interfaces, which these types implement.
         "GroupLog", "PersistentState", "ReceivedEntry", "NoEntries", "InstalledSnapshot");
-
-    private static void AssertOnly(IEnumerable<string> found, params string[] exceptions)
-    {
-        var violations = found.ToList();
-        Assert.True(!violations.Except(exceptions).Any(), $"Not allowed:\n{string.Join('\n', violations.Except(exceptions))}");
-        Assert.Empty(exceptions.Except(violations));
-    }
 }

@@ -1,4 +1,5 @@
 using System.Xml.Linq;
+using Orleans.Replication.Raft.Tests.Architecture;
 
 namespace Orleans.Replication.Tests.Architecture;
 
@@ -8,13 +9,14 @@ namespace Orleans.Replication.Tests.Architecture;
 /// </summary>
 public sealed class LayeringTests
 {
-    private static readonly string Root = FindRoot();
+    private static readonly string Root = PackageLayers.FindRepository();
 
     [Theory]
     [InlineData("Orleans.Replication.Abstractions", "Orleans.Replication.Analyzers")]
     [InlineData("Orleans.Replication.Libp2p", "")]
     [InlineData("Orleans.Replication.Raft", "")]
     [InlineData("Orleans.Replication", "Orleans.Replication.Abstractions,Orleans.Replication.Libp2p,Orleans.Replication.Raft")]
+    [InlineData("Orleans.Replication.Cli", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Journaling", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Recipes", "Orleans.Replication,Orleans.Replication.Abstractions")]
     [InlineData("Orleans.Replication.Testing", "Orleans.Replication")]
@@ -33,6 +35,12 @@ public sealed class LayeringTests
         var references = References(project, "PackageReference").Where(id => id.StartsWith("Microsoft.Orleans", StringComparison.Ordinal));
         Assert.Empty(references.Except(allowed.Split(',')));
     }
+
+    [Theory]
+    [InlineData("Compile")]
+    [InlineData("Protobuf")]
+    public void The_tool_compiles_no_file_of_another_project(string kind) =>
+        Assert.DoesNotContain(References("Orleans.Replication.Cli", kind), path => path.Contains("..", StringComparison.Ordinal));
 
     [Fact]
     public void Only_the_Raft_package_references_the_consensus_engine()
@@ -66,12 +74,4 @@ public sealed class LayeringTests
 
     private static IEnumerable<string> References(string project, string kind) =>
         XDocument.Load(Path.Combine(Root, "src", project, project + ".csproj")).Descendants(kind).Select(e => e.Attribute("Include")!.Value);
-
-    private static string FindRoot()
-    {
-        for (var folder = new DirectoryInfo(AppContext.BaseDirectory); folder is not null; folder = folder.Parent)
-            if (File.Exists(Path.Combine(folder.FullName, "Orleans.Replication.slnx")))
-                return folder.FullName;
-        throw new InvalidOperationException("The tests do not run below the repository.");
-    }
 }

@@ -5,6 +5,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Groups.Messages;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Providers.Journals;
 using Orleans.Replication.Providers.Reminders;
@@ -146,6 +147,28 @@ public sealed class RemoteGroupClientTests
         async Task<JournalPosition> AppendAsync(JournalPosition at) => (await journal.AppendAsync(at, Guid.NewGuid(), [new byte[] { 1 }], Cancelled))!.Value;
 
         Task UntilToldAsync() => Wait.UntilAsync("the last change is told", () => Task.FromResult(Volatile.Read(ref told) >= position.Version));
+    }
+
+    [Fact]
+    public async Task A_watch_of_a_journal_that_fails_unexpectedly_is_reported_and_starts_again()
+    {
+        await using var group = await TestGroup.StartAsync(1);
+        await using var door = await GroupDoor.OpenAsync(group.Members[0]);
+        await using var client = GroupDoor.Connect(timeout: null, door.Address);
+        var loops = new LifecycleLoops(NullLoggerFactory.Instance, TimeProvider.System);
+        await using var remote = GroupDoor.Group(client, loops: loops);
+        var journal = group.Members[0].CreateJournal(Grain);
+        await journal.AppendAsync(default, Guid.NewGuid(), [new byte[] { 1 }], Cancelled);
+        var calls = 0;
+
+        using var watch = remote.WatchJournal(journal.Key, _ =>
+        {
+            if (Interlocked.Increment(ref calls) == 1)
+                throw new InvalidOperationException("A fault in the code.");
+        });
+
+        await Wait.UntilAsync("the watch has started again", () => Task.FromResult(Volatile.Read(ref calls) > 1));
+        Assert.Contains("A fault in the code.", loops.Problem, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -1,0 +1,31 @@
+using Orleans.Replication.Raft.Tests.Architecture;
+using static Orleans.Replication.Raft.Tests.Architecture.PackageLayers;
+
+namespace Orleans.Replication.Libp2p.Tests.Architecture;
+
+/// <summary>Holds the layers of the libp2p package (docs/architecture.md). An exception that is no longer needed fails too.</summary>
+public sealed class Libp2pLayerTests
+{
+    private static readonly PackageLayers Layers = new(
+        typeof(Libp2pHost).Assembly,
+        "Errors", "Multiformats", "Identity", "Addresses", "Yamux", "Model", "Records", "Diagnostics",
+        "Transport", "Security", "Multistream", "Swarm", "Protocols", "Relay",
+        Root, "Connections", "Hosting", "Compatibility");
+
+    [Fact]
+    public void Each_folder_is_a_layer() => AssertOnly(Layers.FoldersWithoutLayer());
+
+    [Fact]
+    public void Code_uses_no_higher_layer() => AssertOnly(
+        Layers.UpwardReferences(),
+        "IConnectionGater -> Libp2pConnection", // Public: the options contain the gater, and it judges finished connections.
+        "Libp2pHost -> StreamHandler"); // An overload of the first release. It is a part of Libp2pHost, in the folder Compatibility.
+
+    [Fact]
+    public void Using_lines_name_no_higher_layer() => AssertOnly(Layers.UpwardUsings());
+
+    [Fact]
+    public void Internal_types_have_the_namespace_of_their_folder() => AssertOnly(
+        Layers.FilesInWrongNamespace(),
+        "Yamux/YamuxExceptions.cs"); // Orleans sends the full names of exceptions to other silos, which may run an earlier release.
+}

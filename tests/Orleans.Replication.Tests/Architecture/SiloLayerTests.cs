@@ -1,0 +1,32 @@
+using Orleans.Replication.Raft.Tests.Architecture;
+using static Orleans.Replication.Raft.Tests.Architecture.PackageLayers;
+
+namespace Orleans.Replication.Tests.Architecture;
+
+/// <summary>Holds the layers of the silo package (docs/architecture.md). An exception that is no longer needed fails too.</summary>
+public sealed class SiloLayerTests
+{
+    private static readonly PackageLayers Layers = new(
+        typeof(IReplicationHost).Assembly,
+        "Model", "Lifecycle",
+        "Network/Rpc", "Network/Transport",
+        "Groups/Tables", "Groups/States", "Groups", "Groups/Messages", "Groups/Access",
+        "Cluster/Messages", "Cluster/Discovery", "Cluster/Joining", "Cluster/Shards", "Cluster/Administration",
+        "Providers", "Providers/*",
+        "Hosting/Health", "Hosting", "Compatibility");
+
+    [Fact]
+    public void Each_folder_is_a_layer() => AssertOnly(Layers.FoldersWithoutLayer());
+
+    [Fact]
+    public void Code_uses_no_higher_layer_and_no_other_provider() => AssertOnly(Layers.UpwardReferences());
+
+    [Fact]
+    public void Using_lines_name_no_higher_layer_and_no_other_provider() => AssertOnly(Layers.UpwardUsings());
+
+    [Fact]
+    public void Internal_types_have_the_namespace_of_their_folder() => AssertOnly(
+        Layers.FilesInWrongNamespace(),
+        // Orleans sends the full names of these exceptions to other silos, which may run an earlier release.
+        "Model/UnreadableStateException.cs", "Network/Rpc/RpcExceptions.cs");
+}
