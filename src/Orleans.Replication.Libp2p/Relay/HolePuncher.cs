@@ -60,7 +60,8 @@ internal sealed class HolePuncher(
     /// </summary>
     private readonly ConcurrentDictionary<PeerId, bool> _replacing = new();
 
-    internal void Register(IProtocolHost host) => host.SetStreamHandler(Protocol, AnswerAsync, new StreamHandlerOptions { MaxStreamsPerConnection = MaxAttempts });
+    internal void Register(IProtocolHost host) =>
+        host.SetStreamHandler(Protocol, AnswerAsync, new StreamHandlerOptions { MaxStreamsPerConnection = MaxAttempts });
 
     /// <summary>Called when a peer has sent its addresses. Starts to replace the connection if it is relayed and the peer has opened it.</summary>
     internal void OnIdentified(Libp2pConnection connection)

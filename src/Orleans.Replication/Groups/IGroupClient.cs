@@ -58,7 +58,10 @@ internal interface IGroupClient
     /// </summary>
     ValueTask<IStateSnapshot> ReadAgainAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken);
 
-    /// <summary>Watches a journal of <see cref="Tables.IJournalTable"/>. The handler is called after each change, and when changes may have been missed.</summary>
+    /// <summary>
+    /// Watches a journal of <see cref="Tables.IJournalTable"/>. The handler is called after each change, and when changes
+    /// may have been missed.
+    /// </summary>
     /// <param name="journal">The key of the journal's header.</param>
     /// <param name="changed">Receives the index of a command. The journal may have changed up to this index. Must not block or throw.</param>
     /// <returns>Dispose it to end the watch.</returns>

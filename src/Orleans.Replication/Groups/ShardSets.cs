@@ -7,14 +7,15 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Groups;
 
 /// <summary>
-/// The shard sets in the options. Each shard is a group of its own. The <see cref="Cluster.Shards.ShardMap"/> in the group <c>default</c> says which silos have replicas (<see cref="Cluster.Shards.ShardReplicas"/>).
+/// The shard sets in the options. Each shard is a group of its own. The <see cref="Cluster.Shards.ShardMap"/> in the group
+/// <c>default</c> says which silos have replicas (<see cref="Cluster.Shards.ShardReplicas"/>).
 /// </summary>
 internal static class ShardSets
 {
     /// <summary>The maximum number of shards in all sets together. With more, a start takes too long: each shard has a database and an election of its own.</summary>
     public const int MaxCount = 256;
 
-    /// <summary>The number of shards that one call uses at the same time. A silo may have a limited number of open requests to others (<see cref="Groups.Access.AccessProtocol.MaxRequestsOfSilo"/>).</summary>
+    /// <summary>The number of shards that one call uses at the same time. A silo may have a limited number of open requests to others (<see cref="Access.AccessProtocol.MaxRequestsOfSilo"/>).</summary>
     private const int MaxParallel = 8;
 
     /// <summary>The name of a shard's group, which is also the name of its folder.</summary>

@@ -67,7 +67,13 @@ internal sealed class SiloNetwork(
         silos.Follow(voters);
         if (searches)
             discovery.Follow(() => silos.Missing);
-        return new ReplicationEndpoints(own, voters, new SiloConnectionFactory(transport, MemberProtocols.Raft), raft, new SiloConnectionFactory(transport, MemberProtocols.Group), group)
+        return new ReplicationEndpoints(
+            own,
+            voters,
+            new SiloConnectionFactory(transport, MemberProtocols.Raft),
+            raft,
+            new SiloConnectionFactory(transport, MemberProtocols.Group),
+            group)
         {
             IsTrusted = silos.IsTrusted,
         };

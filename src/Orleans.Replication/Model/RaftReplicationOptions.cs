@@ -123,8 +123,9 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     public TimeSpan CatchUpTimeout { get; set; } = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// Interval of the keep-alive messages to peers that are not members, such as clients. Default: 5 s; 100 ms or more. Connections to members do not use this option: they are closed
-    /// after a silence of 20 s, or of three times the groups' <see cref="RaftOptions.MaxElectionTimeout"/> if that is longer.
+    /// Interval of the keep-alive messages to peers that are not members, such as clients. Default: 5 s; 100 ms or more.
+    /// Connections to members do not use this option: they are closed after a silence of 20 s, or of three times the
+    /// groups' <see cref="RaftOptions.MaxElectionTimeout"/> if that is longer.
     /// </summary>
     public TimeSpan KeepAliveInterval { get; set; } = TimeSpan.FromSeconds(5);
 

@@ -23,7 +23,8 @@ internal sealed class ProviderGroupValidator(string provider, string group, ISer
     public void ValidateConfiguration()
     {
         if (string.IsNullOrWhiteSpace(group))
-            throw new OrleansConfigurationException($"{provider} has no Group. Set it to a group of AddRaftReplication(), for example \"{ReplicationGroups.Default}\".");
+            throw new OrleansConfigurationException(
+                $"{provider} has no Group. Set it to a group of AddRaftReplication(), for example \"{ReplicationGroups.Default}\".");
         var options = services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
         if (services.GetService<AccessClient>() is not null)
         {

@@ -34,7 +34,9 @@ internal sealed partial class JoinService(
 
         call.RequireVersion(call.Group.ClusterVersion, "The joining silo");
         var endPoint = ReadAddress(call.Peer, request.Addresses)
-            ?? throw new ArgumentException($"The request must have 1 to {SiloEndPoint.MaxAddresses} addresses, each with a TCP port and with /p2p/{call.Peer} at the end.");
+            ?? throw new ArgumentException(
+                $"The request must have 1 to {SiloEndPoint.MaxAddresses} addresses, "
+                + $"each with a TCP port and with /p2p/{call.Peer} at the end.");
         var id = call.Peer;
         var isNew = !call.Group.IsMember(id) && call.Group.GetStatus().Waiting.All(waiting => waiting.Peer.Id != id);
         if (!call.Group.RegisterJoinRequest(new RaftPeer(id, endPoint)))

@@ -213,7 +213,8 @@ internal sealed partial class ShardBalancer(
         }
 
         // While nothing changes, ask the silos less often. A connection counts as an answer in between.
-        if (_settled is var (at, index) && index == status.AppliedIndex && time.GetElapsedTime(at) < Patience && members.All(member => IsConnected(member.Id)))
+        if (_settled is var (at, index) && index == status.AppliedIndex && time.GetElapsedTime(at) < Patience
+            && members.All(member => IsConnected(member.Id)))
         {
             foreach (var member in members)
                 _answeredAt[member.Id] = time.GetTimestamp();

@@ -18,9 +18,11 @@ using Hello = Orleans.Replication.Network.Rpc.Hello;
 namespace Orleans.Replication.Groups.Access;
 
 /// <summary>
-/// Sends the requests of this process to silos that have a replica of the group. It tries the seeds, and the members that the silos report. A silo without a replica reports the silos that have one. The
-/// client keeps using the silo that answered last, and changes to another silo when that one fails. Until the time limit, it retries reads, and changes that were certainly not made. It retries a
-/// change whose answer was lost only in a <see cref="RemoteSession"/>, which applies it once.
+/// Sends the requests of this process to silos that have a replica of the group. It tries the seeds, and the members that
+/// the silos report. A silo without a replica reports the silos that have one. The client keeps using the silo that
+/// answered last, and changes to another silo when that one fails. Until the time limit, it retries reads, and changes that
+/// were certainly not made. It retries a change whose answer was lost only in a <see cref="RemoteSession"/>, which applies
+/// it once.
 /// </summary>
 /// <remarks>Connects at the first request. A process without any replica has a new identity each time.</remarks>
 internal sealed partial class AccessClient : IAsyncDisposable
@@ -339,7 +341,8 @@ internal sealed partial class AccessClient : IAsyncDisposable
         {
             // A silo without a replica may report silos that were not known before. They are asked next.
             var asked = new HashSet<string> { PeerId };
-            while (!IsOver() && call.Members.InOrder().FirstOrDefault(silo => !asked.Contains(silo.Peer)) is { Addresses: { } addresses, Peer: var peer })
+            while (!IsOver()
+                && call.Members.InOrder().FirstOrDefault(silo => !asked.Contains(silo.Peer)) is { Addresses: { } addresses, Peer: var peer })
             {
                 asked.Add(peer);
                 var left = call.Deadline.Left;

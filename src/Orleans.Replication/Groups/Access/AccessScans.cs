@@ -19,7 +19,8 @@ internal static class AccessScans
     /// <param name="request">The table and the ranges.</param>
     /// <param name="send">Sends a response.</param>
     /// <param name="cancellationToken">Canceled when the caller has disconnected.</param>
-    public static async ValueTask RunAsync(RaftGroup group, ScanRequest request, Func<AccessResponse, ValueTask> send, CancellationToken cancellationToken)
+    public static async ValueTask RunAsync(
+        RaftGroup group, ScanRequest request, Func<AccessResponse, ValueTask> send, CancellationToken cancellationToken)
     {
         if (request.Ranges.Count > AccessProtocol.MaxRanges)
             throw new ArgumentException($"A scan can read at most {AccessProtocol.MaxRanges} ranges, not {request.Ranges.Count}.");

@@ -18,7 +18,11 @@ namespace Orleans.Replication.Groups.Access;
 /// silo of the cluster, or have the <see cref="RaftReplicationOptions.AccessToken"/>.
 /// </summary>
 internal sealed class AccessService(
-    IReplicationHost host, IOptions<RaftReplicationOptions> options, IOptions<ClusterOptions> cluster, TimeProvider time, IServedShards? shards = null)
+    IReplicationHost host,
+    IOptions<RaftReplicationOptions> options,
+    IOptions<ClusterOptions> cluster,
+    TimeProvider time,
+    IServedShards? shards = null)
     : RpcService<AccessRequest, AccessResponse>
 {
     private const int MaxHeldCommands = 8;
@@ -155,7 +159,11 @@ internal sealed class AccessService(
     }
 
     private static Command ToCommand(ProposeRequest request) =>
-        new(request.Table.Length == 0 ? IStatesTable.TableName : request.Table, request.Key.Memory, request.Payload.Memory, request.HasExpectedVersion ? request.ExpectedVersion : null);
+        new(
+            request.Table.Length == 0 ? IStatesTable.TableName : request.Table,
+            request.Key.Memory,
+            request.Payload.Memory,
+            request.HasExpectedVersion ? request.ExpectedVersion : null);
 
     private static async ValueTask<AccessResponse> ReadAsync(RaftGroup group, ReadRequest request, CancellationToken cancellationToken)
     {

@@ -76,7 +76,8 @@ internal sealed class AccessWatches(TimeProvider time)
         await SendAsync(table, watch, send, cancellationToken).ConfigureAwait(false);
     }
 
-    private async ValueTask SendAsync(IJournalTable table, IRecordWatch watch, Func<AccessResponse, ValueTask> send, CancellationToken cancellationToken)
+    private async ValueTask SendAsync(
+        IJournalTable table, IRecordWatch watch, Func<AccessResponse, ValueTask> send, CancellationToken cancellationToken)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         var changed = new ChangedJournals();
@@ -105,10 +106,9 @@ internal sealed class AccessWatches(TimeProvider time)
     private static AccessResponse Encode(ChangedJournals changed)
     {
         var (journals, any) = changed.Take();
-        return new AccessResponse
-        {
-            TableChanges = new TableChanges { Any = any, Records = { journals.Select(change => new Groups.Messages.RecordChange { Key = UnsafeByteOperations.UnsafeWrap(change.Key), Version = change.Value }) } },
-        };
+        var records = journals.Select(change =>
+            new Messages.RecordChange { Key = UnsafeByteOperations.UnsafeWrap(change.Key), Version = change.Value });
+        return new AccessResponse { TableChanges = new TableChanges { Any = any, Records = { records } } };
     }
 
     /// <summary>Waits for the next change.</summary>

@@ -36,7 +36,10 @@ internal enum StateCommandKind : byte
     /// <summary>Deletes the state. Has no body. The answer is one byte: 1 if the state existed, else 0.</summary>
     Clear = 3,
 
-    /// <summary>Checks conditions and runs steps on several states, atomically. The key is empty, and the body is a <see cref="Providers.States.TransactionBody"/>. The answer is a <see cref="Providers.States.TransactionAnswer"/>.</summary>
+    /// <summary>
+    /// Checks conditions and runs steps on several states, atomically. The key is empty, and the body is a
+    /// <see cref="Providers.States.TransactionBody"/>. The answer is a <see cref="Providers.States.TransactionAnswer"/>.
+    /// </summary>
     Transact = 4,
 }
 

@@ -54,7 +54,9 @@ internal sealed partial class DiskStalls(string folder, TimeSpan limit, ILogger 
     private DiskWork? FindOlderThan(Func<DiskWork, TimeSpan> allowed) =>
         _ages.FirstOrDefault(one => one.Value >= allowed(one.Key) + TimeSpan.FromSeconds(one.Key.Bytes / MinBytesPerSecond)).Key;
 
-    [LoggerMessage(Level = LogLevel.Warning, Message = "The disk of '{Folder}' is slow or hangs: a write to '{Path}' has not been flushed for {Time}.")]
+    [LoggerMessage(
+        Level = LogLevel.Warning,
+        Message = "The disk of '{Folder}' is slow or hangs: a write to '{Path}' has not been flushed for {Time}.")]
     private partial void LogLate(string folder, string path, TimeSpan time);
 
     [LoggerMessage(

@@ -50,7 +50,10 @@ public static partial class RaftReplicationExtensions
     private static IHealthChecksBuilder AddStallCheck(
         this IHealthChecksBuilder builder, string name, HealthStatus failureStatus, string[] tags, Func<StallWatch, string?> problemOf) =>
         builder.Add(new HealthCheckRegistration(
-            name, services => services.GetService<StallWatch>() is { } watch ? new StallCheck(problemOf(watch)) : new NoReplicasCheck(), failureStatus, tags));
+            name,
+            services => services.GetService<StallWatch>() is { } watch ? new StallCheck(problemOf(watch)) : new NoReplicasCheck(),
+            failureStatus,
+            tags));
 
     private sealed class NoReplicasCheck : IHealthCheck
     {

@@ -6,8 +6,8 @@ using Orleans.Replication.Rpc;
 namespace Orleans.Replication.Network.Rpc;
 
 /// <summary>
-/// Serves the requests of one service. Each request has its own stream. The stream is reset, and the request ends, if the caller cancels or is silent, or if an unauthenticated caller is displaced by
-/// a new one.
+/// Serves the requests of one service. Each request has its own stream. The stream is reset, and the request ends, if the
+/// caller cancels or is silent, or if an unauthenticated caller is displaced by a new one.
 /// </summary>
 internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TResponse> service, RpcHost host)
     where TRequest : class, IMessage<TRequest>, new()
@@ -22,7 +22,10 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
     /// <summary>Replaces <see cref="TransferTimeout"/> for the hello of an unknown peer, and after a refusal.</summary>
     private static readonly TimeSpan HelloTimeout = TimeSpan.FromSeconds(5);
 
-    /// <summary>Maximum silence during the transfer of a message. The time to create the answer has its own limits, in the options of the group.</summary>
+    /// <summary>
+    /// Maximum silence during the transfer of a message. The time to create the answer has its own limits, in the options
+    /// of the group.
+    /// </summary>
     private static readonly TimeSpan TransferTimeout = TimeSpan.FromSeconds(30);
 
     private readonly ByteBudget _budget = new(service.MaxHeldBytes);
@@ -57,7 +60,8 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
             // The end of a long answer may still be on its way.
             await stream.Transport.Output.CompleteAsync().ConfigureAwait(false);
             var limit = last?.Failure is null ? TransferTimeout : HelloTimeout;
-            await WithinAsync(stream, messages, limit, messages.WaitForEndAsync(MaxHelloBytes + service.MaxRequestBytes, stream.ConnectionClosed)).ConfigureAwait(false);
+            await WithinAsync(stream, messages, limit, messages.WaitForEndAsync(MaxHelloBytes + service.MaxRequestBytes, stream.ConnectionClosed))
+                .ConfigureAwait(false);
         }
         catch (Exception error) when (error is IOException or OperationCanceledException)
         {

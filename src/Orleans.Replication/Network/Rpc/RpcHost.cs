@@ -26,7 +26,13 @@ internal sealed partial class RpcHost : IDisposable
     /// <param name="transport">The transport.</param>
     /// <param name="time">The clock.</param>
     /// <param name="logger">The log.</param>
-    public RpcHost(IReadOnlyCollection<RpcService> services, IReplicationHost replication, Func<string, bool> isMember, ISiloTransport transport, TimeProvider time, ILogger logger)
+    public RpcHost(
+        IReadOnlyCollection<RpcService> services,
+        IReplicationHost replication,
+        Func<string, bool> isMember,
+        ISiloTransport transport,
+        TimeProvider time,
+        ILogger logger)
     {
         (_replication, _isMember, _self, Time, _logger) = (replication, isMember, transport.PeerId, time, logger);
         Connections = new ConnectionPolicy(

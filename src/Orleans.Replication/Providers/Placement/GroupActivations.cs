@@ -73,7 +73,8 @@ internal sealed partial class GroupActivations(
     public void Participate(ISiloLifecycle observer)
     {
         ArgumentNullException.ThrowIfNull(observer);
-        loops.Subscribe(observer, nameof(DeactivateWithoutReplica), ServiceLifecycleStage.Active, token => RepeatAsync(DeactivateWithoutReplica, token));
+        loops.Subscribe(
+            observer, nameof(DeactivateWithoutReplica), ServiceLifecycleStage.Active, token => RepeatAsync(DeactivateWithoutReplica, token));
         loops.Subscribe(observer, "FollowLeaders", ServiceLifecycleStage.Active, token => RepeatAsync(FollowLeadersAsync, token));
     }
 

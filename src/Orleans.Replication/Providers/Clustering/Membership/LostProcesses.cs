@@ -57,7 +57,8 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
         KnownSilos? silos = null)
     {
         _loops = loops;
-        (_table, _membership, _silos, _self, _time, _logger) = (table, membership, silos, self, time, loggers.CreateLogger(LogCategories.LostProcesses));
+        (_table, _membership, _silos, _self, _time) = (table, membership, silos, self, time);
+        _logger = loggers.CreateLogger(LogCategories.LostProcesses);
         _options = options.Value;
         _isOn = silos is not null && clustering.Value.VoteAgainstLostProcesses && _options.LivenessEnabled;
         _silos?.Lost += OnLost;
