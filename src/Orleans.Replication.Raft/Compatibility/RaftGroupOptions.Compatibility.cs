@@ -12,11 +12,4 @@ public sealed partial record RaftGroupOptions
         get => LogSegmentBytes;
         init => LogSegmentBytes = value;
     }
-
-    /// <summary>
-    /// The version of this member's tables, as <see cref="RaftGroup.GetStateMachineVersionsAsync"/> reports it. The group
-    /// does not use the number. Default: 0, no version; not negative.
-    /// </summary>
-    [EditorBrowsable(EditorBrowsableState.Never)]
-    public int StateMachineVersion { get; init; }
 }

@@ -1,3 +1,4 @@
+using System.ComponentModel;
 using System.Runtime.CompilerServices;
 using System.Text;
 using Orleans.Replication.Raft.Model;
@@ -310,6 +311,13 @@ public sealed partial record RaftGroupOptions : RaftOptions
 
     /// <summary>Returns the cluster version of another group, which decides it for this one. Null if this group decides.</summary>
     internal Func<int>? FollowedVersion { get; init; }
+
+    /// <summary>
+    /// The version of this member's tables, as <see cref="RaftGroup.GetStateMachineVersionsAsync"/> reports it. The group
+    /// does not use the number. Default: 0, no version; not negative.
+    /// </summary>
+    [EditorBrowsable(EditorBrowsableState.Never)]
+    public int StateMachineVersion { get; init; }
 
     /// <summary>Returns processes without a replica that must also speak a cluster version before it rises.</summary>
     internal Func<IEnumerable<VersionReport>>? OtherProcesses { get; init; }

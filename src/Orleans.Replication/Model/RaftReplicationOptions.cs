@@ -133,7 +133,9 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     /// Maximum time that such a peer may be silent after a keep-alive message. After this time its connection is closed, and
     /// its calls fail. Default: 20 s; 100 ms or more.
     /// </summary>
-    public TimeSpan KeepAliveTimeout { get; set; } = Replication.Network.Transport.HostSettings.MaxSilence;
+    public TimeSpan KeepAliveTimeout { get; set; } = DefaultKeepAliveTimeout;
+
+    internal static TimeSpan DefaultKeepAliveTimeout => TimeSpan.FromSeconds(20);
 
     /// <summary>
     /// How long a write or a flush may hang on this silo's disk before the health checks <c>live</c> and <c>ready</c> fail.

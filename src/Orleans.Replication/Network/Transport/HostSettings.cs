@@ -11,7 +11,7 @@ internal static class HostSettings
     /// calls on it, so this is more than the 15 s after which Orleans' probes declare a silo dead. Elections do not depend
     /// on it, and the connections of a process that ends are closed at once.
     /// </summary>
-    public static readonly TimeSpan MaxSilence = TimeSpan.FromSeconds(20);
+    public static readonly TimeSpan MaxSilence = RaftReplicationOptions.DefaultKeepAliveTimeout;
 
     /// <summary>Short, because callers turn to another silo when the answer to a ping is late.</summary>
     private static readonly TimeSpan MemberPingInterval = TimeSpan.FromMilliseconds(250);
