@@ -170,6 +170,19 @@ internal sealed class GroupFolder : IDisposable
         return new FounderReport(members.Member, IsNew(members) ? FounderState.Ready : FounderState.Member) { Folder = members.Folder, Restored = members.Incarnation ?? string.Empty };
     }
 
+    /// <summary>Creates a group's folder with an id that was agreed on (<see cref="RaftGroupOptions.Genesis"/>), unless it exists.</summary>
+    public static void Create(string dataDirectory, string cluster, string group, Founder self)
+    {
+        var path = PathOf(dataDirectory, group);
+        PrivateFile.CreateFolder(path);
+        using var @lock = TakeLock(path);
+        if (StoredPath.Exists(MembersPath(path)) || Directory.EnumerateDirectories(path).Any())
+            return;
+        new MembersFile(MembersFile.FormatVersion, cluster, group, self.Member, Voters: [], Admitted: false) { Folder = self.Folder }
+            .Write(MembersPath(path));
+        DurableFile.SyncFolder(GroupsIn(dataDirectory));
+    }
+
     /// <summary>Saves that this member may vote.</summary>
     /// <param name="epoch">Its first epoch (<see cref="Epoch.After"/>).</param>
     public void Admit(Epoch epoch) => Change(members => members with { Admitted = true, Epoch = epoch });

@@ -205,6 +205,7 @@ internal sealed partial class ReplicationHost(
             {
                 Name = name,
                 Voters = endpoints.Voters,
+                Genesis = endpoints.GenesisOf?.Invoke(name),
                 Tables = tables.Create(name),
                 StateMachineVersion = options.Value.OperationsVersion,
                 FollowedVersion = name == ReplicationGroups.Default ? null : ReadClusterVersion,

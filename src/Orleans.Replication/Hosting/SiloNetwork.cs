@@ -10,6 +10,7 @@ using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Hosting;
 
@@ -76,6 +77,7 @@ internal sealed class SiloNetwork(
             group)
         {
             IsTrusted = silos.IsTrusted,
+            GenesisOf = discovery.GenesisOf,
         };
     }
 
@@ -134,6 +136,9 @@ internal sealed record ReplicationEndpoints(
 {
     /// <inheritdoc cref="KnownSilos.IsTrusted"/>
     public Func<string, bool>? IsTrusted { get; init; }
+
+    /// <inheritdoc cref="SiloDiscovery.GenesisOf"/>
+    public Func<string, Genesis?>? GenesisOf { get; init; }
 }
 
 /// <summary>Queues the streams of one protocol that peers have opened, until the groups accept them.</summary>

@@ -59,9 +59,13 @@ internal sealed partial class SiloDiscovery(
 
     /// <summary>The list of founders that this silo has on disk; null if there is none.</summary>
     private volatile Founders? _own;
+    private volatile string _disk = string.Empty;
 
     /// <summary>The report of this silo, which other silos receive.</summary>
-    public Offer Offer => new() { Founders = _own, Addresses = { SiloEndPoint.Announce(transport) } };
+    public Offer Offer => new() { Founders = _own, Disk = _disk, Addresses = { SiloEndPoint.Announce(transport) } };
+
+    /// <summary>The agreement that founds a group, after <see cref="FindFoundersAsync"/>; null if its voters must agree on one.</summary>
+    public Genesis? GenesisOf(string group) => NewDisk.GenesisOf(_own?.Disks ?? [], group);
 
     /// <summary>Finds the founders of the cluster. Waits until they are certain. The transport listens already.</summary>
     /// <param name="cancellationToken">Gives up.</param>
@@ -72,6 +76,8 @@ internal sealed partial class SiloDiscovery(
         var file = Path.Combine(options.Value.DataDirectory, FileName);
         var hasFile = File.Exists(file);
         _own = hasFile ? Load(file) : FindInGroup();
+        var disk = new NewDisk(options.Value.DataDirectory, transport.PeerId);
+        _disk = _own is { IsSettled: true } ? string.Empty : disk.Open();
         _isReady = true;
         transport.PeerDisconnected += Forget;
         if (!hasFile && _own is { IsSettled: true })
@@ -117,7 +123,9 @@ internal sealed partial class SiloDiscovery(
         }
 
         var addresses = _own.Members.SelectMany(member => member.Addresses);
-        if (_own.Members.Any(member => member.PeerId == transport.PeerId))
+        var isFounder = _own.Members.Any(member => member.PeerId == transport.PeerId);
+        disk.Use(options.Value.ClusterId ?? cluster.Value.ClusterId, isFounder ? options.Value.Groups.Append(ReplicationGroups.Default) : []);
+        if (isFounder)
             return [.. addresses];
         if (_offers.IsEmpty)
             await LookAroundAsync(cancellationToken).ConfigureAwait(false);
@@ -150,7 +158,13 @@ internal sealed partial class SiloDiscovery(
     }
 
     /// <summary>Stores the report of another silo, which has proven that it knows the secret.</summary>
-    private void Learn(string peer, Offer offer) => _offers[peer] = (offer, time.GetTimestamp());
+    /// <remarks>Reports can overtake each other. The list on one disk never goes back, so the later list stays.</remarks>
+    private void Learn(string peer, Offer offer) => _offers.AddOrUpdate(
+        peer, (offer, time.GetTimestamp()), (_, known) => (IsLater(known.Offer, offer) ? known.Offer : offer, time.GetTimestamp()));
+
+    private static bool IsLater(Offer one, Offer other) => one.Disk.Length > 0 && one.Disk == other.Disk
+        && other.Founders?.IsSettled != true
+        && (one.Founders?.IsSettled == true || ListOf(one.Founders)?.CompareTo(ListOf(other.Founders)) > 0);
 
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
@@ -167,7 +181,7 @@ internal sealed partial class SiloDiscovery(
         {
             var offers = _offers.Where(other => other.Value.ReceivedAt >= since || IsPresent(other))
                 .Select(other => Read(other.Key, other.Value.Offer) with { IsRecent = other.Value.ReceivedAt >= since });
-            var step = FoundersRules.Next(transport.PeerId, options.Value.Voters, ListOf(_own), [.. offers], silent);
+            var step = FoundersRules.Next(transport.PeerId, options.Value.Voters, ListOf(_own), [.. offers], silent, _disk);
 
             // Only a list that is not final yet can compete with another one.
             _isReady = step.Action != FoundersAction.Write;
@@ -273,6 +287,9 @@ internal sealed partial class SiloDiscovery(
     {
         var known = _offers.Values.Select(other => other.Offer).Append(Offer).ToList();
         var founders = new Founders { Number = list.Number, IsSettled = isSettled };
+        founders.Disks.Add(list.Disks);
+        founders.Witnesses.Add(list.Witnesses);
+        founders.Partners.Add(list.Partners);
         foreach (var member in list.Members)
         {
             var addresses = known.SelectMany(offer => offer.Addresses).Where(address => address.EndsWith($"/p2p/{member}", StringComparison.Ordinal)).ToList();
@@ -342,9 +359,17 @@ internal sealed partial class SiloDiscovery(
     private bool IsPresent(KeyValuePair<string, (Offer Offer, long ReceivedAt)> other) =>
         other.Value.Offer.Founders is not null || time.GetElapsedTime(other.Value.ReceivedAt) < PresenceTimeout;
 
-    private static FounderList? ListOf(Founders? founders) => founders is null ? null : new FounderList(founders.Number, [.. founders.Members.Select(member => member.PeerId)]);
+    private static FounderList? ListOf(Founders? founders) => founders is null
+        ? null
+        : new FounderList(founders.Number, [.. founders.Members.Select(member => member.PeerId)])
+        {
+            Disks = founders.Disks,
+            Witnesses = founders.Witnesses,
+            Partners = founders.Partners,
+        };
 
-    private static FounderOffer Read(string peer, Offer offer) => new(peer, ListOf(offer.Founders), offer.Founders?.IsSettled == true);
+    private static FounderOffer Read(string peer, Offer offer) =>
+        new(peer, ListOf(offer.Founders), offer.Founders?.IsSettled == true) { Disk = offer.Disk };
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "{Reason}")]
     private partial void LogWaiting(string reason);
