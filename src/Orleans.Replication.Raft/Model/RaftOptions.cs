@@ -93,7 +93,10 @@ public abstract record RaftOptions
     /// </summary>
     public TimeSpan AppendTimeout { get => InGroup(field, atLeast: MinElectionTimeout); set; } = TimeSpan.FromSeconds(2);
 
-    /// <summary>Time limit for a write, retries included. Default: 10 s. In a silo, keep it below Orleans' response timeout, so that callers get the real error.</summary>
+    /// <summary>
+    /// How long a caller waits for a write, retries and the transfer included. A large write on a slow link goes on after that.
+    /// Default: 10 s. In a silo, keep it below Orleans' response timeout, so that callers get the real error.
+    /// </summary>
     public TimeSpan ProposalTimeout { get; set; } = TimeSpan.FromSeconds(10);
 
     /// <summary>

@@ -29,6 +29,7 @@ internal sealed class ProposalRouter(
     private readonly SemaphoreSlim _largeInFlight = new(MaxLargeMessagesInFlight, MaxLargeMessagesInFlight);
     private readonly SemaphoreSlim _wake = new(0, 1);
     private long _epoch;
+    private PendingCommand? _untimed;
     private QueueSpace _waiting = null!;
     private Action<PendingCommand> _tooLate = null!;
 
@@ -43,6 +44,12 @@ internal sealed class ProposalRouter(
 
     /// <summary>The last log entry that this member has applied.</summary>
     public long AppliedIndex => engine.AppliedIndex;
+
+    /// <summary>
+    /// The sequence number of the large command that is sent to its end, also after its caller has stopped waiting; 0 if there is
+    /// none. Otherwise a command that needs longer than its time limit on a slow link could never be written.
+    /// </summary>
+    public ulong UntimedSequence => Volatile.Read(ref _untimed)?.Sequence ?? 0;
 
     private long Now => time.GetTimestamp();
 
@@ -162,14 +169,18 @@ internal sealed class ProposalRouter(
         var (now, epoch, term) = (Now, Epoch, engine.Term);
         var sent = BeginSend(batch, now, epoch);
         var committed = 0L;
+        var large = places == _largeInFlight ? sent.Find(pending => pending.Encoded.Length >= LargeBytes) : null;
+        var isUntimed = large is not null && Interlocked.CompareExchange(ref _untimed, large, null) is null;
         try
         {
             if (sent.Count == 0)
                 return;
 
-            // If the leader changes, cancel the request. A leader that hangs must not block requests to the next leader. A large
-            // request must not use the connection after its callers have stopped waiting.
-            var limit = places == _largeInFlight ? TimeLeft(now, sent.Max(pending => pending.Deadline)) : Timeout.InfiniteTimeSpan;
+            // If the leader changes, cancel the request. A leader that hangs must not block requests to the next leader. Only
+            // one large request may use the connection after its callers have stopped waiting.
+            var limit = places == _largeInFlight && !isUntimed
+                ? TimeLeft(now, sent.Max(pending => pending.Deadline))
+                : Timeout.InfiniteTimeSpan;
             using var either = new Deadline(limit, time, present, cancellationToken);
             var request = new Propose { TimeLeftMs = (long)TimeLeft(now, sent.Min(pending => pending.Deadline)).TotalMilliseconds };
             foreach (var pending in sent)
@@ -203,6 +214,8 @@ internal sealed class ProposalRouter(
         {
             foreach (var pending in sent)
                 pending.AwaitedIndex = committed;
+            if (isUntimed)
+                Volatile.Write(ref _untimed, null);
             places.Release();
         }
     }

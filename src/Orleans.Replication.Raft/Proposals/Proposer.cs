@@ -297,12 +297,12 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         }
     }
 
-    /// <summary>Returns the lowest number of a command that is not finished, or the command's own number.</summary>
+    /// <summary>Returns the lowest number of a command that is not finished or still on its way, or the command's own number.</summary>
     private ulong FloorFor(PendingCommand pending)
     {
         lock (_numbering)
         {
-            while (_floor < pending.Sequence && !_pending.ContainsKey(_floor))
+            while (_floor < pending.Sequence && !_pending.ContainsKey(_floor) && _floor != _router.UntimedSequence)
                 _floor++;
             return Math.Min(_floor, pending.Sequence);
         }
