@@ -67,7 +67,7 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
         {
             var (term, writing, voters) = (engine.Term, engine.Log.WriteTime, engine.Members.Voters.Count);
             var tolerance = engine.Options.MaxElectionTimeout;
-            if (writing < tolerance && !Array.Exists(members.Others, member => member.Progress.IsStalled(term, TimeSpan.Zero)))
+            if (writing < tolerance && !Array.Exists(members.Others, member => member.IsStalled(term, TimeSpan.Zero)))
                 return true;
             var answering = members.OtherVoters.Where(member => members.HasHeardFrom(member.Peer.Id))
                 .Select(member => member.Describe(term)).ToList();

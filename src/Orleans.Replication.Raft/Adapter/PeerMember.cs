@@ -89,10 +89,13 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     public bool IsHeardWithin(TimeSpan time) => Contact.HasAnsweredWithin(
         time + Contact.Measure(_channels.Elections == _channels.Replication ? pace => pace.DiskAllowance : pace => 2 * pace.RoundTrip));
 
+    /// <summary>True if the messages with entries have failed for some time, or the snapshot that the member needs does not arrive.</summary>
+    public bool IsStalled(long term, TimeSpan atLeast) => Progress.IsStalled(term, atLeast) || _channels.Snapshots.IsStalled;
+
     /// <summary>Describes this member to a leader of this term.</summary>
     public FollowerFact Describe(long term) => new(
         Contact.Measure(pace => (pace.Flush > pace.Writing ? pace.Flush : pace.Writing) + pace.RoundTrip),
-        Progress.IsStalled(term, 2 * _options.AppendTimeout) && !_channels.Replication!.HasProgressedWithin(2 * _options.AppendTimeout)
+        IsStalled(term, 2 * _options.AppendTimeout) && !_channels.Replication!.HasProgressedWithin(2 * _options.AppendTimeout)
             && Contact.Measure(pace => pace.Writing) < _options.MaxElectionTimeout,
         Progress.FlushedIndexIn(term) >= _log.LastEntryIndex);
 

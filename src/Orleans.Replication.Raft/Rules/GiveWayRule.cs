@@ -12,13 +12,19 @@ internal static class GiveWayRule
     /// <summary>How many times slower than the others' a leader's disk may be.</summary>
     private const int Slower = 4;
 
-    /// <summary>True if the leader's current write takes far longer than the writes of a majority without the leader.</summary>
+    /// <summary>How many times the tolerance a write takes before it counts as hanging.</summary>
+    private const int Hanging = 10;
+
+    /// <summary>
+    /// True if the leader's current write takes far longer than the writes of a majority without the leader. If the write hangs,
+    /// one better voter is enough: it may reach a majority that the leader does not reach.
+    /// </summary>
     /// <param name="writing">How long the leader's current write has taken.</param>
     /// <param name="tolerance">A write that is shorter never counts.</param>
     /// <param name="voters">The number of voters, with the leader.</param>
     /// <param name="answering">The other voters that answer.</param>
     public static bool IsDiskTooSlow(TimeSpan writing, TimeSpan tolerance, int voters, IEnumerable<FollowerFact> answering) =>
-        answering.Count(voter => writing >= tolerance + (Slower * voter.WriteTime)) > voters / 2;
+        answering.Count(voter => writing >= tolerance + (Slower * voter.WriteTime)) > (writing < Hanging * tolerance ? voters / 2 : 0);
 
     /// <summary>True if entries cannot reach a majority because of stalled links, and another voter can be elected.</summary>
     /// <param name="voters">The number of voters, with the leader.</param>

@@ -160,6 +160,10 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
     private ITimer? _expiry;
     private int _failures;
     private long _retryAt;
+    private volatile bool _isStalled;
+
+    /// <summary>True from a failed request until the member accepts a part, or needs no snapshot any more.</summary>
+    public bool IsStalled => _isStalled;
 
     /// <summary>The total number of bytes that were sent.</summary>
     public long SentBytes { get; private set; }
@@ -270,7 +274,7 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
             return;
         snapshots.Return(transfer.Snapshot);
         transfer.Dispose();
-        _transfer = null;
+        (_transfer, _isStalled) = (null, false);
     }
 
     private void Release()
@@ -307,6 +311,7 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
         {
             if (!transfer.Cancellation.IsCancellationRequested)
                 LogCut(options.Name, transfer.Snapshot.Index, peer.Id, sender.SentBytes, e.Message);
+            _isStalled = e is PeerUnavailableException;
             var delay = TimeSpan.FromMilliseconds(FirstRetryMilliseconds << Math.Min(_failures++, MaxRetryDoublings));
             Volatile.Write(ref _retryAt, time.GetTimestamp() + (long)(delay.TotalSeconds * time.TimestampFrequency));
             OnUnavailable();
@@ -335,6 +340,7 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
         snapshots.Metrics?.SnapshotSent(peer.Id, chunk.Content.Length);
         if (response.Result != 0)
         {
+            _isStalled = false;
             lock (_gate)
                 StopExpiry();
         }
