@@ -7,9 +7,10 @@ using Orleans.Replication.Raft.Wire;
 namespace Orleans.Replication.Raft.Membership;
 
 /// <summary>Changes the group's members on the leader. Only one member can be changed at a time. A change that was made already is not made again, so requests can be repeated.</summary>
-internal sealed class LeaderMembership(RaftGroupOptions options, string localId, IConsensusEngine engine, GroupPeers peers, Func<string, System.Net.EndPoint> parseEndPoint) : IDisposable
+internal sealed class LeaderMembership(RaftGroupOptions options, string localId, IConsensusEngine engine, GroupPeers peers, Func<string, System.Net.EndPoint> parseEndPoint)
 {
-    private readonly SemaphoreSlim _one = new(1, 1);
+    /// <summary>1 during a change. A change may outlast the replica, so this is nothing that must be disposed of.</summary>
+    private int _isChanging;
 
     /// <exception cref="NotLeaderException">
     /// This member is not the leader, and nothing was changed. Or the change would take away the leader's vote, so it has stepped down, and the next leader must make the change.
@@ -18,7 +19,7 @@ internal sealed class LeaderMembership(RaftGroupOptions options, string localId,
     /// <exception cref="OperationCanceledException">The change may or may not have been made.</exception>
     public async Task ChangeAsync(ChangeMember change, CancellationToken cancellationToken)
     {
-        if (!await _one.WaitAsync(0, CancellationToken.None).ConfigureAwait(false))
+        if (Interlocked.Exchange(ref _isChanging, 1) == 1)
             throw Pending();
         try
         {
@@ -40,11 +41,9 @@ internal sealed class LeaderMembership(RaftGroupOptions options, string localId,
         }
         finally
         {
-            _one.Release();
+            Volatile.Write(ref _isChanging, 0);
         }
     }
-
-    public void Dispose() => _one.Dispose();
 
     /// <returns>The new configuration; null if nothing has to be changed.</returns>
     private async ValueTask<GroupConfiguration?> DecideAsync(ChangeMember change, GroupConfiguration now, CancellationToken cancellationToken)

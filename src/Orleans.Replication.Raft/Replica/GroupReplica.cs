@@ -336,7 +336,6 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             }
             finally
             {
-                LeaderMembership.Dispose();
                 _folder.Dispose();
                 _stopping.Dispose();
             }
