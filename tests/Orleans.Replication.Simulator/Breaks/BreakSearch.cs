@@ -33,8 +33,12 @@ internal static class BreakSearch
             // A worker without a step has not started, for example because the product has no such method any more.
             var outcome = await broken.RunAsync(job);
             if (outcome.Steps == 0)
+            {
+                Console.WriteLine($"{one.Name}: seed {job.Seed} did not run. {outcome.Violation?.Text}");
                 return null;
-            if (outcome.Violation is not null && (await whole.RunAsync(job)).Violation is null)
+            }
+
+            if (outcome.Violation is { } found && (one.Rule ?? found.Rule) == found.Rule && (await whole.RunAsync(job)).Violation is null)
                 return outcome;
         }
 

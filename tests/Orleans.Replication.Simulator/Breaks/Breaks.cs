@@ -1,4 +1,5 @@
 using HarmonyLib;
+using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Raft.Adapter;
 using Orleans.Replication.Raft.Engine;
@@ -8,6 +9,7 @@ using Orleans.Replication.Raft.Reads;
 using Orleans.Replication.Raft.Rules;
 using Orleans.Replication.Raft.Snapshots;
 using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Time;
 using Orleans.Replication.Raft.Versions;
 
 namespace Orleans.Replication.Simulator;
@@ -15,6 +17,9 @@ namespace Orleans.Replication.Simulator;
 /// <summary>A deliberate break of one rule: a method of <see cref="Breaks"/> runs before, or in place of, one of the product.</summary>
 internal sealed record Break(string Name, Type Type, string Method, string Replacement, string World = "groups")
 {
+    /// <summary>The rule whose check must find the break; null for any.</summary>
+    public string? Rule { get; init; }
+
     /// <summary>Changes the product in this process.</summary>
     public void Apply() => new Harmony("break").Patch(
         AccessTools.DeclaredMethod(Type, Method) ?? AccessTools.DeclaredPropertyGetter(Type, Method)
@@ -28,9 +33,9 @@ internal static class Breaks
     public static IReadOnlyList<Break> All { get; } =
     [
         new("one copy commits", typeof(CommitRule), nameof(CommitRule.OfLeader), nameof(CommitTheHighest)),
-        new("no wait for the flush", typeof(GroupLog), "AcknowledgeAsync", nameof(Completed)),
+        new("no wait for the flush", typeof(GroupLog), "AcknowledgeAsync", nameof(WaitOnlyAsLeader)) { Rule = Rules.Flushed },
         new("terms of entries are not compared", typeof(GroupLog), "Contains", nameof(ContainsAnyTerm)),
-        new("two votes in a term", typeof(GroupLog), nameof(GroupLog.IsVotedFor), nameof(True)),
+        new("two votes in a term", typeof(GroupLog), nameof(GroupLog.IsVotedFor), nameof(True)) { Rule = Rules.OneLeader },
         new("reads ask nobody", typeof(ReadIndexSource), nameof(ReadIndexSource.WaitAsync), nameof(Completed)),
         new("a lease needs no majority", typeof(LeaseRule), nameof(LeaseRule.IsHeld), nameof(True)),
         new("a lease outlasts its promises", typeof(LeaseRule), nameof(LeaseRule.LengthOf), nameof(TenSeconds)),
@@ -43,8 +48,13 @@ internal static class Breaks
         new("a failed replica stays closed", typeof(RaftGroup), "Recover", nameof(Nothing)),
         new("a leader with a hanging disk stays", typeof(GiveWayRule), nameof(GiveWayRule.IsDiskTooSlow), nameof(False)),
         new("a leader with stalled entries stays", typeof(GiveWayRule), nameof(GiveWayRule.IsStalled), nameof(False)),
-        new("votes ignore slow disks", typeof(EngineTimeouts), nameof(EngineTimeouts.WaitForVotes), nameof(Nothing)),
+        new("elections ignore slow disks", typeof(Candidacy), nameof(Candidacy.OnCandidate), nameof(Nothing)),
         new("no vote for a new voter", typeof(VoteRule), nameof(VoteRule.MayBeNewVoter), nameof(False)),
+        new("queues have no limit", typeof(QueueSpace), nameof(QueueSpace.TryTake), nameof(TakeAlways)) { Rule = Rules.Bounded },
+        new("queues free no space", typeof(PendingCommand), nameof(PendingCommand.LetGo), nameof(Nothing)) { Rule = Rules.Bounded },
+        new("no snapshot is taken", typeof(SnapshotTaker), nameof(SnapshotTaker.OnApplied), nameof(Nothing)) { Rule = Rules.Bounded },
+        new("timers outlast their calls", typeof(Deadline), nameof(Deadline.Dispose), nameof(Nothing)) { Rule = Rules.Bounded },
+        new("a lost founder is awaited", typeof(WitnessRules), nameof(WitnessRules.FindList), nameof(Nothing), World: "silos"),
         new("a lost silo keeps its shards", typeof(ShardBalancer), "PresenceOf", nameof(Away), World: "silos"),
     ];
 
@@ -67,6 +77,16 @@ internal static class Breaks
 
     private static bool ContainsAnyTerm(GroupLog __instance, long index, out bool __result) =>
         Return(index <= __instance.LastEntryIndex, out __result);
+
+    /// <summary>Only a follower passes a token. A leader that does not wait commits nothing: its log refuses entries that are not on disk.</summary>
+    private static bool WaitOnlyAsLeader(CancellationToken token, out ValueTask __result) =>
+        Return(default, out __result) || !token.CanBeCanceled;
+
+    private static bool TakeAlways(long bytes, ref long ____commands, ref long ____bytes, out bool __result)
+    {
+        (____commands, ____bytes) = (____commands + 1, ____bytes + bytes);
+        return Return(true, out __result);
+    }
 
     private static void CommitTheHighest(Span<long> flushed)
     {

@@ -8,10 +8,17 @@ internal sealed class Client(Simulation sim, SimProcess process, RaftGroup group
     /// <summary>The last number that <see cref="Watch"/> has received.</summary>
     public long Watched { get; private set; }
 
+    /// <summary>The calls that have begun and not ended.</summary>
+    public int Calls { get; private set; }
+
+    /// <summary>The number and the size of the writes that the replica has accepted, and not finished.</summary>
+    public (int Count, long Bytes) Writes { get; private set; }
+
     /// <returns>True if the write was acknowledged.</returns>
     public Task<bool> WriteAsync(int bytes = 0) => CallAsync(async () =>
     {
         var (id, seen) = (history.BeginWrite(bytes), history.Seen);
+        Writes = (Writes.Count + 1, Writes.Bytes + bytes);
         try
         {
             var result = await group.ProposeAsync(LedgerTable.Write(id, bytes));
@@ -21,6 +28,10 @@ internal sealed class Client(Simulation sim, SimProcess process, RaftGroup group
         {
             history.OnRefused(id);
             throw;
+        }
+        finally
+        {
+            Writes = (Writes.Count - 1, Writes.Bytes - bytes);
         }
     });
 
@@ -78,6 +89,7 @@ internal sealed class Client(Simulation sim, SimProcess process, RaftGroup group
 
     private async Task<bool> CallAsync(Func<Task> call)
     {
+        Calls++;
         try
         {
             await process.RunAsync(call);
@@ -86,6 +98,10 @@ internal sealed class Client(Simulation sim, SimProcess process, RaftGroup group
         catch (Exception e) when (e is ProcessKilledException || IsExpected(e))
         {
             return false;
+        }
+        finally
+        {
+            Calls--;
         }
     }
 }

@@ -32,6 +32,9 @@ internal sealed class History(Simulation sim, string group)
         return sim.Counts["writes begun"];
     }
 
+    /// <summary>True if a replica has applied this write.</summary>
+    public bool Contains(long id) => _numbers.ContainsKey(id);
+
     /// <param name="previous">The number that this replica has reported or loaded before.</param>
     public void OnApplied(Machine machine, Mark mark, long version, long previous)
     {

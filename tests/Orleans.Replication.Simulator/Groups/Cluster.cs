@@ -16,6 +16,9 @@ internal sealed record Layout
 
     public bool ClocksDrift { get; init; }
 
+    /// <summary>True if all machines have proven a common secret to each other (<see cref="RaftNodeOptions.IsTrusted"/>).</summary>
+    public bool SharesSecret { get; init; }
+
     public Action<RaftGroupOptions> Configure { get; init; } = _ => { };
 }
 
@@ -25,9 +28,6 @@ internal sealed record CheckedGroup(History History, Invariants Invariants);
 /// <summary>Raft nodes on the machines A, B, C and so on. All safety rules are checked while they run.</summary>
 internal sealed class Cluster
 {
-    private const int MaxStreamsOfPair = 40;
-    private const long MaxWaitingBytes = 200 << 20;
-
     private static readonly TimeSpan CheckInterval = Ms(500);
 
     /// <summary>Creates the machines. Starts nothing.</summary>
@@ -133,10 +133,7 @@ internal sealed class Cluster
         {
             foreach (var group in Groups.Values)
                 group.Invariants.Look();
-            if (Sim.Network.OpenStreams > MaxStreamsOfPair * Members.Count * Members.Count)
-                Sim.Fail(Rules.Bounded, $"{Sim.Network.OpenStreams} streams are open.");
-            if (Sim.Network.Links.FirstOrDefault(link => link.WaitingBytes > MaxWaitingBytes) is { } link)
-                Sim.Fail(Rules.Bounded, $"{link.WaitingBytes} bytes wait on the link from {link.From} to {link.To}.");
+            Bounds.Check(this);
         }
     }
 

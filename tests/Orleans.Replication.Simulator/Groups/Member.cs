@@ -34,6 +34,9 @@ internal sealed class Member(Cluster cluster, Machine machine) : IHost
     /// <summary>The status of the first group.</summary>
     public RaftGroupStatus Status => Read(group => group.GetStatus());
 
+    /// <summary>True if this member may vote for another one that is not in its log (SAFETY 13).</summary>
+    public bool Trusts(Member other) => cluster.Layout.SharesSecret || Voters.Contains(other.Peer);
+
     private Simulation Sim => cluster.Sim;
 
     private Running Up => IsUp ? _running! : throw new ProcessKilledException();
@@ -109,6 +112,7 @@ internal sealed class Member(Cluster cluster, Machine machine) : IHost
             Local = Peer,
             DataDirectory = machine.Folder,
             IdentifyPeer = connection => connection.ConnectionId,
+            IsTrusted = _ => cluster.Layout.SharesSecret,
             RaftConnections = network.Dialer(process, RaftPort),
             RaftListener = network.Listen(process, RaftPort),
             GroupConnections = network.Dialer(process, GroupPort),

@@ -14,7 +14,7 @@ internal sealed class Operator
     private bool _hasTriedToRaise;
     private int _running;
 
-    /// <param name="upgrades">True if the founders start with the software of the last release.</param>
+    /// <param name="upgrades">True if founders start with the software of the last release.</param>
     public Operator(Cluster cluster, bool upgrades)
     {
         (_cluster, _sim) = (cluster, cluster.Sim);
@@ -29,9 +29,13 @@ internal sealed class Operator
             _kinds.Add(("backup or restore", BackUpOrRestoreAsync));
         _kinds.RemoveAll(kind => kind.Name != "transfer" && _sim.Chance(0.5));
         if (cluster.Layout.Voters + cluster.Layout.Spares > MinVoters)
-            _kinds.AddRange(Enumerable.Repeat(("members", (Func<Member, string, Task>)ChangeMembersAsync), 4));
+            Add("members", ChangeMembersAsync, weight: _sim.Pick(1, 4));
+        if (cluster.Layout is { Voters: >= MinVoters, Spares: > 0 })
+            Add("replace", ReplaceMemberAsync, weight: _sim.Pick(1, 4, 12));
         if (upgrades)
-            _kinds.AddRange(Enumerable.Repeat(("upgrade", (Func<Member, string, Task>)UpgradeAsync), 4));
+            Add("upgrade", UpgradeAsync, weight: 4);
+
+        void Add(string name, Func<Member, string, Task> act, int weight) => _kinds.AddRange(Enumerable.Repeat((name, act), weight));
     }
 
     /// <summary>True while a command has not returned.</summary>
@@ -54,7 +58,7 @@ internal sealed class Operator
             await act(member, group);
             _sim.Count("commands of operators");
         }
-        catch (Exception e) when (e is RaftException or ArgumentException or ProcessKilledException
+        catch (Exception e) when (e is RaftException or ArgumentException or OperationCanceledException or ProcessKilledException
             || (e is IOException && member.Machine.Disk.HasEverFailed))
         {
             _sim.Note($"operator: {name} failed: {e.Message}");
@@ -85,15 +89,45 @@ internal sealed class Operator
     }
 
     /// <summary>Replaces a member, or makes one step toward that. The group keeps at least three voters.</summary>
-    private async Task ChangeMembersAsync(Member member, string group)
+    private Task ChangeMembersAsync(Member member, string group) => AloneAsync(async () =>
+    {
+        for (var steps = _sim.Pick(1, 1, 3); steps > 0; steps--)
+            await ChangeOneMemberAsync(member, group);
+    });
+
+    /// <summary>Adds a voter, and then removes another one.</summary>
+    private Task ReplaceMemberAsync(Member member, string group) => AloneAsync(async () =>
+    {
+        var outside = _cluster.Members.Where(one => one.Speaks == ClusterVersions.Newest && Possible(group) is [.., var newest]
+            && !newest.IsVoter(one.Id)).ToList();
+        if (outside.Count == 0)
+            return;
+        var next = _sim.Pick(outside);
+        _sim.Note($"operator: adds the voter {next}");
+        await member.CallAsync(AddAsync, group);
+        if (Possible(group) is not [.., var members] possible || possible.Exists(one => one.Voters.Count <= MinVoters))
+            return;
+        var old = _sim.Pick([.. members.Voters.Select(voter => voter.Id).Where(id => id != next.Id)]);
+        _sim.Note($"operator: remove {old}");
+        await member.CallAsync(g => g.RemoveAsync(old), group);
+        _sim.Count("replaced members");
+
+        async Task AddAsync(RaftGroup g)
+        {
+            using var patience = new CancellationTokenSource(Seconds(15));
+            await g.AddVoterAsync(next.Peer, patience.Token);
+        }
+    });
+
+    /// <summary>Operators make one change of the members at a time.</summary>
+    private async Task AloneAsync(Func<Task> change)
     {
         if (_isChangingMembers)
             return;
         _isChangingMembers = true;
         try
         {
-            for (var steps = _sim.Pick(1, 1, 3); steps > 0; steps--)
-                await ChangeOneMemberAsync(member, group);
+            await change();
         }
         finally
         {
@@ -101,10 +135,15 @@ internal sealed class Operator
         }
     }
 
-    private Task ChangeOneMemberAsync(Member member, string group)
+    private List<GroupConfiguration> Possible(string group)
     {
         _cluster.Groups[group].Invariants.Look();
-        var possible = Quorums.Possible(_cluster.Groups[group].Invariants);
+        return Quorums.Possible(_cluster.Groups[group].Invariants);
+    }
+
+    private Task ChangeOneMemberAsync(Member member, string group)
+    {
+        var possible = Possible(group);
         if (possible.Count == 0)
             return Task.CompletedTask;
         var newest = possible[^1];

@@ -18,7 +18,7 @@ internal static class Quorums
 
     /// <summary>
     /// True if these members alone must be able to serve. They are a majority of every possible configuration, with
-    /// their data, and each has heard of the others, at least as learners. A member does not trust an unknown peer.
+    /// their data. Each trusts the others, or has heard of them, at least as learners.
     /// </summary>
     public static bool MustServe(Invariants group, IReadOnlyCollection<Member> members)
     {
@@ -27,6 +27,11 @@ internal static class Quorums
             .Where(view => view.IsAdmitted && possible.Exists(configuration => configuration.IsVoter(view.Machine.Id))).ToList();
         return possible.Count > 0
             && possible.TrueForAll(one => views.Count(view => one.IsVoter(view.Machine.Id)) > one.Voters.Count / 2)
-            && views.TrueForAll(view => views.TrueForAll(other => view.Logged.Configuration.Find(other.Machine.Id) is not null));
+            && views.TrueForAll(view => views.TrueForAll(other => Accepts(view, other)));
+
+        bool Accepts(ReplicaView view, ReplicaView other) =>
+            view.Logged.Configuration.Find(other.Machine.Id) is not null || MemberOf(view).Trusts(MemberOf(other));
+
+        Member MemberOf(ReplicaView view) => members.First(member => member.Machine == view.Machine);
     }
 }

@@ -12,6 +12,9 @@ internal sealed class Disk
 
     public Disk(Simulation sim) => (_sim, Log) = (sim, new LogFiles(sim, this));
 
+    /// <summary>Raised in the middle of a step, before a flush outside the log.</summary>
+    public event Action? Flushing;
+
     public LogFiles Log { get; }
 
     /// <summary>The usual time of a flush. Each flush differs from it by up to a fifth.</summary>
@@ -23,7 +26,7 @@ internal sealed class Disk
         set
         {
             _fault = value;
-            HasEverFailed |= value is DiskFault.Errors or DiskFault.Full;
+            HasEverFailed |= value is DiskFault.Errors or DiskFault.Full or DiskFault.Off;
             var waiting = _hanging.ToList();
             _hanging.Clear();
             waiting.ForEach(then => Flush(0, then));
@@ -52,10 +55,14 @@ internal sealed class Disk
         });
     }
 
+    public void OnFlushing() => Flushing?.Invoke();
+
     /// <param name="needsSpace">False for an access to space that is allocated already.</param>
     /// <exception cref="IOException">The disk has a fault.</exception>
     public void Access(bool needsSpace)
     {
+        if (_fault == DiskFault.Off)
+            throw new IOException("The disk has no power");
         if (_fault == DiskFault.Errors && _sim.Chance(0.5))
             throw new IOException("Input/output error");
         if (_fault == DiskFault.Full && needsSpace)
@@ -77,4 +84,7 @@ internal enum DiskFault
     NearlyFull,
 
     Full,
+
+    /// <summary>Every access fails. The machine has lost its power in the middle of a step.</summary>
+    Off,
 }

@@ -15,6 +15,9 @@ internal sealed class LogFiles(Simulation sim, Disk disk)
     /// <summary>The writes of all ledgers that were ever flushed to this disk.</summary>
     public HashSet<Mark> FlushedMarks { get; } = [];
 
+    /// <summary>The votes that were ever flushed to this disk.</summary>
+    public Votes Votes { get; } = new(sim);
+
     /// <summary>Returns the files as a process sees them.</summary>
     public ILogDisk Open(ILogDisk files, SimProcess process) => new View(this, _files = files, process);
 
@@ -50,6 +53,7 @@ internal sealed class LogFiles(Simulation sim, Disk disk)
 
         // The marks stay: their sectors may have survived, and the next start flushes them.
         unflushed.Writes.Clear();
+        unflushed.Votes.Clear();
     }
 
     private sealed class Unflushed
@@ -58,8 +62,11 @@ internal sealed class LogFiles(Simulation sim, Disk disk)
 
         public List<Mark> Marks { get; } = [];
 
+        public List<Vote> Votes { get; } = [];
+
         public void Clear()
         {
+            Votes.Clear();
             Writes.Clear();
             Marks.Clear();
         }
@@ -111,6 +118,7 @@ internal sealed class LogFiles(Simulation sim, Disk disk)
             }
 
             Mark.Find(source, unflushed.Marks);
+            Vote.Find(source, unflushed.Votes);
             file.Write(source, offset);
         }
 
@@ -130,6 +138,7 @@ internal sealed class LogFiles(Simulation sim, Disk disk)
             }
 
             owner.FlushedMarks.UnionWith(unflushed.Marks);
+            unflushed.Votes.ForEach(vote => owner.Votes.Add(process.Machine!, vote));
             unflushed.Clear();
         }
 

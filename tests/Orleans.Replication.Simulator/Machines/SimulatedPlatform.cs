@@ -45,6 +45,8 @@ internal sealed class SimulatedPlatform(Simulation sim) : Platform
     {
         if (Scheduler.Running.Machine?.Disk is not { } disk || _isWritingLog)
             return;
+        if (access == DiskAccess.Flush)
+            disk.OnFlushing();
         disk.Access(needsSpace: access == DiskAccess.Flush);
         if (access == DiskAccess.Flush)
             Scheduler.Block(then => disk.Flush(0, then));

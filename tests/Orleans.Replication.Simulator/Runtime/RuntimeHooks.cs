@@ -68,6 +68,9 @@ internal static unsafe class RuntimeHooks
     /// <summary>Returns when the next timer of a queue is due, in nanoseconds of the monotonic clock; null if none is.</summary>
     public static long? NextTimer(object timers) => IsTimerScheduled(timers) ? DueMilliseconds(timers) * 1_000_000 : null;
 
+    /// <summary>Returns the number of timers in a queue that have not fired yet.</summary>
+    public static long CountTimers(object timers) => ActiveTimers(timers);
+
     /// <summary>Takes a work item that was queued to the thread pool.</summary>
     public static bool TryTakeQueued(out object item) => _queued.TryDequeue(out item!);
 
@@ -96,6 +99,7 @@ internal static unsafe class RuntimeHooks
         Require(TryTakeQueued(out var item) && item == work, "the thread pool's queue");
         Execute(item);
         Require(work.IsCompleted && NextTimer(timers) == (1000 * Second) + (Second / 10), "the timer queue");
+        Require(CountTimers(timers) == 1, "the number of timers");
         Enter(1001 * Second, 2001 * Second, timers);
         Execute(timers);
         Require(delay.IsCompleted && ThreadPool.ThreadCount == 0, "the firing of timers");
@@ -129,6 +133,9 @@ internal static unsafe class RuntimeHooks
 
     [UnsafeAccessor(UnsafeAccessorKind.Field, Name = "_scheduledDueTimeMs")]
     private static extern ref long DueMilliseconds([UnsafeAccessorType(TimerQueue)] object timers);
+
+    [UnsafeAccessor(UnsafeAccessorKind.Method, Name = "get_ActiveCount")]
+    private static extern long ActiveTimers([UnsafeAccessorType(TimerQueue)] object timers);
 
     [StructLayout(LayoutKind.Sequential)]
     private struct ShimState

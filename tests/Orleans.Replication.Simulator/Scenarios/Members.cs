@@ -40,6 +40,28 @@ internal static class Members
     }
 
     [Scenario]
+    public static async Task A_change_of_the_members_ends_with_a_documented_error_when_the_disk_of_its_leader_fails(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim, new() { Voters = 5 });
+        var leader = cluster.Leader;
+        foreach (var follower in cluster.Followers)
+            follower.Machine.Disk.FlushTime = Seconds(2);
+
+        // The leader waits until a successor has this write.
+        sim.Spawn(() => leader.Client().WriteAsync());
+        var change = leader.CallAsync(group => group.RemoveAsync(leader.Id));
+        await sim.Delay(Ms(100));
+        leader.Machine.Disk.Fault = DiskFault.Errors;
+        await leader.CallAsync(group =>
+        {
+            group.Started!.Health.Fail("Its log failed.", new IOException("Input/output error"));
+            return Task.CompletedTask;
+        });
+        await Task.WhenAny(change);
+        sim.Require(change.Exception?.InnerException is null or RaftException, $"The change has ended with {change.Exception}");
+    }
+
+    [Scenario]
     public static async Task A_learner_keeps_its_leader_after_the_timeouts_were_raised(Simulation sim)
     {
         var cluster = await Cluster.StartAsync(sim, new() { Spares = 1 });

@@ -3,6 +3,9 @@ namespace Orleans.Replication.Simulator.Scenarios;
 /// <summary>Groups with default settings, in worlds that are slow or half broken.</summary>
 internal static class SlowWorlds
 {
+    /// <summary>Needs half a minute at 1 Mbit/s, three times <see cref="RaftOptions.ProposalTimeout"/>.</summary>
+    private const int LargeBytes = 4_000_000;
+
     [Scenario]
     public static Task A_leader_is_elected_with_flushes_of_120_ms(Simulation sim) => LoseLeaderAsync(sim, Ms(120), Ms(1), Seconds(10));
 
@@ -26,6 +29,37 @@ internal static class SlowWorlds
     }
 
     [Scenario]
+    public static async Task A_large_write_through_a_follower_commits_after_its_time_limit_among_small_ones(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var (follower, history) = (cluster.Followers[0], cluster.Groups[cluster.FirstGroup].History);
+        sim.Network.Megabits = 1;
+        var id = history.BeginWrite(LargeBytes);
+        var call = follower.CallAsync(group => group.ProposeAsync(LedgerTable.Write(id, LargeBytes)).AsTask());
+        await Task.WhenAny(call);
+        sim.Require(call.Exception?.InnerException is OutcomeUnknownException, "The call has not ended at its time limit.");
+        for (var end = sim.Now + Seconds(200); !history.Contains(id) && sim.Now < end; await sim.Delay(Seconds(2)))
+            await follower.Client().WriteAsync();
+        sim.Require(history.Contains(id), "The write was not applied.");
+    }
+
+    [Scenario]
+    public static async Task A_caller_that_repeats_a_large_write_in_its_session_gets_the_result(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var (follower, session) = (cluster.Followers[0], 0UL);
+        await follower.CallAsync(async group => session = await group.OpenSessionAsync(CancellationToken.None));
+        sim.Network.Megabits = 1;
+        var write = LedgerTable.Write(cluster.Groups[cluster.FirstGroup].History.BeginWrite(LargeBytes), LargeBytes);
+        for (var end = sim.Now + Seconds(200); ; sim.Require(sim.Now < end, "No attempt has got the result."))
+        {
+            var call = follower.CallAsync(group => group.ProposeAsync(write, new(session, 1, 1, 0), CancellationToken.None).AsTask());
+            if ((await Task.WhenAny(call)).IsCompletedSuccessfully)
+                return;
+        }
+    }
+
+    [Scenario]
     public static async Task A_leader_that_receives_only_small_messages_gives_way(Simulation sim)
     {
         var cluster = await Cluster.StartAsync(sim);
@@ -44,11 +78,36 @@ internal static class SlowWorlds
     }
 
     [Scenario]
+    public static async Task A_leader_that_sends_only_small_messages_gives_way_although_a_voter_waits_for_its_snapshot(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var (leader, behind, current) = (cluster.Leader, cluster.Followers[0], cluster.Followers[1]);
+        behind.Machine.Kill();
+        await cluster.RequireWriteAsync([leader], Seconds(10), bytes: 5000);
+        await leader.CallAsync(group => group.TakeSnapshotAsync());
+        foreach (var link in sim.Network.LinksOf(leader.Machine))
+            link.Fault = LinkFault.DropsLarge;
+        await behind.StartAsync();
+        await cluster.RequireWriteAsync([current], Seconds(50), bytes: 1500);
+    }
+
+    [Scenario]
     public static async Task A_leader_with_a_hanging_disk_gives_way(Simulation sim)
     {
         var cluster = await Cluster.StartAsync(sim);
         cluster.Leader.Machine.Disk.Fault = DiskFault.Hangs;
         await cluster.RequireWriteAsync(cluster.Followers, Seconds(10));
+    }
+
+    [Scenario]
+    public static async Task A_leader_with_a_hanging_disk_gives_way_although_it_reaches_only_one_voter(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var (leader, followers) = (cluster.Leader, cluster.Followers);
+        leader.Machine.Disk.Fault = DiskFault.Hangs;
+        sim.Network[leader.Machine, followers[0].Machine].Fault = LinkFault.Cut;
+        await sim.Delay(Seconds(3));
+        await cluster.RequireWriteAsync(followers, Seconds(30));
     }
 
     private static async Task LoseLeaderAsync(Simulation sim, TimeSpan flush, TimeSpan roundTrip, TimeSpan limit)

@@ -95,13 +95,15 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
             machine.Kill();
     }
 
-    /// <summary>Ends the process, and empties the disk. The next process has a new identity.</summary>
-    public void Wipe()
+    /// <summary>Ends the process, and empties the disk.</summary>
+    /// <param name="keepsKey">True if an operator has a copy of the key. Otherwise, the next process has a new identity.</param>
+    public void Wipe(bool keepsKey = false)
     {
         Sim.Note($"the disk is lost: {this}");
         Sim.Count("lost disks");
         machine.Wipe();
-        PeerId = DrawPeerId(Sim);
+        if (!keepsKey)
+            PeerId = DrawPeerId(Sim);
     }
 
     public override string ToString() => $"{machine} ({PeerId[^6..]})";

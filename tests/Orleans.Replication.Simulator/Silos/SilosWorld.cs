@@ -29,9 +29,12 @@ internal sealed class SilosWorld
         _silos = [.. _cluster.Silos.Take(first)];
         _faults = new Faults(sim, _silos);
         _cluster.Names.Delay = sim.Pick(Ms(1), Ms(1), Seconds(sim.Between(0.1, 12)), Seconds(5));
+        _cluster.Names.ListsOnlyRunning = sim.Chance(0.3);
         sim.Description = $"{layout.Silos} silos, {voters} voters, {layout.Shards} shards with {layout.Replicas} replicas, "
             + $"{layout.Names} names, look-ups {_cluster.Names.Delay.TotalMilliseconds:F0} ms, {_conditions}";
     }
+
+    private bool SurvivesLostDisk => _cluster.Layout is { Voters: > 1, Replicas: > 1 } or { Voters: > 1, Shards: 0 };
 
     [World("silos", share: 1)]
     public static Task RunAsync(Simulation sim) => new SilosWorld(sim).RunAsync();
@@ -48,9 +51,16 @@ internal sealed class SilosWorld
             _sim.Scheduler.After(Seconds(_sim.Between(0.001, 8)), _sim.Scheduler.Outside, () => _cluster.Start([silo]));
         }
 
+        var isFounding = true;
+        var hasLost = false;
+        if (SurvivesLostDisk && _sim.Chance(0.6))
+            _faults.AtFlush(_sim.Dice.Next(1, 10 * _silos.Count), host => hasLost = isFounding && ReplaceDisk(_sim.Pick((Silo)host, null)));
         await DisturbAsync(events: _sim.Pick(0, 3, 8));
         await _sim.Delay(Seconds(8));
         await HealAsync(leaving: null);
+        isFounding = false;
+        if (hasLost)
+            await HealAsync(leaving: null);
         for (var series = _sim.Pick(1, 2); series > 0; series--)
         {
             var leaving = await ChangeSilosAsync();
@@ -71,10 +81,9 @@ internal sealed class SilosWorld
             _silos.Add(_cluster.Silos[_silos.Count]);
             _cluster.Start([_silos[^1]]);
         }
-        else if (layout is { Voters: > 1, Replicas: > 1 } && _sim.Chance(0.6))
+        else if (SurvivesLostDisk && _sim.Chance(0.6))
         {
-            silo.Wipe();
-            _cluster.Start([silo]);
+            ReplaceDisk(silo);
         }
         else if (layout.Shards > 0 && _silos.Count > layout.Replicas)
         {
@@ -85,6 +94,15 @@ internal sealed class SilosWorld
         }
 
         return null;
+    }
+
+    /// <param name="silo">Null for any silo.</param>
+    private bool ReplaceDisk(Silo? silo)
+    {
+        silo ??= _sim.Pick(_silos);
+        silo.Wipe(keepsKey: _sim.Chance(0.3));
+        _cluster.Start([silo]);
+        return true;
     }
 
     private async Task DisturbAsync(int events)

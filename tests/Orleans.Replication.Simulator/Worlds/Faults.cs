@@ -25,42 +25,68 @@ internal sealed class Faults
     private readonly IReadOnlyList<IHost> _hosts;
     private readonly (string Name, Action<IHost> Inject)[] _kinds;
 
+    /// <summary>The kinds that take a host out of service until it is healed.</summary>
+    private readonly (string Name, Action<IHost> Inject)[] _outages;
+
+    /// <summary>The hosts that lose their power in one of their next flushes, with the number of flushes until then.</summary>
+    private readonly Dictionary<IHost, int> _doomed = [];
+
     /// <summary>Counts the calls of <see cref="Heal"/>, so that a short fault does not end a later one.</summary>
     private int _healings;
 
     public Faults(Simulation sim, IReadOnlyList<IHost> hosts)
     {
         (_sim, _hosts) = (sim, hosts);
-        (string, Action<IHost>)[] all =
+        (string, Action<IHost>)[] outages =
         [
             ("kill", host => host.Machine.Kill()),
+            ("power loss", host => host.Machine.LosePower()),
+            ("pause", host => host.Machine.Process?.Pause()),
+            ("isolation", host => Break(sim.Network.LinksOf(host.Machine), LinkFault.Cut)),
+            ("only small messages", host => Break(sim.Network.LinksOf(host.Machine), LinkFault.DropsLarge)),
+            ("hanging disk", host => host.Machine.Disk.Fault = DiskFault.Hangs),
+            ("disk errors", host => host.Machine.Disk.Fault = DiskFault.Errors),
+        ];
+        (string, Action<IHost>)[] all =
+        [
+            .. outages,
             ("kill and start", host => sim.Spawn(host.StartAsync)),
             ("stop", host => sim.Spawn(host.StopAsync)),
-            ("power loss", host => host.Machine.LosePower()),
             ("power loss everywhere", _ => LosePowerEverywhere()),
-            ("pause", host => host.Machine.Process?.Pause()),
+            ("power loss in a flush", Doom),
             ("short pause", host => PauseShortly(host.Machine.Process)),
-            ("isolation", host => Break(sim.Network.LinksOf(host.Machine), LinkFault.Cut)),
             ("stall", host => Stall(sim.Network.LinksOf(host.Machine).ToList())),
             ("cut", host => Break(LinksBetween(host.Machine, sim.Pick(hosts).Machine), LinkFault.Cut)),
             ("one-way cut", host => Break(OneDirectionOf(host.Machine), LinkFault.Cut)),
-            ("only small messages", host => Break(sim.Network.LinksOf(host.Machine), LinkFault.DropsLarge)),
             ("other flush time", host => host.Machine.Disk.FlushTime = Conditions.DrawFlushTime(sim)),
-            ("hanging disk", host => host.Machine.Disk.Fault = DiskFault.Hangs),
-            ("disk errors", host => host.Machine.Disk.Fault = DiskFault.Errors),
             ("full disk", host => host.Machine.Disk.Fault = sim.Pick(DiskFault.NearlyFull, DiskFault.Full)),
             ("clock jump", host => host.Machine.Clock.WallError = Seconds(sim.Pick(-1, 1) * sim.Between(0.1, 1000))),
         ];
         sim.Dice.Shuffle(all);
         _kinds = all[..sim.Pick(2, 3, 5, 8, all.Length)];
+        _outages = outages;
+        foreach (var machine in sim.Machines)
+            machine.Disk.Flushing += () => OnFlushing(machine);
     }
 
-    public void Inject(IHost host)
+    public void Inject(IHost host) => Inject(host, _sim.Pick(_kinds));
+
+    /// <summary>Takes a host out of service in any way, until it is healed.</summary>
+    public void TakeOut(IHost host) => Inject(host, _sim.Pick(_outages));
+
+    /// <summary>Acts right after the step with a later flush outside the log. Flushes mark the steps of a protocol, in any world.</summary>
+    /// <param name="count">The number of the flush, counted from now on all machines.</param>
+    /// <param name="act">Receives the host that has flushed.</param>
+    public void AtFlush(int count, Action<IHost> act)
     {
-        var (name, inject) = _sim.Pick(_kinds);
-        _sim.Note($"{name}: {host.Machine}");
-        _sim.Count("faults");
-        inject(host);
+        foreach (var host in _hosts)
+        {
+            host.Machine.Disk.Flushing += () =>
+            {
+                if (--count == 0)
+                    _sim.Scheduler.After(TimeSpan.Zero, _sim.Scheduler.Outside, () => act(host));
+            };
+        }
     }
 
     /// <summary>Ends the faults of these hosts, and of the links between them. Slow disks stay slow.</summary>
@@ -72,6 +98,7 @@ internal sealed class Faults
         {
             var machine = host.Machine;
             (machine.Disk.Fault, machine.Clock.WallError) = (DiskFault.None, TimeSpan.Zero);
+            _doomed.Remove(host);
             machine.Process?.Resume();
             Break(hosts.Select(other => _sim.Network[machine, other.Machine]), LinkFault.None);
             if (machine.Process is null || host.IsStopping)
@@ -90,6 +117,40 @@ internal sealed class Faults
     {
         foreach (var link in links.Where(link => link.Fault != fault))
             link.Fault = fault;
+    }
+
+    private void Inject(IHost host, (string Name, Action<IHost> Inject) kind)
+    {
+        _sim.Note($"{kind.Name}: {host.Machine}");
+        _sim.Count("faults");
+        kind.Inject(host);
+    }
+
+    /// <summary>Most of these flushes follow a start: the replica opens its files, and may install a snapshot.</summary>
+    private void Doom(IHost host)
+    {
+        _doomed[host] = (int)_sim.Between(1, 20);
+        if (_sim.Chance(0.6))
+            _sim.Spawn(host.StartAsync);
+    }
+
+    /// <summary>A step cannot be interrupted. So the disk refuses the rest of it, and the process ends before its next one.</summary>
+    private void OnFlushing(Machine machine)
+    {
+        if (_doomed.Keys.FirstOrDefault(host => host.Machine == machine) is not { } host || --_doomed[host] > 0)
+            return;
+        _doomed.Remove(host);
+        var before = machine.Disk.Fault;
+        machine.Disk.Fault = DiskFault.Off;
+        machine.Process?.Pause();
+        _sim.Note($"the power fails in a flush: {machine}");
+        _sim.Count("power losses in a flush");
+        _sim.Scheduler.After(TimeSpan.Zero, _sim.Scheduler.Outside, () =>
+        {
+            machine.LosePower();
+            machine.Disk.Fault = machine.Disk.Fault == DiskFault.Off ? before : machine.Disk.Fault;
+            _sim.Spawn(host.StartAsync);
+        });
     }
 
     private Link[] LinksBetween(Machine one, Machine other) => one == other ? [] : [_sim.Network[one, other], _sim.Network[other, one]];
