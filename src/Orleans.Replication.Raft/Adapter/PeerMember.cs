@@ -89,7 +89,7 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     public bool IsHeardWithin(TimeSpan time) => Contact.HasAnsweredWithin(
         time + Contact.Measure(_channels.Elections == _channels.Replication ? pace => pace.DiskAllowance : pace => 2 * pace.RoundTrip));
 
-    /// <summary>True if the messages with entries have failed for some time, or the snapshot that the member needs does not arrive.</summary>
+    /// <summary>True if the messages with entries have failed for some time, or a snapshot does not arrive.</summary>
     public bool IsStalled(long term, TimeSpan atLeast) => Progress.IsStalled(term, atLeast) || _channels.Snapshots.IsStalled;
 
     /// <summary>Describes this member to a leader of this term.</summary>

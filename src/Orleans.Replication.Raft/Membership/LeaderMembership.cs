@@ -7,7 +7,8 @@ using Orleans.Replication.Raft.Wire;
 namespace Orleans.Replication.Raft.Membership;
 
 /// <summary>Changes the group's members on the leader. Only one member can be changed at a time. A change that was made already is not made again, so requests can be repeated.</summary>
-internal sealed class LeaderMembership(RaftGroupOptions options, string localId, IConsensusEngine engine, GroupPeers peers, Func<string, System.Net.EndPoint> parseEndPoint)
+internal sealed class LeaderMembership(
+    RaftGroupOptions options, string localId, IConsensusEngine engine, GroupPeers peers, Func<string, System.Net.EndPoint> parseEndPoint)
 {
     /// <summary>1 during a change. A change may outlast the replica, so this is nothing that must be disposed of.</summary>
     private int _isChanging;

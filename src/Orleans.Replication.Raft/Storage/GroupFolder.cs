@@ -170,7 +170,7 @@ internal sealed class GroupFolder : IDisposable
         return new FounderReport(members.Member, IsNew(members) ? FounderState.Ready : FounderState.Member) { Folder = members.Folder, Restored = members.Incarnation ?? string.Empty };
     }
 
-    /// <summary>Creates a group's folder with an id that was agreed on (<see cref="RaftGroupOptions.Genesis"/>), unless it exists.</summary>
+    /// <summary>Creates a group's folder with an agreed id (<see cref="RaftGroupOptions.Genesis"/>), unless it exists.</summary>
     public static void Create(string dataDirectory, string cluster, string group, Founder self)
     {
         var path = PathOf(dataDirectory, group);

@@ -78,7 +78,7 @@ internal static class Breaks
     private static bool ContainsAnyTerm(GroupLog __instance, long index, out bool __result) =>
         Return(index <= __instance.LastEntryIndex, out __result);
 
-    /// <summary>Only a follower passes a token. A leader that does not wait commits nothing: its log refuses entries that are not on disk.</summary>
+    /// <summary>Only a follower passes a token. A leader that does not wait would commit nothing: its log checks the flush again.</summary>
     private static bool WaitOnlyAsLeader(CancellationToken token, out ValueTask __result) =>
         Return(default, out __result) || !token.CanBeCanceled;
 

@@ -34,7 +34,7 @@ internal static class FoundingScenarios
         whole.Machine.Kill();
         emptied.Wipe(keepsKey: true);
         cluster.Start([emptied, away]);
-        sim.Require(!await sim.UntilAsync(Seconds(40), () => cluster.LeaderOf("default") is not null), "There is a leader without the data.");
+        sim.Require(!await sim.UntilAsync(Seconds(40), () => cluster.LeaderOf("default") is not null), "A leader lacks the data.");
         cluster.Start([whole]);
         await cluster.RequireSettledAsync(cluster.Silos);
     }

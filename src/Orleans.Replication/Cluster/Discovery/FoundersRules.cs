@@ -18,7 +18,8 @@ internal sealed record FounderList(long Number, IReadOnlyList<string> Members) :
     public IEnumerable<string> Signers => Witnesses.Count > 0 ? Witnesses.Select(NewDisk.PeerOf) : Members;
 
     /// <remarks>Older software drops the disks from a list. So the list without them is the later one.</remarks>
-    private string Text => $"{string.Join(' ', Members)}\t{(Disks.Count == 0 ? "~" : string.Join(' ', Disks))}\t{string.Join(' ', Witnesses)}";
+    private string Text =>
+        $"{string.Join(' ', Members)}\t{(Disks.Count == 0 ? "~" : string.Join(' ', Disks))}\t{string.Join(' ', Witnesses)}";
 
     public int CompareTo(FounderList? other) =>
         other is null ? 1 : Number != other.Number ? Number.CompareTo(other.Number) : string.CompareOrdinal(Text, other.Text);
@@ -107,9 +108,11 @@ internal static class FoundersRules
     }
 
     /// <summary>Decides whether this silo's own list is final.</summary>
-    private static FoundersStep Count(string self, FounderList own, IReadOnlyCollection<FounderOffer> offers, IReadOnlyCollection<string> silent)
+    private static FoundersStep Count(
+        string self, FounderList own, IReadOnlyCollection<FounderOffer> offers, IReadOnlyCollection<string> silent)
     {
-        var missing = own.Signers.Where(peer => peer != self && !offers.Any(offer => offer.Peer == peer && own.Equals(offer.List))).ToList();
+        var missing = own.Signers.Where(peer => peer != self && !offers.Any(offer => offer.Peer == peer && own.Equals(offer.List)))
+            .ToList();
         if (own is { Disks.Count: > 0, Witnesses.Count: 0 } && missing.Count == 0)
             missing = [.. silent, .. offers.Where(offer => offer.IsRecent && IsApart(offer.List, own)).Select(offer => offer.Peer)];
         if (missing.Count == 0)
@@ -124,7 +127,8 @@ internal static class FoundersRules
     }
 
     /// <summary>Chooses a list for a silo that has none, or whose list will never be final.</summary>
-    private static FoundersStep Choose(FounderOffer self, int voters, IReadOnlyCollection<FounderOffer> offers, IReadOnlyCollection<string> silent)
+    private static FoundersStep Choose(
+        FounderOffer self, int voters, IReadOnlyCollection<FounderOffer> offers, IReadOnlyCollection<string> silent)
     {
         if (offers.FirstOrDefault(offer => offer.IsSettled) is { } founder)
             return new(FoundersAction.Join, founder.List);
@@ -151,7 +155,8 @@ internal static class FoundersRules
     private static bool IsPast(FounderOffer offer, FounderList list) => IsFor(offer, list) && offer.List is { } other
         && !other.Equals(list) && (offer.IsSettled || (other.Witnesses.Count == 0 && other.CompareTo(list) > 0));
 
-    private static FoundersStep Begin(FounderOffer own, int voters, IReadOnlyCollection<FounderOffer> offers, IReadOnlyCollection<string> silent)
+    private static FoundersStep Begin(
+        FounderOffer own, int voters, IReadOnlyCollection<FounderOffer> offers, IReadOnlyCollection<string> silent)
     {
         if (offers.Count + 1 < voters)
         {

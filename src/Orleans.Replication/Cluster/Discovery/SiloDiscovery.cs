@@ -124,7 +124,8 @@ internal sealed partial class SiloDiscovery(
 
         var addresses = _own.Members.SelectMany(member => member.Addresses);
         var isFounder = _own.Members.Any(member => member.PeerId == transport.PeerId);
-        disk.Use(options.Value.ClusterId ?? cluster.Value.ClusterId, isFounder ? options.Value.Groups.Append(ReplicationGroups.Default) : []);
+        disk.Use(
+            options.Value.ClusterId ?? cluster.Value.ClusterId, isFounder ? options.Value.Groups.Append(ReplicationGroups.Default) : []);
         if (isFounder)
             return [.. addresses];
         if (_offers.IsEmpty)

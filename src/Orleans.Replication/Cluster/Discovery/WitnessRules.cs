@@ -30,7 +30,8 @@ internal static class WitnessRules
             return later;
         if (own is not { Disks.Count: > 0 } || silent.Count > 0 || offers.Any(offer => offer.IsSettled))
             return null;
-        string[] present = [.. offers.Where(offer => offer.IsRecent).Select(offer => offer.Disk).Append(disk).Order(StringComparer.Ordinal)];
+        string[] present =
+            [.. offers.Where(offer => offer.IsRecent).Select(offer => offer.Disk).Append(disk).Order(StringComparer.Ordinal)];
         if (present.Contains(string.Empty) || (own.Witnesses.Count > 0 ? own.Witnesses : own.Disks).All(present.Contains))
             return null;
         var next = own with { Number = lists.Append(own).Max(list => list.Number) + 1, Witnesses = present };
