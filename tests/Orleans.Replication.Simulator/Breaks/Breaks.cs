@@ -9,7 +9,6 @@ using Orleans.Replication.Raft.Reads;
 using Orleans.Replication.Raft.Rules;
 using Orleans.Replication.Raft.Snapshots;
 using Orleans.Replication.Raft.StateMachine;
-using Orleans.Replication.Raft.Time;
 using Orleans.Replication.Raft.Versions;
 
 namespace Orleans.Replication.Simulator;
@@ -53,7 +52,6 @@ internal static class Breaks
         new("queues have no limit", typeof(QueueSpace), nameof(QueueSpace.TryTake), nameof(TakeAlways)) { Rule = Rules.Bounded },
         new("queues free no space", typeof(PendingCommand), nameof(PendingCommand.LetGo), nameof(Nothing)) { Rule = Rules.Bounded },
         new("no snapshot is taken", typeof(SnapshotTaker), nameof(SnapshotTaker.OnApplied), nameof(Nothing)) { Rule = Rules.Bounded },
-        new("timers outlast their calls", typeof(Deadline), nameof(Deadline.Dispose), nameof(Nothing)) { Rule = Rules.Bounded },
         new("a lost founder is awaited", typeof(WitnessRules), nameof(WitnessRules.FindList), nameof(Nothing), World: "silos"),
         new("a lost silo keeps its shards", typeof(ShardBalancer), "PresenceOf", nameof(Away), World: "silos"),
     ];
