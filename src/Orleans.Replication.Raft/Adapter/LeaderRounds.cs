@@ -67,6 +67,7 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
         {
             var (term, writing, voters) = (engine.Term, engine.Log.WriteTime, engine.Members.Voters.Count);
             var tolerance = engine.Options.MaxElectionTimeout;
+            engine.Log.ProbeDiskIfStuck(tolerance);
             if (writing < tolerance && !Array.Exists(members.Others, member => member.IsStalled(term, TimeSpan.Zero)))
                 return true;
             var answering = members.OtherVoters.Where(member => members.HasHeardFrom(member.Peer.Id))
@@ -113,7 +114,8 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
             return null;
         }
 
-        if (!isSettled && Array.TrueForAll(members.Others, member => member.Progress.HasEverything(period.Term)))
+        if (!isSettled && engine.Log.LastAppliedIndex >= last
+            && Array.TrueForAll(members.Others, member => member.Progress.HasEverything(period.Term)))
             period.SettledIndex = last;
         else if (!isSettled)
             _shared.OnChanged();

@@ -1,3 +1,5 @@
+using System.Diagnostics;
+
 namespace Orleans.Replication.Raft.Log;
 
 /// <content>Applies committed entries in log order, on a thread of the thread pool. The thread is used only while there are entries to apply.</content>
@@ -10,6 +12,9 @@ internal abstract partial class GroupLog : IThreadPoolWorkItem
     private bool _isInstalling;
     private TaskCompletionSource? _applying;
     private Exception? _ended;
+
+    /// <summary>The applied index at which <see cref="ProbeDiskIfStuck"/> has last found entries waiting, and since when.</summary>
+    private (long Index, long Since) _stuck = (-1, 0);
 
     public long LastAppliedIndex => Volatile.Read(ref _applied);
 
@@ -29,6 +34,25 @@ internal abstract partial class GroupLog : IThreadPoolWorkItem
             var waiter = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
             _waiting.Enqueue(waiter, index);
             return new(waiter.Task.WaitAsync(token));
+        }
+    }
+
+    /// <summary>
+    /// Writes a record if committed entries have not been applied for some time. A leader appends nothing meanwhile, so only this
+    /// write can show that the reason is a disk that hangs (<see cref="WriteTime"/>).
+    /// </summary>
+    public void ProbeDiskIfStuck(TimeSpan limit)
+    {
+        lock (_log.Gate)
+        {
+            if (_applied >= _committed || _ended is not null)
+                return;
+            var isSame = _stuck.Index == _applied;
+            if (isSame && (Stopwatch.GetElapsedTime(_stuck.Since) < limit || WriteTime > TimeSpan.Zero))
+                return;
+            _stuck = (_applied, Stopwatch.GetTimestamp());
+            if (isSame)
+                WriteCommitted();
         }
     }
 

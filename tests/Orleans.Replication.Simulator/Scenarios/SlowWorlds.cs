@@ -110,6 +110,27 @@ internal static class SlowWorlds
         await cluster.RequireWriteAsync(followers, Seconds(30));
     }
 
+    /// <summary>A leader appends nothing until it has applied its first entry, so no flush of its log shows the fault.</summary>
+    [Scenario]
+    public static async Task A_leader_whose_disk_hangs_before_it_has_applied_an_entry_gives_way(Simulation sim)
+    {
+        var cluster = new Cluster(sim, new());
+        Member? hanging = null;
+        await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
+        foreach (var member in cluster.Members)
+        {
+            var group = member.Read(group => group);
+            member.Machine.Disk.Flushing += () =>
+            {
+                if (hanging is null && group.Started?.Engine.Leader == member.Id)
+                    (hanging, member.Machine.Disk.Fault) = (member, DiskFault.Hangs);
+            };
+        }
+
+        sim.Require(await sim.UntilAsync(Seconds(5), () => hanging is not null), "No leader has flushed outside its log.");
+        await cluster.RequireWriteAsync([.. cluster.Members.Where(member => member != hanging)], Seconds(10));
+    }
+
     private static async Task LoseLeaderAsync(Simulation sim, TimeSpan flush, TimeSpan roundTrip, TimeSpan limit)
     {
         var cluster = await Cluster.StartAsync(sim);
