@@ -113,6 +113,19 @@ internal static class SiloScenarios
         sim.Require(await sim.UntilAsync(Seconds(200), () => cluster.LeaderOf("s.0") is not null), "The shard is not founded.");
     }
 
+    [Scenario]
+    public static async Task A_silo_with_an_old_map_does_not_confirm_that_another_one_stays(Simulation sim)
+    {
+        var cluster = new SiloCluster(sim, new() { Shards = 1, Replicas = 1 });
+        await StartAsync(cluster, cluster.Silos);
+        var leader = cluster.LeaderOf("default")!;
+        var behind = cluster.Silos.First(silo => silo != leader);
+        foreach (var link in sim.Network.LinksOf(behind.Machine))
+            link.Fault = LinkFault.Cut;
+        sim.Require(await leader.SetLeavingAsync(leader, leaves: true), "The majority has not stored the request.");
+        sim.Require(!await behind.SetLeavingAsync(leader, leaves: false), "A request was confirmed, but not stored.");
+    }
+
     private static Task StartAsync(SiloCluster cluster, IReadOnlyList<Silo> silos, IReadOnlyList<Silo>? all = null)
     {
         cluster.Start(silos);

@@ -132,6 +132,9 @@ internal sealed partial class ShardBalancer(
     public async Task SetLeavingAsync(string silo, bool leaves, CancellationToken cancellationToken)
     {
         var group = host.GetGroup(ReplicationGroups.Default);
+
+        // A replica that is behind could take the request for done.
+        await group.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
         if (leaves && group.GetStatus().Members.All(member => member.Id != silo))
             throw new ArgumentException($"'{silo}' is not a silo of this cluster.", nameof(silo));
         foreach (var set in options.Value.Shards.Keys)
