@@ -1,3 +1,4 @@
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Hosting;
 using Orleans.Replication.Tests.Groups;
 using Orleans.Replication.Tests.Silos;
@@ -48,16 +49,17 @@ public sealed class UnreadableJournalTests
     [Trait("Takes", "long")]
     public async Task An_activation_that_receives_an_unreadable_event_does_not_answer_from_earlier_events()
     {
-        var codes = new List<Code>();
         await using var cluster = await TestSilos.CreateAsync(3, silo =>
         {
-            codes.Add(new());
-            WithJournals(silo, codes[^1]);
+            // The silos are built at the same time, in any order.
+            var code = new Code();
+            silo.Services.AddSingleton(code);
+            WithJournals(silo, code);
         });
         var instances = Enumerable.Range(0, 3).Select(silo => cluster.Grains(silo).GetGrain<IReplicatedLedgerGrain>("1")).ToArray();
         foreach (var instance in instances)
             await instance.LookAsync();
-        codes[2].IsOld = true;
+        cluster.Services(2).GetRequiredService<Code>().IsOld = true;
 
         await instances[0].BookAsync(100);
         await instances[0].NameAsync("Касса");
