@@ -15,7 +15,8 @@ public sealed class KeyValueOnSeveralHostsTests
         using var network = new NetworkNamespaces(Silos);
         using var folder = new TestFolder();
         var peers = Enumerable.Range(0, Silos)
-            .Select(i => TestSilo.MakePeer(folder.Sub($"silo{i}"), port: 4001).Replace("127.0.0.1", NetworkNamespaces.Address(i), StringComparison.Ordinal))
+            .Select(i => TestSilo.MakePeer(folder.Sub($"silo{i}"), port: 4001).Replace(
+                "127.0.0.1", NetworkNamespaces.Address(i), StringComparison.Ordinal))
             .ToArray();
         var silos = Enumerable.Range(0, Silos).Select(i => new KeyValueProcess(network.Enter(
             i, "dotnet", KeyValueProcess.Program, "--data", folder.Sub($"silo{i}"), "--listen", $"/ip4/{NetworkNamespaces.Address(i)}/tcp/4001", "--peers", string.Join(',', peers)))).ToArray();

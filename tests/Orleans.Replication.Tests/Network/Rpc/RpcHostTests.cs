@@ -102,7 +102,8 @@ public sealed class RpcHostTests
         public static async Task<Server> StartAsync(Func<RpcCall<JoinReply>, CancellationToken, ValueTask<JoinReply?>> answer)
         {
             var server = new Server(answer);
-            server._host = new RpcHost([server], server._notStarted.Members[0], _ => false, new Libp2pTransport(server._silo), TimeProvider.System, NullLogger.Instance);
+            server._host = new RpcHost([server], server._notStarted.Members[0], _ => false, new Libp2pTransport(server._silo),
+                TimeProvider.System, NullLogger.Instance);
             await server._silo.StartAsync(Cancelled);
             await server._caller.StartAsync(Cancelled);
             await server._caller.ConnectAsync(server._silo.ListenAddresses[0].WithPeerId(server._silo.PeerId), Cancelled);

@@ -15,7 +15,8 @@ public sealed class FullDiskTests
     public async Task A_silo_with_a_nearly_full_disk_starts_reads_and_deletes_but_refuses_writes()
     {
         long? reserve = null;
-        await using var cluster = await TestSilos.CreateAsync(1, silo => silo.Configure<RaftReplicationOptions>(options => options.MinFreeDiskBytes = reserve));
+        await using var cluster = await TestSilos.CreateAsync(
+            1, silo => silo.Configure<RaftReplicationOptions>(options => options.MinFreeDiskBytes = reserve));
         await cluster.Grains(0).GetGrain<IVaultGrain>("1").SetAsync(1);
         await Basket().ApplyAsync(new Add(5));
         await cluster.StopAsync(0);

@@ -152,7 +152,8 @@ public sealed class GrainStorageFailureTests
     public async Task A_state_that_is_nested_too_deep_to_be_read_is_not_written()
     {
         await using var group = await TestGroup.StartAsync(1);
-        var error = await Assert.ThrowsAsync<RaftGrainStorageException>(() => Storage(group.Members[0]).WriteStateAsync(Name, Grain, new GrainState<Tests.Groups.States.Nest>(Tests.Groups.States.Nest.Of(1_000))));
+        var error = await Assert.ThrowsAsync<RaftGrainStorageException>(() => Storage(group.Members[0]).WriteStateAsync(
+            Name, Grain, new GrainState<Tests.Groups.States.Nest>(Tests.Groups.States.Nest.Of(1_000))));
         Assert.Contains("the limit is 256 levels", error.Message, StringComparison.Ordinal);
     }
 

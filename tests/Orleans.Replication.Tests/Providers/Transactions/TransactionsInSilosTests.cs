@@ -42,7 +42,8 @@ public sealed class TransactionsInSilosTests
     [Fact]
     public async Task Grains_that_are_deactivated_immediately_after_a_commit_answer_the_next_call()
     {
-        await using var cluster = await TestSilos.CreateAsync(1, silo => WithTransactions(silo.AddIncomingGrainCallFilter<DeactivationAfterCommit>()));
+        await using var cluster = await TestSilos.CreateAsync(
+            1, silo => WithTransactions(silo.AddIncomingGrainCallFilter<DeactivationAfterCommit>()));
         await Account(cluster, 0, "Ада").AddAsync(100);
         for (var i = 1; i <= 20; i++)
         {
