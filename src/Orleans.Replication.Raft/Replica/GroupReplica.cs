@@ -278,6 +278,10 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         {
             throw RaftStorageException.Damage($"The log of group '{Options.Name}' is damaged: {e.Message}.", e);
         }
+        catch (InvalidOperationException e) when (e.InnerException is IOException cause && FaultKinds.Of(cause) == FaultKind.Disk)
+        {
+            throw new IOException($"Group '{Options.Name}' could not apply its log at the start: {cause.Message}", cause);
+        }
 
         ReplicaGauges.Add(this);
         _snapshotTaker.Start();
