@@ -12,9 +12,6 @@ public sealed class LeaseTests
     {
         await using var cluster = await StartAsync();
         await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
-
-        // The followers learn of the commit with the leader's next message.
-        await cluster.ReplicasAreEqualAsync();
         var leader = await HangWithLeaseAsync(cluster);
         var follower = cluster.Followers.First();
         var behindRound = follower.Group.ReadBarrierAsync().AsTask();
@@ -297,6 +294,9 @@ public sealed class LeaseTests
         var leader = await HoldingAsync(cluster);
         foreach (var member in cluster.Members.Where(member => member != leader))
             await HeardFromLeaderAsync(member, leader);
+
+        // Each of those waits has written, and only one follower is known to have applied the last write.
+        await cluster.ReplicasAreEqualAsync();
         cluster.Network.HangRounds(leader.Id);
         return leader;
     }
