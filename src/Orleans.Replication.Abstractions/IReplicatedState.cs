@@ -4,7 +4,8 @@ namespace Orleans.Replication;
 /// A grain's state, replicated to every member of its group. Changes are applied one at a time, each exactly once. An acknowledged change is on the disks of a majority and is never lost.
 /// </summary>
 /// <remarks>
-/// Thread-safe. Returned values are shared between readers: treat them as immutable. When the state does not exist, reads return the initial state (a new <typeparamref name="TState"/>)
+/// Thread-safe. Each read and each event of a watch has a new object, which the caller may change. Only reads of a type with
+/// <see cref="ImmutableAttribute"/> share one object, which is faster. When the state does not exist, reads return the initial state (a new <typeparamref name="TState"/>)
 /// and version 0.
 /// <para>Every member can throw these exceptions: <see cref="ReplicationUnavailableException"/> when this silo's replica is out of service or stopping (nothing was written);
 /// <see cref="ReplicationConfigurationException"/> when this silo cannot read the state as a <typeparamref name="TState"/>. Members with a cancellation token can also throw
@@ -22,6 +23,10 @@ public interface IReplicatedState<TState>
     StateReference<TState> Reference { get; }
 
     /// <summary>The current state in this silo's replica. Does not wait. The replica may be behind acknowledged writes.</summary>
+    /// <remarks>
+    /// One object for each version and each instance of this interface, so <c>Value.Count++; await WriteAsync(Value)</c> works.
+    /// A change that is not written stays in this object until the version changes. No read returns it.
+    /// </remarks>
     TState Value { get; }
 
     /// <summary>

@@ -11,7 +11,7 @@ namespace Orleans.Replication.Recipes;
 /// A new holder must call <see cref="Fence"/> first. After that, writes of earlier holders are refused. Without this call, they are accepted until the new holder's first
 /// write.
 /// </remarks>
-/// <typeparam name="TValue">The type of the value. It must be immutable, and Orleans must be able to serialize it.</typeparam>
+/// <typeparam name="TValue">The type of the value. Orleans must be able to serialize it. Reads are faster if it has <c>[Immutable]</c>.</typeparam>
 [Alias("Orleans.Replication.Recipes.IFencedRegisterGrain`1")]
 public interface IFencedRegisterGrain<TValue> : IGrainWithStringKey
 {

@@ -3,7 +3,7 @@ using Orleans.Concurrency;
 namespace Orleans.Replication.Recipes;
 
 /// <summary>A value with compare-and-set. Use it for algorithms that read a value, compute a new one, and write it only if no other caller has changed it.</summary>
-/// <typeparam name="TValue">The type of the value. It must be immutable, and Orleans must be able to serialize it.</typeparam>
+/// <typeparam name="TValue">The type of the value. Orleans must be able to serialize it. Reads are faster if it has <c>[Immutable]</c>.</typeparam>
 [Alias("Orleans.Replication.Recipes.IRegisterGrain`1")]
 public interface IRegisterGrain<TValue> : IGrainWithStringKey
 {

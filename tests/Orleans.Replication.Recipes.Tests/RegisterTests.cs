@@ -19,6 +19,24 @@ public sealed class RegisterTests(ThreeSilos silos)
         Assert.Equal("third", (await registers[1].Get()).Value);
     }
 
+    /// <summary>Orleans does not copy the results, because their types are immutable apart from the value.</summary>
+    [Fact]
+    public async Task Changing_a_value_that_a_recipe_has_returned_changes_no_later_read()
+    {
+        var register = silos.OnEach<IRegisterGrain<int[]>>("mutable")[0];
+        var fenced = silos.OnEach<IFencedRegisterGrain<int[]>>("mutable")[0];
+        var map = silos.OnEach<IMapGrain<int[]>>("mutable")[0];
+        await register.Set([1]);
+        await fenced.Write(1, [1]);
+        await map.Set("key", [1]);
+
+        for (var round = 0; round < 2; round++)
+        {
+            int[][] values = [(await register.Get()).Value!, (await fenced.Get()).Value!, (await map.Get("key")).Value!, (await map.GetAll())["key"]];
+            Assert.All(values, value => Assert.Equal(1, value[0]++));
+        }
+    }
+
     [Fact]
     public async Task Read_modify_write_loops_of_three_silos_lose_no_update()
     {

@@ -93,6 +93,54 @@ public abstract class ReplicatedStateContract
         Assert.Equal(1, read.Total);
     }
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public async Task Changing_an_object_that_was_handed_out_changes_no_later_read(int total)
+    {
+        var written = new Tally { Total = total };
+        var version = total == 0 ? 0 : await State.WriteAsync(written);
+        Func<ValueTask<Tally>>[] reads =
+        [
+            () => State.ReadAsync(),
+            () => State.ReadAsync(tally => tally, ReadConsistency.Lease),
+            async () => (await State.ReadVersionedAsync(ReadConsistency.Stale)).Value,
+            async () => (await State.ReadStaleAsync(Patience)).Value,
+            async () => version == 0 ? new() : (await State.ReadAtAsync(version)).Value,
+            async () => version == 0 ? new() : (await State.WatchAsync(0).FirstAsync()).Value,
+        ];
+        written.Total = -1;
+        foreach (var read in reads)
+            (await read()).Total = -2;
+
+        Assert.Equal(total, State.Value.Total);
+        State.Value.Total = -3;
+        foreach (var read in reads)
+            Assert.Equal(total, (await read()).Total);
+    }
+
+    [Fact]
+    public async Task Value_is_one_object_for_a_version_and_can_be_written()
+    {
+        for (var total = 1; total <= 2; total++)
+        {
+            State.Value.Total++;
+            await State.ReadAsync();
+            await State.WriteAsync(State.Value);
+            Assert.Equal(total, (await State.ReadAsync()).Total);
+        }
+    }
+
+    [Fact]
+    public async Task A_changed_initial_state_does_not_return_after_a_clear()
+    {
+        State.Value.Total++;
+        await State.WriteAsync(State.Value);
+        await State.ClearAsync();
+
+        Assert.Equal(0, State.Value.Total);
+    }
+
     [Fact]
     public async Task An_operation_gets_its_grain_its_version_and_the_time()
     {

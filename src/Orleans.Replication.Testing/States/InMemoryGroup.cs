@@ -73,14 +73,14 @@ internal sealed class InMemoryGroup : IGroupClient
             return new(_record);
     }
 
-    public ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, long version, CancellationToken cancellationToken)
+    public ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken)
     {
         lock (_gate)
-            return new(HistoryReader.ReadAt(_table.History, new OneRecord(_record), state, version).Require(Name, version));
+            return new(HistoryReader.ReadAt(_table.History, new OneRecord(_record), state, version.Number).Require(Name, version.Number));
     }
 
-    public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, long? fromVersion) =>
-        WatchAsync(state ?? throw OnlyOneState(), fromVersion);
+    public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, GroupVersion? fromVersion) =>
+        WatchAsync(state ?? throw OnlyOneState(), fromVersion?.Number);
 
     public ValueTask<StateRecord?> FindAsync(string table, ReadOnlyMemory<byte> key, CancellationToken cancellationToken) =>
         throw OnlyOneState();

@@ -63,7 +63,7 @@ internal interface IGroupClient
     /// may have been missed.
     /// </summary>
     /// <param name="journal">The key of the journal's header.</param>
-    /// <param name="changed">Receives the index of a command. The journal may have changed up to this index. Must not block or throw.</param>
+    /// <param name="changed">Receives a version of the group. The journal may have changed up to this version. Must not block or throw.</param>
     /// <returns>Dispose it to end the watch.</returns>
     IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed);
 
@@ -84,11 +84,11 @@ internal interface IGroupClient
     /// <summary>Reads the last change of a state up to a version.</summary>
     /// <exception cref="VersionNotKeptException">The change is no longer kept.</exception>
     /// <exception cref="ArgumentOutOfRangeException">The group has not reached the version.</exception>
-    ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, long version, CancellationToken cancellationToken);
+    ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken);
 
     /// <summary>Watches one state, or all states of the group.</summary>
     /// <param name="state">The state; null for all.</param>
-    /// <param name="fromVersion">The watch starts after this version; null for new changes only.</param>
+    /// <param name="fromVersion">The watch starts after this version; null for new changes only. These include each write that this process begins after the first <c>MoveNextAsync</c>, and none that was acknowledged to it before.</param>
     /// <returns>The changes, as defined by <see cref="IReplicatedState{TState}.WatchAsync"/> and <see cref="IReplicationGroup.WatchAsync"/>, in lists that are never empty.</returns>
-    IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, long? fromVersion);
+    IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, GroupVersion? fromVersion);
 }

@@ -33,8 +33,7 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     public string Members => $"a majority of {string.Join(", ", group.GetStatus().Members)}";
 
     /// <summary>The replica has applied all changes up to this version.</summary>
-    /// <remarks>A version is the number of a command. It is not a log index: an entry has any number of commands.</remarks>
-    public long AppliedVersion => group.Replica?.State.Position.Commands ?? 0;
+    public GroupVersion AppliedVersion => AppliedVersionOf(group);
 
     private StateHistory History => (_states ?? throw new InvalidOperationException($"Group '{Name}' has no table of states.")).History;
 
@@ -89,11 +88,11 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
         ReadAsync(group, consistency, maxStaleness, (group, state), static at => Get(at.group, IStatesTable.TableName, at.state), cancellationToken);
 
     /// <inheritdoc/>
-    public async ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, long version, CancellationToken cancellationToken)
+    public async ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken)
     {
         try
         {
-            return await new PastState(group, state, History).ReadAsync(version, cancellationToken).ConfigureAwait(false);
+            return await new PastState(group, state, History).ReadAsync(version.Number, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception error) when (RaftErrors.OfRead(error, Name) is { } translated)
         {
@@ -102,9 +101,12 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     }
 
     /// <inheritdoc/>
-    public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, long? fromVersion) => state is null
-        ? StateWatch.AllAsync(group, History, fromVersion)
-        : StateWatch.OneAsync(group, History, state, fromVersion);
+    public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, GroupVersion? fromVersion) => state is null
+        ? StateWatch.AllAsync(group, History, fromVersion?.Number)
+        : StateWatch.OneAsync(group, History, state, fromVersion?.Number);
+
+    /// <inheritdoc cref="AppliedVersion"/>
+    public static GroupVersion AppliedVersionOf(RaftGroup group) => new(group.Replica?.State.Position.Commands ?? 0);
 
     /// <summary>Waits until the replica is as up to date as the consistency requires, then reads it.</summary>
     /// <param name="group">The group.</param>

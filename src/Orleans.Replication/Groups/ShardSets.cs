@@ -13,7 +13,7 @@ namespace Orleans.Replication.Groups;
 internal static class ShardSets
 {
     /// <summary>The maximum number of shards in all sets together. With more, a start takes too long: each shard has a database and an election of its own.</summary>
-    public const int MaxCount = 256;
+    public const int MaxCount = RaftShardSetOptions.MaxCount;
 
     /// <summary>The number of shards that one call uses at the same time. A silo may have a limited number of open requests to others (<see cref="Access.AccessProtocol.MaxRequestsOfSilo"/>).</summary>
     private const int MaxParallel = 8;

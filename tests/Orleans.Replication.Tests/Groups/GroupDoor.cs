@@ -15,12 +15,18 @@ internal sealed class GroupDoor : IAsyncDisposable
 {
     private const string Token = "what clients and silos share";
 
-    private readonly Libp2pHost _host = new(new Libp2pOptions { ListenAddresses = { Multiaddr.Parse("/ip4/127.0.0.1/tcp/0") }, IdentifyOnConnect = false });
+    private readonly Libp2pHost _host;
     private readonly RpcHost _server;
 
-    private GroupDoor(IReplicationHost member, int maxCommandBytes)
+    private GroupDoor(IReplicationHost member, int maxCommandBytes, RaftReplicationOptions silo)
     {
-        var options = Options.Create(new RaftReplicationOptions { AccessToken = Token, MaxCommandBytes = maxCommandBytes });
+        _host = new(new Libp2pOptions
+        {
+            ListenAddresses = { Multiaddr.Parse("/ip4/127.0.0.1/tcp/0") },
+            IdentifyOnConnect = false,
+            Limits = HostSettings.Create(silo).Limits,
+        });
+        var options = Options.Create(silo with { AccessToken = Token, MaxCommandBytes = maxCommandBytes });
         var service = new AccessService(member, options, Options.Create(new ClusterOptions { ClusterId = "test" }), TimeProvider.System);
         _server = new RpcHost([service], member, _ => false, new Libp2pTransport(_host), TimeProvider.System, NullLogger.Instance);
     }
@@ -31,19 +37,24 @@ internal sealed class GroupDoor : IAsyncDisposable
     /// <summary>Opens one.</summary>
     /// <param name="member">The member.</param>
     /// <param name="maxCommandBytes">How large a command may be.</param>
-    public static async Task<GroupDoor> OpenAsync(IReplicationHost member, int maxCommandBytes = 8 << 20)
+    /// <param name="options">The options that the limits follow from.</param>
+    public static async Task<GroupDoor> OpenAsync(IReplicationHost member, int maxCommandBytes = 8 << 20, RaftReplicationOptions? options = null)
     {
-        var door = new GroupDoor(member, maxCommandBytes);
+        var door = new GroupDoor(member, maxCommandBytes, options ?? new());
         await door._host.StartAsync(TestContext.Current.CancellationToken);
         return door;
     }
 
     /// <summary>Who comes from outside, and knows some doors.</summary>
-    public static AccessClient Connect(TimeSpan? timeout, params IEnumerable<string> doors) => new(
+    public static AccessClient Connect(TimeSpan? timeout, params IEnumerable<string> doors) => Connect(new(), timeout, doors);
+
+    /// <summary>The same, with the shard sets of the silos.</summary>
+    public static AccessClient Connect(RaftReplicationOptions options, TimeSpan? timeout, params IEnumerable<string> doors) => new(
         Options.Create(new RaftAccessOptions { Seeds = [.. doors], AccessToken = Token, RequestTimeout = timeout ?? TimeSpan.FromSeconds(20) }),
         Options.Create(new ClusterOptions { ClusterId = "test" }),
         TimeProvider.System,
-        NullLoggerFactory.Instance);
+        NullLoggerFactory.Instance,
+        Options.Create(options));
 
     /// <summary>The group as a process without a replica uses it.</summary>
     public static RemoteGroupClient Group(AccessClient client, string group = ReplicationGroups.Default, LifecycleLoops? loops = null) => new(

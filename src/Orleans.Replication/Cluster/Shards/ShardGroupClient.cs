@@ -20,13 +20,16 @@ internal sealed class ShardGroupClient(
     LifecycleLoops loops,
     ILoggerFactory loggers) : IGroupClient, IAsyncDisposable
 {
+    /// <summary>Limits the time of a call, because each attempt has its own time limit.</summary>
+    private const int MaxMovesInCall = 2;
+
     private readonly Lock _lock = new();
     private LocalGroupClient? _local;
     private RaftGroup? _replica;
     private RemoteGroupClient? _remote;
 
-    /// <summary>The version of the last change that another silo has answered; 0 when the replica of this silo has it too.</summary>
-    private long _changedElsewhere;
+    /// <summary>The acknowledged writes of this silo. Each read includes them.</summary>
+    public OwnChanges Own { get; } = new();
 
     /// <inheritdoc/>
     public string Name => name;
@@ -56,7 +59,7 @@ internal sealed class ShardGroupClient(
         get
         {
             lock (_lock)
-                return _remote ??= new(shards.Access, name, time, loops, loggers, tables.FeedOf(name));
+                return _remote ??= CreateRemote();
         }
     }
 
@@ -64,8 +67,8 @@ internal sealed class ShardGroupClient(
     public Task WaitForLeaderAsync(CancellationToken cancellationToken) => Current.WaitForLeaderAsync(cancellationToken);
 
     /// <inheritdoc/>
-    public ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken) => UseAsync(
-        (client: this, command), static (group, what, stop) => group.HasReplica ? group.ProposeAsync(what.command, stop) : what.client.ProposeElsewhereAsync(group, what.command, stop), cancellationToken);
+    public ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken) =>
+        UseAsync((Own, command), static (group, what, stop) => ProposeAsync(group, what.command, what.Own, stop), cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<StateRecord?> FindAsync(string table, ReadOnlyMemory<byte> key, CancellationToken cancellationToken) =>
@@ -80,7 +83,7 @@ internal sealed class ShardGroupClient(
     public ValueTask<IStateSnapshot> ReadAgainAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) => ReadAsync(table, ranges, cancellationToken);
 
     /// <inheritdoc/>
-    /// <remarks>A watch on another silo reports the changes too, so that none is missed when the replica of this silo is deleted.</remarks>
+    /// <remarks>The replica of this silo reports the changes. While there is none, a watch on another silo does.</remarks>
     public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) => Remote.WatchJournal(journal, changed);
 
     /// <inheritdoc/>
@@ -88,29 +91,22 @@ internal sealed class ShardGroupClient(
     public bool TryReadReplica(byte[] state, out StateRecord record)
     {
         record = default;
-        return host.Find(name) is { } replica && shards.FindPlacement(name)?.HasReplaced(replica) != true && FindUpToDate(replica) is { } local && local.TryReadReplica(state, out record);
+        return host.Find(name) is { } replica && shards.FindPlacement(name)?.HasReplaced(replica) != true && FindUpToDate(replica) is { } local
+            && HasOwnChanges(local) && local.TryReadReplica(state, out record);
     }
 
     /// <inheritdoc/>
     public ValueTask<StateRecord> ReadStateAsync(byte[] state, ReadConsistency consistency, TimeSpan? maxStaleness, CancellationToken cancellationToken) => UseAsync(
-        (state, consistency, maxStaleness), static (group, what, stop) => group.ReadStateAsync(what.state, what.consistency, what.maxStaleness, stop), cancellationToken);
+        (shard: this, state, consistency, maxStaleness),
+        static (group, what, stop) => group.ReadStateAsync(what.state, what.shard.ConsistencyFor(group, what.consistency), what.maxStaleness, stop),
+        cancellationToken);
 
     /// <inheritdoc/>
-    public ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, long version, CancellationToken cancellationToken) =>
+    public ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken) =>
         UseAsync((state, version), static (group, what, stop) => group.ReadStateAtAsync(what.state, what.version, stop), cancellationToken);
 
     /// <inheritdoc/>
-    public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, long? fromVersion) => WatchAsync(state, fromVersion);
-
-    /// <summary>Does not use the replica of this silo before it has a version.</summary>
-    internal void WaitFor(long version)
-    {
-        long known;
-        while ((known = Volatile.Read(ref _changedElsewhere)) < version && Interlocked.CompareExchange(ref _changedElsewhere, version, known) != known)
-        {
-            // Another caller has set the version meanwhile.
-        }
-    }
+    public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, GroupVersion? fromVersion) => WatchAsync(state, fromVersion);
 
     /// <inheritdoc/>
     public ValueTask DisposeAsync() => _remote?.DisposeAsync() ?? default;
@@ -122,55 +118,63 @@ internal sealed class ShardGroupClient(
     {
         if (replica is not { IsServing: true, Role: not RaftRole.Learner })
             return null;
-        LocalGroupClient local;
         lock (_lock)
         {
             if (_replica != replica || _local is null)
                 (_replica, _local) = (replica, new LocalGroupClient(replica));
-            local = _local;
+            return _local;
         }
-
-        // A caller must see its own changes, also when another silo has answered them.
-        if (Volatile.Read(ref _changedElsewhere) is var changed && changed > 0)
-        {
-            if (local.AppliedVersion < changed)
-                return null;
-            Interlocked.CompareExchange(ref _changedElsewhere, 0, changed);
-        }
-
-        return local;
     }
 
-    private async ValueTask<CommandResult> ProposeElsewhereAsync(IGroupClient group, Command command, CancellationToken cancellationToken)
+    /// <summary>False if the replica lacks a change of this silo, which another silo has answered.</summary>
+    private bool HasOwnChanges(LocalGroupClient local) => !(Own.Last > local.AppliedVersion);
+
+    /// <summary>A caller must see its own changes, so a stale read of a replica without them waits for the leader.</summary>
+    private ReadConsistency ConsistencyFor(IGroupClient group, ReadConsistency asked) =>
+        asked == ReadConsistency.Stale && group is LocalGroupClient local && !HasOwnChanges(local) ? ReadConsistency.Linearizable : asked;
+
+    private static async ValueTask<CommandResult> ProposeAsync(
+        IGroupClient group, Command command, OwnChanges own, CancellationToken cancellationToken)
     {
         var result = await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
-        WaitFor(result.Version);
+        if (group is LocalGroupClient local)
+            own.Add(local.AppliedVersion);
         return result;
     }
 
-    /// <summary>Watches the replica of this silo. When the replica leaves the silo, the watch continues on another silo from the same version.</summary>
-    private async IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchAsync(byte[]? state, long? fromVersion, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+    private RemoteGroupClient CreateRemote()
     {
-        while (FindLocal() is { } local)
+        shards.Access.SetIsHere(name, () => FindLocal() is not null);
+        return new(shards.Access, name, time, loops, loggers, tables.FeedOf(name)) { Own = Own };
+    }
+
+    /// <summary>Watches the replica of this silo, or another silo. When the replica moves, the watch continues from the same version.</summary>
+    private async IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchAsync(
+        byte[]? state, GroupVersion? fromVersion, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+    {
+        while (true)
         {
-            fromVersion ??= local.AppliedVersion;
-            var changes = local.WatchStates(state, fromVersion).GetAsyncEnumerator(cancellationToken);
+            var local = FindLocal();
+            var remote = local is null ? Remote.CreateWatch(state) : null;
+            if (local is not null)
+                fromVersion ??= GroupVersion.Max(local.AppliedVersion, Own.Last);
+            var source = remote?.RunAsync(fromVersion, cancellationToken) ?? local!.WatchStates(state, fromVersion);
+            var changes = source.GetAsyncEnumerator(cancellationToken);
             await using (changes.ConfigureAwait(false))
             {
                 while (await MoveNextAsync(changes, local).ConfigureAwait(false))
                 {
                     yield return changes.Current;
-                    fromVersion = changes.Current[^1].Version;
+                    fromVersion = new(changes.Current[^1].Version);
                 }
             }
-        }
 
-        await foreach (var changes in Remote.WatchStates(state, fromVersion).WithCancellation(cancellationToken).ConfigureAwait(false))
-            yield return changes;
+            fromVersion ??= remote?.Start;
+        }
     }
 
-    /// <returns>False when the replica has left this silo.</returns>
-    private async ValueTask<bool> MoveNextAsync(IAsyncEnumerator<IReadOnlyList<RecordedChange>> changes, LocalGroupClient local)
+    /// <returns>False when the replica has left this silo, or has arrived.</returns>
+    private async ValueTask<bool> MoveNextAsync(IAsyncEnumerator<IReadOnlyList<RecordedChange>> changes, LocalGroupClient? local)
     {
         try
         {
@@ -182,22 +186,23 @@ internal sealed class ShardGroupClient(
         }
     }
 
-    /// <summary>Uses the shard. If the replica of this silo was removed before it did anything, uses another silo.</summary>
+    /// <summary>Uses the shard. If the replica has left this silo or has arrived before the call did anything, tries again.</summary>
     private async ValueTask<TResult> UseAsync<TArgument, TResult>(
-        TArgument argument, Func<IGroupClient, TArgument, CancellationToken, ValueTask<TResult>> access, CancellationToken cancellationToken)
+        TArgument argument,
+        Func<IGroupClient, TArgument, CancellationToken, ValueTask<TResult>> access,
+        CancellationToken cancellationToken)
     {
-        if (FindLocal() is { } local)
+        for (var moves = 0; ; moves++)
         {
+            var local = FindLocal();
             try
             {
-                return await access(local, argument, cancellationToken).ConfigureAwait(false);
+                return await access(local ?? (IGroupClient)Remote, argument, cancellationToken).ConfigureAwait(false);
             }
-            catch (ReplicationUnavailableException) when (FindLocal() != local)
+            catch (ReplicationUnavailableException) when (moves < MaxMovesInCall && FindLocal() != local)
             {
                 // Nothing was written.
             }
         }
-
-        return await access(Remote, argument, cancellationToken).ConfigureAwait(false);
     }
 }

@@ -79,7 +79,10 @@ internal sealed partial class ShardReplicas(
     public async Task StartAsync(CancellationToken cancellationToken)
     {
         var access = new RaftAccessOptions { RequestTimeout = 2 * options.Value.ProposalTimeout, SilenceTimeout = options.Value.MaxElectionTimeout };
-        _access = new AccessClient(access, options.Value.ClusterId ?? cluster.Value.ClusterId, transport, time, loggers);
+        _access = new AccessClient(access, options.Value.ClusterId ?? cluster.Value.ClusterId, transport, time, loggers)
+        {
+            Watches = new(WatchLimits.ShardsOf(options.Value)),
+        };
         _running = Task.WhenAll(RunAsync(), balancer.RunAsync(_stopping.Token));
 
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);

@@ -33,6 +33,9 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <summary>A write is not repeated after this number of lost silos, because it may end every process that runs it.</summary>
     private const int MaxLostSilos = 2;
 
+    /// <summary>A table that every group has, in every release, and that callers without a replica may read.</summary>
+    public const string ProbedTable = "membership";
+
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan TellInterval = TimeSpan.FromSeconds(30);
@@ -49,11 +52,11 @@ internal sealed partial class AccessClient : IAsyncDisposable
     private readonly RaftReplicationOptions? _replication;
     private readonly int _maxRequests;
     private readonly SemaphoreSlim _requests;
-    private readonly SemaphoreSlim _watches = new(AccessProtocol.MaxWatchesPerConnection);
     private readonly CancellationTokenSource _stopping = new();
     private readonly ConcurrentDictionary<string, string> _incarnations = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, RemoteSession> _sessions = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, RemoteWrites> _writes = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, Func<bool>> _isHere = new(StringComparer.Ordinal);
     private volatile int _operationsVersion = 1;
 
     /// <summary>Creates the client of a process without replicas, with a transport of its own.</summary>
@@ -61,6 +64,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
         : this(options.Value, options.Value.ClusterId ?? cluster.Value.ClusterId, AccessProtocol.MaxRequestsPerConnection, time, loggers)
     {
         _replication = replication?.Value;
+        Watches = new(_replication is null ? 0 : WatchLimits.ShardsOf(_replication));
         _own = new(() => Libp2pTransport.CreateClient(_options.ConnectTimeout, _options.SilenceTimeout, _options.OrleansMessageBytes, loggers));
     }
 
@@ -90,6 +94,9 @@ internal sealed partial class AccessClient : IAsyncDisposable
 
     /// <summary>The last silo that did not serve a request, and the reason; null when the last request was served.</summary>
     public string? Problem { get; private set; }
+
+    /// <summary>The watches of this process.</summary>
+    public WatchRoom Watches { get; init; } = new(shards: 0);
 
     /// <summary>The writes of this process, by group.</summary>
     public IReadOnlyDictionary<string, RemoteWrites> Writes => _writes;
@@ -181,12 +188,31 @@ internal sealed partial class AccessClient : IAsyncDisposable
         }
     }
 
-    /// <summary>Reserves one of the <see cref="AccessProtocol.MaxWatchesPerConnection"/> watches of this process.</summary>
+    /// <summary>Reserves one of the watches of the application.</summary>
     /// <returns>Dispose it when the watch ends.</returns>
     /// <exception cref="ReplicationBusyException">All watches are in use.</exception>
-    public IDisposable EnterWatch() => _watches.Wait(0)
-        ? new Slot(_watches)
-        : throw new ReplicationBusyException($"This process already has {AccessProtocol.MaxWatchesPerConnection} watches, which is the limit. Watch the group once, and share the changes.");
+    public async ValueTask<IDisposable> EnterWatchAsync(string group, CancellationToken cancellationToken)
+    {
+        if (Watches.TryEnter() is { } place)
+            return place;
+
+        // No silo may have reported the cluster version yet.
+        if (Watches.MayWiden)
+            await ScanAsync(group, new ScanRequest { Table = ProbedTable }, cancellationToken).ConfigureAwait(false);
+        return Watches.TryEnter() ?? throw new ReplicationBusyException(
+            $"This process already has {Watches.Limit} watches through other silos, which is the limit. "
+            + "Watch the group or each shard once, and share the changes."
+            + (Watches.MayWiden ? " From cluster version 3 on, there is one more watch for each shard." : string.Empty));
+    }
+
+    /// <summary>
+    /// Sets how to find out that the replica of this silo serves a group now. A call that no other silo serves then ends
+    /// at once, because the only replica may have moved here.
+    /// </summary>
+    public void SetIsHere(string group, Func<bool> isHere) => _isHere[group] = isHere;
+
+    /// <summary>True if the replica of this silo serves a group now.</summary>
+    public bool IsHere(string group) => _isHere.TryGetValue(group, out var isHere) && isHere();
 
     /// <summary>Starts a watch, and waits for the first response, which contains the start position.</summary>
     /// <returns>The stream, which the caller must dispose, and the first response.</returns>
@@ -237,6 +263,8 @@ internal sealed partial class AccessClient : IAsyncDisposable
             _operationsVersion = response.OperationsVersion;
         if (response.HasIncarnation)
             _incarnations.TryAdd(group, response.Incarnation);
+        if (response.OffersSessions)
+            Watches.Widen();
         if (response.OffersSessions && _sessions.TryGetValue(group, out var session))
             session.OnOffered();
     }
@@ -353,6 +381,8 @@ internal sealed partial class AccessClient : IAsyncDisposable
                 longest = TimeSpan.FromTicks(Math.Max(longest.Ticks, (left - call.Deadline.Left).Ticks));
             }
 
+            if (failures.Doubt is null && !call.Cancelled.IsCancellationRequested && IsHere(call.Group))
+                throw new ReplicationUnavailableException($"Group '{call.Group}' has moved to this silo. Nothing was written.");
             if (!failures.IsFinal && !IsOver())
             {
                 await Task.Delay(pause * (0.5 + (Random.Shared.NextDouble() / 2)), _time, call.Deadline.Token)

@@ -1,3 +1,5 @@
+using Orleans.Replication.Model;
+
 namespace Orleans.Replication.Groups.Access;
 
 /// <summary>Limits of the access service, for callers and silos.</summary>
@@ -15,17 +17,17 @@ internal static class AccessProtocol
     /// <summary>Maximum bytes of a response with rows. A single larger row is sent in a response of its own.</summary>
     public const int ScanResponseBytes = 1 << 20;
 
-    /// <summary>Maximum number of open requests on one connection, including watches.</summary>
-    public const int MaxStreamsPerConnection = MaxRequestsPerConnection + MaxWatchesPerConnection;
+    /// <summary>
+    /// Maximum number of open requests on one connection, with the watches of the application and that of the journals of
+    /// <c>default</c>. Shards and further groups raise it (<see cref="WatchLimits"/>).
+    /// </summary>
+    public const int MaxStreamsPerConnection = MaxRequestsPerConnection + WatchLimits.Basic + 1;
 
     /// <summary>Maximum number of open requests on one connection, without watches. Further requests wait.</summary>
     public const int MaxRequestsPerConnection = 64;
 
     /// <summary>Like <see cref="MaxRequestsPerConnection"/>, for a silo that uses shards of other silos. The streams of the groups are on the same connection, and must have room.</summary>
     public const int MaxRequestsOfSilo = 32;
-
-    /// <summary>Maximum number of watches on one connection. Further watches are refused.</summary>
-    public const int MaxWatchesPerConnection = 32;
 
     /// <summary>Interval of the keep-alive responses to a watch while nothing changes.</summary>
     public static readonly TimeSpan SignOfLife = TimeSpan.FromSeconds(3);

@@ -5,6 +5,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups.Messages;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Proposals;
@@ -34,8 +35,8 @@ internal sealed class AccessService(
 
     public override RpcCallers Callers { get; } = new() { Members = true, Token = new(nameof(RaftReplicationOptions.AccessToken), options.Value.AccessToken) };
     public override string Cluster => options.Value.ClusterId ?? cluster.Value.ClusterId;
-    public override int MaxStreams => 1024;
-    public override int MaxStreamsPerPeer => AccessProtocol.MaxStreamsPerConnection;
+    public override int MaxStreams => 1024 + (ConnectionPolicy.MaxAuthenticated * WatchLimits.AddedBy(options.Value));
+    public override int MaxStreamsPerPeer => AccessProtocol.MaxStreamsPerConnection + WatchLimits.AddedBy(options.Value);
     public override int MaxRequestBytes => AccessProtocol.RequestOverheadBytes + options.Value.MaxCommandBytes;
     public override long MaxHeldBytes => AccessResponse.MaxBytes + ((long)MaxHeldCommands * options.Value.MaxCommandBytes);
     public override string KindOf(AccessRequest request) => request.KindCase.ToString();
@@ -60,7 +61,13 @@ internal sealed class AccessService(
                 var result = await ProposeAsync(group, command, request.Propose.Number, cancellationToken).ConfigureAwait(false);
                 return Complete(new AccessResponse
                 {
-                    Propose = new ProposeReply { Status = (int)result.Status, Version = result.Version, Payload = UnsafeByteOperations.UnsafeWrap(result.Payload) },
+                    Propose = new ProposeReply
+                    {
+                        Status = (int)result.Status,
+                        Version = result.Version,
+                        Payload = UnsafeByteOperations.UnsafeWrap(result.Payload),
+                        GroupVersion = LocalGroupClient.AppliedVersionOf(group).Number,
+                    },
                 });
             case AccessRequest.KindOneofCase.Read:
                 await SendAsync(await ReadAsync(group, request.Read, cancellationToken).ConfigureAwait(false)).ConfigureAwait(false);

@@ -22,7 +22,7 @@ internal sealed class AccessWatches(TimeProvider time)
         _ = group.GetReader(IStatesTable.TableName);
         var history = group.Tables.OfType<IStatesTable>().Single().History;
         var from = request.HasFromVersion ? request.FromVersion : history.Published;
-        var changes = new LocalGroupClient(group).WatchStates(request.HasKey ? request.Key.ToByteArray() : null, from);
+        var changes = new LocalGroupClient(group).WatchStates(request.HasKey ? request.Key.ToByteArray() : null, new(from));
         await SendAsync(changes, from, hasKeys: !request.HasKey, send, cancellationToken).ConfigureAwait(false);
     }
 

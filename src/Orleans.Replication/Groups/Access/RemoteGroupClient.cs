@@ -19,15 +19,15 @@ internal sealed class RemoteGroupClient(
     AccessClient access, string group, TimeProvider time, LifecycleLoops loops, ILoggerFactory loggers, JournalFeed? feed = null)
     : IGroupClient, IAsyncDisposable
 {
-    /// <summary>A table that every group has, in every release, and that callers without a replica may read.</summary>
-    private const string ProbedTable = "membership";
-
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
 
     private readonly RemoteJournals _journals =
         new(access, group, feed ?? new(), time, loops, loggers.CreateLogger(LogCategories.RemoteJournals));
 
     private volatile bool _isUnanswered;
+
+    /// <summary>The acknowledged writes of this process.</summary>
+    public OwnChanges Own { get; init; } = new();
 
     /// <inheritdoc/>
     public string Name => group;
@@ -60,7 +60,7 @@ internal sealed class RemoteGroupClient(
             try
             {
                 // Reads no records. Only checks that a silo answers.
-                using var answered = await ReadAsync(ProbedTable, [], cancellationToken).ConfigureAwait(false);
+                using var answered = await ReadAsync(AccessClient.ProbedTable, [], cancellationToken).ConfigureAwait(false);
                 return;
             }
             catch (ReplicationUnavailableException)
@@ -83,10 +83,12 @@ internal sealed class RemoteGroupClient(
         };
         if (command.ExpectedVersion is { } expected)
             request.ExpectedVersion = expected;
+        await Own.WatchesStarted.WaitAsync(cancellationToken).ConfigureAwait(false);
         var response = await NoteAsync(access.ProposeAsync(group, request, cancellationToken)).ConfigureAwait(false);
-        return response.Propose is { Status: >= (int)CommandStatus.Ok and <= (int)CommandStatus.Rejected } reply
-            ? new CommandResult((CommandStatus)reply.Status, reply.Version, reply.Payload.Memory)
-            : throw new ReplicationOutcomeUnknownException("The silo answered a write with a response that this version does not know. The write may have been applied.");
+        if (response.Propose is not { Status: >= (int)CommandStatus.Ok and <= (int)CommandStatus.Rejected } reply)
+            throw new ReplicationOutcomeUnknownException("The silo answered a write with a response that this version does not know. The write may have been applied.");
+        Own.Add(new(Math.Max(reply.GroupVersion, reply.Version)));
+        return new CommandResult((CommandStatus)reply.Status, reply.Version, reply.Payload.Memory);
     }
 
     /// <inheritdoc/>
@@ -138,9 +140,9 @@ internal sealed class RemoteGroupClient(
     }
 
     /// <inheritdoc/>
-    public async ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, long version, CancellationToken cancellationToken)
+    public async ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken)
     {
-        var request = new AccessRequest { ReadAt = new ReadAtRequest { Key = UnsafeByteOperations.UnsafeWrap(state), Version = version } };
+        var request = new AccessRequest { ReadAt = new ReadAtRequest { Key = UnsafeByteOperations.UnsafeWrap(state), Version = version.Number } };
         var response = await AskAsync(request, cancellationToken).ConfigureAwait(false);
         try
         {
@@ -153,8 +155,11 @@ internal sealed class RemoteGroupClient(
     }
 
     /// <inheritdoc/>
-    public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, long? fromVersion) =>
-        new RemoteWatch(access, group, state, time).RunAsync(fromVersion, CancellationToken.None);
+    public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, GroupVersion? fromVersion) =>
+        CreateWatch(state).RunAsync(fromVersion, CancellationToken.None);
+
+    /// <summary>Creates a watch that also reports where it has started.</summary>
+    public RemoteWatch CreateWatch(byte[]? state) => new(access, group, state, Own, time);
 
     /// <inheritdoc/>
     public ValueTask DisposeAsync() => _journals.DisposeAsync();

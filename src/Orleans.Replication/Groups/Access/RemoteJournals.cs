@@ -9,16 +9,22 @@ namespace Orleans.Replication.Groups.Access;
 /// <summary>
 /// Notifies the activations on this silo when their journals change. All activations share one watch on a silo that has a replica. The watch starts with the first subscription. After an
 /// interruption, the watch starts again, perhaps on another silo. Then all activations are notified, because changes may have been missed.
+/// While the <see cref="WatchRoom"/> has no place for the watch, a silo is asked every second instead.
 /// </summary>
 internal sealed partial class RemoteJournals(
     AccessClient access, string group, JournalFeed feed, TimeProvider time, LifecycleLoops loops, ILogger logger) : IAsyncDisposable
 {
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(5);
+    private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _lock = new();
     private Task? _following;
+
+    // Only the loop uses these. _isSaid: a refusal was logged, and no silo has answered since.
+    private TimeSpan _pause = FirstPause;
+    private bool _isSaid;
 
     /// <inheritdoc cref="JournalFeed.Subscribe"/>
     public IDisposable Subscribe(ReadOnlySpan<byte> journal, Action<long> handler)
@@ -50,52 +56,77 @@ internal sealed partial class RemoteJournals(
 
     private async Task FollowAsync()
     {
-        var pause = FirstPause;
-        var isSaid = false;
         while (!_stopping.IsCancellationRequested)
         {
             try
             {
-                using var room = access.EnterWatch();
-                var request = new AccessRequest { WatchTable = new WatchTableRequest { Table = IJournalTable.TableName } };
-                var (exchange, response) = await access.BeginWatchAsync(group, request, _stopping.Token).ConfigureAwait(false);
-                await using (exchange.ConfigureAwait(false))
+                // The replica of this silo reports its changes itself.
+                if (access.IsHere(group))
                 {
-                    try
-                    {
-                        while (response.TableChanges is { } changes)
-                        {
-                            Tell(changes);
-                            (pause, isSaid) = (FirstPause, false);
-                            response = await access.NextOfWatchAsync(exchange, group, _stopping.Token).ConfigureAwait(false);
-                        }
-
-                        LogEnded(exchange.Peer, group, response.Failure?.Kind ?? FailureKind.Unspecified);
-                    }
-                    finally
-                    {
-                        access.Fail(group, exchange.Peer);
-                    }
+                    _pause = CheckInterval;
+                }
+                else if (access.Watches.TryEnterJournals() is { } room)
+                {
+                    using (room)
+                        await WatchAsync().ConfigureAwait(false);
+                }
+                else
+                {
+                    await PollAsync().ConfigureAwait(false);
                 }
             }
             catch (Exception) when (_stopping.IsCancellationRequested)
             {
                 return;
             }
-            catch (Exception error) when (IsInterruption(error) || (isSaid && IsRefusal(error)))
+            catch (Exception error) when (IsInterruption(error) || (_isSaid && IsRefusal(error)))
             {
                 LogLost(error, group);
             }
             catch (Exception error) when (IsRefusal(error))
             {
-                isSaid = true;
+                _isSaid = true;
                 LogFailed(error, group);
             }
 
-            await Task.Delay(pause, time, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            pause = pause < LongestPause ? pause * 2 : LongestPause;
+            await Task.Delay(_pause, time, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            _pause = _pause < LongestPause ? _pause * 2 : LongestPause;
         }
     }
+
+    private async Task WatchAsync()
+    {
+        var (exchange, response) = await access.BeginWatchAsync(group, CreateRequest(), _stopping.Token).ConfigureAwait(false);
+        await using (exchange.ConfigureAwait(false))
+        {
+            try
+            {
+                while (response.TableChanges is { } changes)
+                {
+                    Tell(changes);
+                    (_pause, _isSaid) = (FirstPause, false);
+                    response = await access.NextOfWatchAsync(exchange, group, _stopping.Token).ConfigureAwait(false);
+                }
+
+                LogEnded(exchange.Peer, group, response.Failure?.Kind ?? FailureKind.Unspecified);
+            }
+            finally
+            {
+                access.Fail(group, exchange.Peer);
+            }
+        }
+    }
+
+    /// <summary>Takes only the first response of a watch, which has the version of the group.</summary>
+    private async Task PollAsync()
+    {
+        var response = await access.AskAsync(group, CreateRequest(), _stopping.Token).ConfigureAwait(false);
+        if (response.TableChanges is { } changes)
+            Tell(changes);
+        (_pause, _isSaid) = (access.Watches.IsWide ? FirstPause : CheckInterval, false);
+    }
+
+    private static AccessRequest CreateRequest() => new() { WatchTable = new() { Table = IJournalTable.TableName } };
 
     private static bool IsInterruption(Exception error) =>
         error is IOException or InvalidDataException or TimeoutException or ReplicationUnavailableException or OperationCanceledException;

@@ -7,27 +7,38 @@ using Orleans.Replication.Network.Rpc;
 namespace Orleans.Replication.Groups.Access;
 
 /// <summary>Watches one state, or all states of a group, on a silo that has a replica. When that silo is lost, the watch continues on another silo from the same version.</summary>
-internal sealed class RemoteWatch(AccessClient access, string group, byte[]? key, TimeProvider time)
+internal sealed class RemoteWatch(AccessClient access, string group, byte[]? key, OwnChanges own, TimeProvider time)
 {
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>The version after which the watch has started; null before a silo has answered.</summary>
+    public GroupVersion? Start { get; private set; }
+
     /// <summary>Returns the changes like <see cref="StateWatch"/>, but each list contains the changes of one version.</summary>
     /// <exception cref="ReplicationException">No silo can continue the watch.</exception>
-    public async IAsyncEnumerable<IReadOnlyList<RecordedChange>> RunAsync(long? fromVersion, [EnumeratorCancellation] CancellationToken cancellationToken)
+    public async IAsyncEnumerable<IReadOnlyList<RecordedChange>> RunAsync(
+        GroupVersion? fromVersion, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        using var room = access.EnterWatch();
+        // The silo that serves the watch may be behind the one that has answered a write.
+        var acknowledged = own.Last;
+        using var starting = fromVersion is null ? own.BeginWatch() : null;
+        using var room = await access.EnterWatchAsync(group, cancellationToken).ConfigureAwait(false);
         var from = fromVersion;
         while (true)
         {
             var (exchange, first) = await BeginAsync(from, cancellationToken).ConfigureAwait(false);
             await using (exchange.ConfigureAwait(false))
             {
-                from ??= first.Position?.Version;
+                from ??= first.Position is { } position ? GroupVersion.Max(new(position.Version), acknowledged) : null;
+                Start ??= from;
+                starting?.Dispose();
                 var begun = from;
                 while (await NextAsync(exchange, cancellationToken).ConfigureAwait(false) is { } changes)
                 {
+                    if (fromVersion is null && changes[^1].Version <= acknowledged.Number)
+                        continue;
                     yield return changes;
-                    from = changes[^1].Version;
+                    from = new(changes[^1].Version);
                 }
 
                 // Avoids a busy loop with a silo that accepts watches and ends them immediately.
@@ -37,13 +48,14 @@ internal sealed class RemoteWatch(AccessClient access, string group, byte[]? key
         }
     }
 
-    private ValueTask<(RpcExchange<AccessResponse> Exchange, AccessResponse First)> BeginAsync(long? from, CancellationToken cancellationToken)
+    private ValueTask<(RpcExchange<AccessResponse> Exchange, AccessResponse First)> BeginAsync(
+        GroupVersion? from, CancellationToken cancellationToken)
     {
         var request = new WatchRequest();
         if (key is not null)
             request.Key = UnsafeByteOperations.UnsafeWrap(key);
         if (from is { } after)
-            request.FromVersion = after;
+            request.FromVersion = after.Number;
         return access.BeginWatchAsync(group, new AccessRequest { Watch = request }, cancellationToken);
     }
 

@@ -19,6 +19,9 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
     /// <summary>Maximum number of refusals that are logged. Further refusals are only counted, so that unknown peers cannot fill the log.</summary>
     private const int MaxLoggedRefusals = 1024;
 
+    /// <summary>Maximum number of streams whose callers have not authenticated, also for a service with very many streams.</summary>
+    private const int MaxUnauthenticated = 1024;
+
     /// <summary>Replaces <see cref="TransferTimeout"/> for the hello of an unknown peer, and after a refusal.</summary>
     private static readonly TimeSpan HelloTimeout = TimeSpan.FromSeconds(5);
 
@@ -30,7 +33,7 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
 
     private readonly ByteBudget _budget = new(service.MaxHeldBytes);
     private readonly RequestRate _rate = new(service.MaxRequestsPerSecond, host.Time);
-    private readonly UnauthenticatedStreams _unauthenticated = new(service.MaxStreams / 4);
+    private readonly UnauthenticatedStreams _unauthenticated = new(Math.Min(service.MaxStreams / 4, MaxUnauthenticated));
     private readonly OpenStreams _open = new(service.MaxStreams, service.MaxStreamsPerPeer);
     private readonly ConcurrentDictionary<(string Peer, FailureKind Reason), bool> _logged = new();
 

@@ -1,5 +1,6 @@
 using Orleans.Configuration;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Network.Transport;
 
@@ -34,6 +35,7 @@ internal static class HostSettings
         };
         settings.FollowElectionTimeout(options.MaxElectionTimeout);
         settings.BufferMessages(options.OrleansMessageBytes);
+        settings.AddStreams(WatchLimits.AddedBy(options));
         return settings;
     }
 
@@ -68,6 +70,18 @@ internal static class HostSettings
             return;
         settings.Yamux.MaxWindowBytes = maxBytes;
         settings.Limits = settings.Limits with { MaxBufferedBytesPerConnection = settings.Limits.MaxBufferedBytesPerConnection + maxBytes };
+    }
+
+    /// <summary>Makes room for more streams on each connection. Only a stream with unread data uses the memory.</summary>
+    private static void AddStreams(this Libp2pOptions settings, int streams)
+    {
+        var limits = settings.Limits;
+        settings.Limits = limits with
+        {
+            MaxInboundStreamsPerConnection = int.CreateSaturating((long)limits.MaxInboundStreamsPerConnection + streams),
+            MaxBufferedBytesPerConnection = long.CreateSaturating(
+                (Int128)limits.MaxBufferedBytesPerConnection + ((long)streams * settings.Yamux.WindowBytes)),
+        };
     }
 
     private static TimeSpan Longer(TimeSpan one, TimeSpan other) => one > other ? one : other;

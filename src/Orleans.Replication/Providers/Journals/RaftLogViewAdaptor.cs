@@ -228,7 +228,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
             if (await journal.AppendAsync(_position, id, events).ConfigureAwait(true) is not { } next)
                 return await FollowAsync(id).ConfigureAwait(true);
             foreach (var submission in batch)
-                UpdateView(submission.Entry!);
+                UpdateView(ReadBack(submission));
             _position = next;
             _seen = Math.Max(_seen, next.Version);
             return true;
@@ -294,6 +294,21 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
         catch (Exception error)
         {
             Services.CaughtUserCodeException("UpdateView", nameof(UpdateView), error);
+        }
+    }
+
+    /// <summary>Returns an appended event as it is stored. The grain may have changed its own object since it was raised.</summary>
+    private TEvent ReadBack(JournalSubmission<TEvent> submission)
+    {
+        try
+        {
+            return serializer.Deserialize<TEvent>(new BinaryData(submission.Bytes)) ?? submission.Entry!;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // The event is stored, so the append must not fail. The next activation reports that it is unreadable.
+            Services.CaughtException("Reading an appended event", error);
+            return submission.Entry!;
         }
     }
 

@@ -30,14 +30,17 @@ internal sealed class ReplicatedState<TState>(
     TimeSpan? maxStaleness = null,
     bool isReplicatedGrain = false) : IReplicatedState<TState>
 {
+    /// <summary>True if reads return the object of <see cref="Value"/>. Otherwise each read returns a new one.</summary>
+    private static readonly bool IsShared = Immutability.Of(typeof(TState));
+
     private readonly byte[] _key = StateKey.Encode(reference.Grain, reference.StateName);
     private readonly byte[] _origin = OriginFormat.Encode(new(group.PeerId, holder));
     private readonly StateSerializer<TState> _states = services.GetRequiredService<StateSerializer<TState>>();
     private readonly Serializer _serializer = services.GetRequiredService<Serializer>();
+    private readonly ReadConsistency _consistency = consistency;
 
-    // The last object that was read, with its version. A version always has the same content, so the object is valid as long as the record has this version. Without a replica, Value returns this
-    // object. Object and version are replaced together, because any thread may read them.
-    private Known? _last;
+    // The last version that was read or written. Without a replica, Value returns it.
+    private KnownState<TState>? _last;
 
     /// <inheritdoc/>
     public StateReference<TState> Reference => reference;
@@ -60,6 +63,8 @@ internal sealed class ReplicatedState<TState>(
 
         var result = await group.ProposeAsync(new Command(StatesTable.TableName, _key, payload.WrittenMemory), cancellationToken).ConfigureAwait(false);
         End(payload, result);
+        if (isReplicatedGrain && !group.HasReplica)
+            await RememberOwnChangeAsync(result.Version, cancellationToken).ConfigureAwait(false);
         return _serializer.Deserialize<TResult>(result.Payload)!;
     }
 
@@ -67,6 +72,7 @@ internal sealed class ReplicatedState<TState>(
     public async ValueTask<long> WriteAsync(TState state, long? expectedVersion, CancellationToken cancellationToken)
     {
         var payload = StateCommand.Begin(StateCommandKind.Write, _origin);
+        var start = payload.WrittenMemory.Length;
         try
         {
             _states.Serialize(state, payload, _key);
@@ -77,9 +83,9 @@ internal sealed class ReplicatedState<TState>(
         }
 
         var result = await group.ProposeAsync(new Command(StatesTable.TableName, _key, payload.WrittenMemory, expectedVersion), cancellationToken).ConfigureAwait(false);
+        if (!group.HasReplica && result.Status == CommandStatus.Ok)
+            Remember(new(payload.WrittenMemory[start..].ToArray(), result.Version));
         End(payload, result, expectedVersion);
-        if (!group.HasReplica)
-            Remember(new(state, result.Version));
         return result.Version;
     }
 
@@ -92,49 +98,55 @@ internal sealed class ReplicatedState<TState>(
         var payload = StateCommand.Begin(StateCommandKind.Clear, _origin);
         var result = await group.ProposeAsync(new Command(StatesTable.TableName, _key, payload.WrittenMemory, expectedVersion), cancellationToken).ConfigureAwait(false);
         End(payload, result, expectedVersion);
-        if (!group.HasReplica)
-            Remember(new(_states.CreateInitial(), 0));
+        _last = null;
         return result.Payload.Span is [1, ..];
     }
 
     /// <inheritdoc/>
     public IAsyncEnumerable<StateChange<TState>> WatchAsync(long? fromVersion, CancellationToken cancellationToken) => fromVersion < 0
         ? throw new ArgumentOutOfRangeException(nameof(fromVersion), fromVersion, "A version cannot be negative.")
-        : ChangeReader.ToStateChangesAsync(group.WatchStates(_key, fromVersion), _states, cancellationToken);
+        : ChangeReader.ToStateChangesAsync(group.WatchStates(_key, GroupVersion.Of(fromVersion)), _states, cancellationToken);
 
     /// <summary>
     /// Returns the memory of a payload to the pool, and throws when the command was refused. Must not be called when the proposal threw an exception, because the payload may still be in use.
     /// </summary>
-    private static void End(FieldWriter payload, in CommandResult result, long? expectedVersion = null)
+    private void End(FieldWriter payload, in CommandResult result, long? expectedVersion = null)
     {
         payload.Dispose();
         if (result.Status == CommandStatus.VersionMismatch)
             throw new VersionMismatchException(expectedVersion ?? 0, result.Version);
         if (result.Status != CommandStatus.Ok)
             throw Rejection.Decode(result.Payload);
+
+        // The caller may have changed the initial state. It must not come back when the state is deleted.
+        if (result.Version > 0 && _last is { Version: 0 } initial)
+            Interlocked.CompareExchange(ref _last, null, initial);
     }
 
     /// <inheritdoc/>
-    public TState Value => Current.Value;
+    public TState Value => ValueOf(Current);
 
     /// <inheritdoc/>
     public long Version => Current.Version;
 
-    private Known Current => (group.HasReplica || isReplicatedGrain) && group.TryReadReplica(_key, out var record) ? Decode(record) : _last ?? Decode(default);
+    private KnownState<TState> Current => (group.HasReplica || isReplicatedGrain) && group.TryReadReplica(_key, out var record)
+        ? Remember(record)
+        : _last ?? Remember(default);
 
     /// <summary>Reads the state during the activation. If the state is unreadable, the activation fails, instead of the first call.</summary>
-    public async Task LoadAsync(CancellationToken cancellationToken) => await ReadAsync(ReadConsistency.Stale, limit: null, cancellationToken).ConfigureAwait(false);
+    public async Task LoadAsync(CancellationToken cancellationToken) =>
+        ValueOf(Remember(await group.ReadStateAsync(_key, ReadConsistency.Stale, null, cancellationToken).ConfigureAwait(false)));
 
     /// <inheritdoc/>
     public async ValueTask<TState> ReadAsync(ReadConsistency? consistency, CancellationToken cancellationToken) =>
-        (await ReadKnownAsync(consistency, cancellationToken).ConfigureAwait(false)).Value;
+        (await ReadVersionedAsync(consistency, cancellationToken).ConfigureAwait(false)).Value;
 
     /// <inheritdoc/>
     [SuppressMessage("Reliability", "CA2007", Justification = "The projection is the caller's code, and must run on the caller's scheduler.")]
     public async ValueTask<TResult> ReadAsync<TResult>(Func<TState, TResult> projection, ReadConsistency? consistency, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(projection);
-        return projection((await ReadKnownAsync(consistency, cancellationToken)).Value);
+        return projection((await ReadVersionedAsync(consistency, cancellationToken)).Value);
     }
 
     /// <inheritdoc/>
@@ -142,18 +154,18 @@ internal sealed class ReplicatedState<TState>(
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(maxStaleness, TimeSpan.Zero);
         cancellationToken.ThrowIfCancellationRequested();
-        return ToVersionedAsync(ReadAsync(ReadConsistency.Stale, maxStaleness, cancellationToken));
+        return ReadAsync(ReadConsistency.Stale, maxStaleness, cancellationToken);
     }
 
     /// <inheritdoc/>
     public ValueTask<VersionedState<TState>> ReadVersionedAsync(ReadConsistency? consistency, CancellationToken cancellationToken) =>
-        ToVersionedAsync(ReadKnownAsync(consistency, cancellationToken));
+        ReadAsync(consistency ?? _consistency, consistency is null ? maxStaleness : null, cancellationToken);
 
     /// <inheritdoc/>
     public async ValueTask<StateChange<TState>> ReadAtAsync(long version, CancellationToken cancellationToken)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(version, 1);
-        var change = await group.ReadStateAtAsync(_key, version, cancellationToken).ConfigureAwait(false);
+        var change = await group.ReadStateAtAsync(_key, new(version), cancellationToken).ConfigureAwait(false);
         try
         {
             return ChangeReader.ToStateChange(change, _states);
@@ -164,25 +176,14 @@ internal sealed class ReplicatedState<TState>(
         }
     }
 
-    private static async ValueTask<VersionedState<TState>> ToVersionedAsync(ValueTask<Known> reading)
+    private async ValueTask<VersionedState<TState>> ReadAsync(ReadConsistency asked, TimeSpan? limit, CancellationToken cancellationToken)
     {
-        var read = await reading.ConfigureAwait(false);
-        return new(read.Value, read.Version);
-    }
-
-    private ValueTask<Known> ReadKnownAsync(ReadConsistency? asked, CancellationToken cancellationToken) =>
-        ReadAsync(asked ?? consistency, asked is null ? maxStaleness : null, cancellationToken);
-
-    private async ValueTask<Known> ReadAsync(ReadConsistency asked, TimeSpan? limit, CancellationToken cancellationToken) =>
-        Decode(await group.ReadStateAsync(_key, asked, limit, cancellationToken).ConfigureAwait(false));
-
-    private Known Decode(in StateRecord record)
-    {
-        if (_last is { } last && last.Version == record.Version)
-            return last;
+        var record = await group.ReadStateAsync(_key, asked, limit, cancellationToken).ConfigureAwait(false);
+        var known = IsShared || !group.HasReplica ? Remember(record) : null;
         try
         {
-            return Remember(new(record.Version == 0 ? _states.CreateInitial() : _states.Deserialize(record.Pieces), record.Version));
+            var value = IsShared && known!.Version == record.Version ? known.GetValue(_states) : KnownState<TState>.Decode(record, _states);
+            return new(value, record.Version);
         }
         catch (Exception error) when (RaftErrors.OfRead(error, group.Name) is { } translated)
         {
@@ -190,19 +191,45 @@ internal sealed class ReplicatedState<TState>(
         }
     }
 
-    /// <summary>Stores a state that was read or written, unless a newer version is already stored. The answers of several silos may arrive out of order.</summary>
-    private Known Remember(Known known)
+    private TState ValueOf(KnownState<TState> known)
     {
-        for (var last = _last; last is null || known.Version == 0 || known.Version > last.Version;)
+        try
         {
-            var found = Interlocked.CompareExchange(ref _last, known, last);
-            if (ReferenceEquals(found, last))
-                break;
-            last = found;
+            return known.GetValue(_states);
         }
-
-        return known;
+        catch (Exception error) when (RaftErrors.OfRead(error, group.Name) is { } translated)
+        {
+            throw translated;
+        }
     }
 
-    private sealed record Known(TState Value, long Version);
+    /// <summary>Makes <see cref="Value"/> include an operation, even if the replica of the shard is about to leave this silo.</summary>
+    private async ValueTask RememberOwnChangeAsync(long version, CancellationToken cancellationToken)
+    {
+        try
+        {
+            if (Current.Version < version)
+                Remember(await group.ReadStateAsync(_key, ReadConsistency.Linearizable, null, cancellationToken).ConfigureAwait(false));
+        }
+        catch (ReplicationException)
+        {
+            // The operation is committed, so the caller must get its result.
+        }
+    }
+
+    /// <summary>Stores a record, unless this version or a newer one is stored. The answers of several silos may arrive out of order.</summary>
+    /// <returns>The stored version.</returns>
+    private KnownState<TState> Remember(in StateRecord record)
+    {
+        for (var last = _last; ;)
+        {
+            if (last is not null && (record.Version == 0 ? last.Version == 0 : record.Version <= last.Version))
+                return last;
+            var known = new KnownState<TState>(record);
+            var found = Interlocked.CompareExchange(ref _last, known, last);
+            if (ReferenceEquals(found, last))
+                return known;
+            last = found;
+        }
+    }
 }

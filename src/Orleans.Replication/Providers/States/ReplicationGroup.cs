@@ -68,7 +68,7 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
         }
 
         // The references to the states of a shard have the name of the set.
-        var changes = services.GetRequiredKeyedService<IGroupClient>(name).WatchStates(state: null, fromVersion);
+        var changes = services.GetRequiredKeyedService<IGroupClient>(name).WatchStates(state: null, GroupVersion.Of(fromVersion));
         return ChangeReader.ToGroupChangesAsync(changes, ShardSets.SetOf(Options, name) ?? name, cancellationToken);
     }
 

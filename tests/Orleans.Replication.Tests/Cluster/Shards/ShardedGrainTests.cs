@@ -241,7 +241,7 @@ public sealed class ShardedGrainTests
         // Versions count commands, and one log entry can contain many of them.
         const int Commands = 200;
         var command = new Command(ReminderStateTable.TableName, ReminderStateTable.Service("s"), ReminderRecord.RemoveAll);
-        shard.WaitFor(record.Version + Commands);
+        shard.Own.Add(new(record.Version + Commands));
         Assert.False(shard.TryReadReplica(state, out _));
         await Task.WhenAll(Enumerable.Range(0, Commands).Select(_ => group.ProposeAsync(command, Cancelled).AsTask()));
         Assert.True(shard.TryReadReplica(state, out _));

@@ -211,10 +211,25 @@ public sealed class RemoteGroupTests(AccessCluster cluster) : IClassFixture<Acce
     }
 
     [Fact]
+    public async Task Reads_and_Value_share_no_mutable_object_with_the_caller()
+    {
+        var state = _group.GetState(new StateReference<List<int>>(_a.Grain, "mutable"));
+        List<int> written = [1];
+        await state.WriteAsync(written, null, Cancelled);
+        written.Add(2);
+        (await state.ReadAsync(cancellationToken: Cancelled)).Add(3);
+
+        Assert.Equal([1], state.Value);
+        state.Value.Add(4);
+        Assert.Equal([1], await state.ReadAsync(cancellationToken: Cancelled));
+        Assert.Equal([1, 4], state.Value);
+    }
+
+    [Fact]
     public async Task Watches_beyond_the_limit_of_a_connection_are_refused()
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
-        var watches = Enumerable.Range(0, AccessProtocol.MaxWatchesPerConnection + 1).Select(_ => WatchAsync(_group.GetState(_a), stop.Token)).ToList();
+        var watches = Enumerable.Range(0, Orleans.Replication.Model.WatchLimits.Basic + 1).Select(_ => WatchAsync(_group.GetState(_a), stop.Token)).ToList();
         await Assert.ThrowsAsync<ReplicationBusyException>(() => watches[^1]);
         await _group.GetState(_a).WriteAsync(new Basket { Total = 1 }, null, Cancelled);
         foreach (var watch in watches.SkipLast(1))

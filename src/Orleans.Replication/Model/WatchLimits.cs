@@ -1,0 +1,22 @@
+using Orleans.Configuration;
+
+namespace Orleans.Replication.Model;
+
+/// <summary>
+/// The number of watches that a process can have through other silos. Each watch is a stream. The limits of the caller,
+/// of the access service and of the transport all follow from here, and so from the options.
+/// </summary>
+internal static class WatchLimits
+{
+    /// <summary>The watches of the application, beside one for each shard. Before cluster version 3: all watches.</summary>
+    public const int Basic = 32;
+
+    /// <summary>The number of shards in all sets. Also works with options that are not validated yet.</summary>
+    public static int ShardsOf(RaftReplicationOptions options) =>
+        (int)Math.Clamp(options.Shards.Values.Sum(set => (long?)set?.Count ?? 0), 0, RaftShardSetOptions.MaxCount);
+
+    /// <summary>
+    /// The watches that shards and further groups add: each has one for its journals, and each shard one for the application.
+    /// </summary>
+    public static int AddedBy(RaftReplicationOptions options) => (2 * ShardsOf(options)) + options.Groups.Count;
+}
