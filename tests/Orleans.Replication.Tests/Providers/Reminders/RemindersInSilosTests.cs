@@ -37,7 +37,7 @@ public sealed class RemindersInSilosTests
     }
 
     [Fact]
-    public async Task A_reminder_whose_first_due_time_passed_while_the_cluster_was_down_fires_after_the_start()
+    public async Task A_reminder_whose_first_tick_was_missed_fires_at_its_next_period()
     {
         await using var cluster = await TestSilos.CreateAsync(1, WithReminders);
         var start = DateTime.UtcNow.AddSeconds(2);
@@ -48,14 +48,18 @@ public sealed class RemindersInSilosTests
             StartAt = start,
             Period = Often,
         });
+        var daily = cluster.Grains(0).GetGrain<IClockGrain>("daily").GetGrainId();
+        await cluster.Services(0).GetRequiredService<IReminderTable>().UpsertRow(
+            new() { GrainId = daily, ReminderName = "missed", StartAt = start, Period = TimeSpan.FromDays(1) });
         await cluster.StopAsync(0);
         await Wait.UntilAsync("the reminder is due", () => Task.FromResult(DateTime.UtcNow > start));
         await cluster.RestartAsync(0);
-        await Wait.UntilAsync("the reminder has fired after the restart", async () => (await Grain(cluster).GetAsync()).Ticks > 0);
+        await Wait.UntilAsync("the reminder has fired after the restart", async () => (await Grain(cluster).GetAsync()).Ticks > 2);
+        Assert.Equal(0, (await cluster.Grains(0).GetGrain<IClockGrain>(daily).GetAsync()).Ticks);
     }
 
     [Fact]
-    public async Task A_reminder_that_was_due_while_the_cluster_was_down_fires_after_the_start()
+    public async Task A_reminder_continues_after_a_restart_of_all_silos()
     {
         await using var cluster = await TestSilos.CreateAsync(1, WithReminders);
         await cluster.Grains(0).GetGrain<IClockGrain>("1").SetAsync(Often);
