@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.Providers.Journals;
@@ -26,6 +27,7 @@ internal static class BuiltInTables
         DirectoryStateTable.Register(services);
         TransactionStateTable.Register(services);
         JournalTable.Register(services);
+        TypeNameTable.Register(services);
         StreamPositionTable.Register(services);
         ShardTable.Register(services);
     }

@@ -27,6 +27,7 @@ internal static class LogCategories
     public const string ShardBalancer = "Orleans.Replication.Shards.ShardBalancer";
     public const string ShardReplicas = "Orleans.Replication.Shards.ShardReplicas";
     public const string RaftGrainStorage = "Orleans.Replication.Storage.RaftGrainStorage";
+    public const string RenamedTypes = "Orleans.Replication.Storage.RenamedTypes";
     public const string HistoryReceiver = "Orleans.Replication.Streams.HistoryReceiver";
     public const string RaftStreamAdapter = "Orleans.Replication.Streams.RaftStreamAdapter";
 }

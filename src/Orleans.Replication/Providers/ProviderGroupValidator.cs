@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
 using Orleans.Storage;
@@ -80,6 +81,7 @@ internal static class ProviderOptions
         where TOptions : class, IStorageProviderSerializerOptions, new()
     {
         services.AddProviderOptions(kind, name, configure, group, canShard: true);
+        RenamedTypes.AddTo(services);
         services.AddTransient<IPostConfigureOptions<TOptions>, DefaultStorageProviderSerializerOptionsConfigurator<TOptions>>();
     }
 

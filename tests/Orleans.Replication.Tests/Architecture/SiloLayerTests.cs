@@ -10,7 +10,7 @@ public sealed class SiloLayerTests
         typeof(IReplicationHost).Assembly,
         "Model", "Lifecycle",
         "Network/Rpc", "Network/Transport",
-        "Groups/Tables", "Groups/States", "Groups", "Groups/Messages", "Groups/Access",
+        "Groups/Tables", "Groups/States", "Groups", "Groups/Messages", "Groups/Access", "Groups/TypeNames",
         "Cluster/Messages", "Cluster/Discovery", "Cluster/Joining", "Cluster/Shards", "Cluster/Administration",
         "Providers", "Providers/*",
         "Hosting/Health", "Hosting", "Compatibility");

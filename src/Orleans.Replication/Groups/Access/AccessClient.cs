@@ -98,6 +98,9 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <summary>The watches of this process.</summary>
     public WatchRoom Watches { get; init; } = new(shards: 0);
 
+    /// <summary>True once a silo has reported cluster version 3 or later.</summary>
+    public bool HasVersion3 => Watches.IsWide;
+
     /// <summary>The writes of this process, by group.</summary>
     public IReadOnlyDictionary<string, RemoteWrites> Writes => _writes;
 

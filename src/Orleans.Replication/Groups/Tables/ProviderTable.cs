@@ -15,6 +15,7 @@ namespace Orleans.Replication.Groups.Tables;
 /// journals          provider | grain | kind | number of an event
 /// durable-journals  provider | kind | journal id | number of a segment
 /// transactions      provider | grain | state name | kind | sequence number
+/// type-names        class name | alias
 /// reminders         service id | hash of the grain | grain | reminder name
 /// grain-directory   directory | kind | silo, in the list of its grains | grain
 /// membership        cluster id | kind | silo

@@ -5,6 +5,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.EventSourcing;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
 using Orleans.Serialization;
@@ -14,7 +15,8 @@ namespace Orleans.Replication.Providers.Journals;
 
 /// <summary>A named log-consistency provider. Creates the log views of journaled grains.</summary>
 internal sealed class RaftLogConsistencyProvider(
-    string name, RaftLogConsistencyOptions options, Func<GrainId, IGroupClient> group, int maxCommandBytes) : ILogViewAdaptorFactory
+    string name, RaftLogConsistencyOptions options, Func<GrainId, IGroupClient> group, int maxCommandBytes, RenamedTypes renamed)
+    : ILogViewAdaptorFactory
 {
     /// <summary>Creates the provider with a name.</summary>
     public static RaftLogConsistencyProvider Create(IServiceProvider services, string name)
@@ -24,7 +26,8 @@ internal sealed class RaftLogConsistencyProvider(
             name,
             options,
             grain => services.GetGroupClient(options.Group, grain),
-            services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.MaxCommandBytes);
+            services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.MaxCommandBytes,
+            services.GetRequiredService<RenamedTypes>());
     }
 
     /// <summary>False, because the journal stores the events itself.</summary>
@@ -42,7 +45,7 @@ internal sealed class RaftLogConsistencyProvider(
     {
         var journal = new Journal(JournalTable.Header(name, services.GrainId), () => group(services.GrainId));
         return new RaftLogViewAdaptor<TLogView, TLogEntry>(
-            hostGrain, initialState, services, journal, options.GrainStorageSerializer, maxCommandBytes);
+            hostGrain, initialState, services, journal, options.GrainStorageSerializer, renamed, maxCommandBytes);
     }
 }
 

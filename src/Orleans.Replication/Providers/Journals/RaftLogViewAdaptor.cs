@@ -3,6 +3,7 @@ using System.Runtime.ExceptionServices;
 using Orleans.EventSourcing;
 using Orleans.EventSourcing.Common;
 using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Runtime;
 using Orleans.Storage;
 
@@ -25,6 +26,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     ILogConsistencyProtocolServices services,
     Journal journal,
     IGrainStorageSerializer serializer,
+    RenamedTypes renamed,
     int maxCommandBytes) : PrimaryBasedLogViewAdaptor<TView, TEvent, JournalSubmission<TEvent>>(host, initialState, services), ILogViewAdaptor<TView, TEvent>
     where TView : class, new()
     where TEvent : class
@@ -89,7 +91,10 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     public override async Task<IReadOnlyList<TEvent>> RetrieveLogSegment(int fromVersion, int toVersion)
     {
         var events = await journal.ReadAsync(_position, fromVersion, toVersion).ConfigureAwait(true);
-        return [.. events.Select((stored, i) => Deserialize(stored.Bytes, fromVersion + i))];
+        var segment = new List<TEvent>();
+        foreach (var stored in events)
+            segment.Add(await DeserializeAsync(stored.Bytes, fromVersion + segment.Count).ConfigureAwait(true));
+        return segment;
     }
 
     /// <summary>Clears the journal, and discards unconfirmed events.</summary>
@@ -252,7 +257,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
         foreach (var stored in reading.Events)
         {
             own ??= !reading.Restarted && batch is not null && stored.Batch == batch;
-            UpdateView(Deserialize(stored.Bytes, _position.Count));
+            UpdateView(await DeserializeInTurnAsync(stored.Bytes).ConfigureAwait(true));
             // Keep the old version until the end. If a later event is unreadable, this view is incomplete, and with the old version no append can succeed.
             _position = new(reading.Position.Incarnation, _position.Count + 1, _position.Version);
         }
@@ -312,13 +317,26 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
         }
     }
 
-    private TEvent Deserialize(ReadOnlyMemory<byte> bytes, long place)
+    /// <summary>Deserializes the next event of the view. Waits for the group here: a new reading would not find the own batch again.</summary>
+    private async ValueTask<TEvent> DeserializeInTurnAsync(ReadOnlyMemory<byte> bytes)
     {
         try
         {
-            return serializer.Deserialize<TEvent>(new BinaryData(bytes)) ?? throw new InvalidDataException("The event is null.");
+            return await DeserializeAsync(bytes, _position.Count).ConfigureAwait(true);
         }
-        catch (Exception error) when (error is not OutOfMemoryException)
+        catch (ReplicationUnavailableException)
+        {
+            return await RetryAsync(() => DeserializeAsync(bytes, _position.Count).AsTask()).ConfigureAwait(true);
+        }
+    }
+
+    private async ValueTask<TEvent> DeserializeAsync(ReadOnlyMemory<byte> bytes, long place)
+    {
+        try
+        {
+            return await renamed.ReadAsync<TEvent>(serializer, bytes).ConfigureAwait(true) ?? throw new InvalidDataException("The event is null.");
+        }
+        catch (Exception error) when (error is not (OutOfMemoryException or ReplicationUnavailableException))
         {
             throw new UnreadableRecordException($"event {place + 1} in the journal of grain {Services.GrainId}", null, error);
         }

@@ -7,6 +7,7 @@ using Orleans.Providers;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
@@ -34,6 +35,9 @@ internal sealed partial class RaftGrainStorage(
     ILogger logger,
     ShutdownLimit? shutdown = null) : IGrainStorage
 {
+    /// <summary>Reads states whose classes were renamed; null to use only the serializer.</summary>
+    public RenamedTypes? Renamed { get; init; }
+
     /// <summary>Creates the provider with a name.</summary>
     public static RaftGrainStorage Create(IServiceProvider services, string name)
     {
@@ -44,7 +48,10 @@ internal sealed partial class RaftGrainStorage(
             grain => services.GetGroupClient(options.Group, grain),
             services.GetRequiredService<IActivatorProvider>(),
             services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RaftGrainStorage),
-            name == ProviderConstants.DEFAULT_PUBSUB_PROVIDER_NAME ? services.GetRequiredService<ShutdownLimit>() : null);
+            name == ProviderConstants.DEFAULT_PUBSUB_PROVIDER_NAME ? services.GetRequiredService<ShutdownLimit>() : null)
+        {
+            Renamed = services.GetService<RenamedTypes>(),
+        };
     }
 
     /// <inheritdoc/>
@@ -123,9 +130,11 @@ internal sealed partial class RaftGrainStorage(
     {
         try
         {
-            return await GrainStateSerializer.ReadAsync<T>(options.GrainStorageSerializer, state, cancellationToken).ConfigureAwait(false);
+            var reading = Renamed?.ReadAsync<T>(options.GrainStorageSerializer, state, GrainStateSerializer.ReadAsync<T>, cancellationToken)
+                ?? GrainStateSerializer.ReadAsync<T>(options.GrainStorageSerializer, state, cancellationToken);
+            return await reading.ConfigureAwait(false);
         }
-        catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
+        catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException or ReplicationUnavailableException))
         {
             throw new UnreadableRecordException($"state '{stateName}' of grain {grainId} in storage '{name}'", ETagOf(version), error);
         }

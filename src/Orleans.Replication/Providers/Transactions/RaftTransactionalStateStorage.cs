@@ -4,6 +4,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 using Orleans.Serialization;
@@ -32,6 +33,9 @@ internal sealed class RaftTransactionalStateStorage<TState>(
         RecordRange.Key(key), RecordRange.Key(TransactionStateTable.Committed(key)), new(TransactionStateTable.Prepared(key, 0), TransactionStateTable.EndOfPrepared(key)),
     ];
 
+    /// <summary>Reads states whose classes were renamed; null to use only the serializer.</summary>
+    public RenamedTypes? Renamed { get; init; }
+
     /// <summary>Reads the state, linearizably, from one snapshot of a replica.</summary>
     /// <exception cref="UnreadableRecordException">The state exists, but cannot be deserialized.</exception>
     /// <exception cref="ReplicationException">The group did not answer.</exception>
@@ -42,9 +46,13 @@ internal sealed class RaftTransactionalStateStorage<TState>(
             return new TransactionalStorageLoadResponse<TState>();
 
         var header = TransactionalHeader.Decode(record.Value);
-        var committed = snapshot.TryGet(TransactionStateTable.Committed(key), out var stored) ? Read(FieldReader.Record(stored.Value).Rest()) : new TState();
+        var committed = snapshot.TryGet(TransactionStateTable.Committed(key), out var stored)
+            ? await ReadAsync(FieldReader.Record(stored.Value).Rest()).ConfigureAwait(false)
+            : new TState();
         var metadata = serializer.Deserialize<TransactionalStateMetaData>(header.Metadata.Span) ?? throw new InvalidDataException($"The metadata of {name} is null.");
-        var pending = snapshot.ScanRange(TransactionStateTable.Prepared(key, 0), TransactionStateTable.EndOfPrepared(key)).Select(ToPending).ToList();
+        var pending = new List<PendingTransactionState<TState>>();
+        foreach (var prepared in snapshot.ScanRange(TransactionStateTable.Prepared(key, 0), TransactionStateTable.EndOfPrepared(key)))
+            pending.Add(await ToPendingAsync(prepared).ConfigureAwait(false));
         return new(VersionETag.Format(record.Version), committed, header.Committed, metadata, pending);
     }
 
@@ -78,7 +86,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
         serializer.SerializeToArray(new PreparedTransaction(pending.TransactionId, pending.TimeStamp, pending.TransactionManager)),
         Nesting.Serialize(states, pending.State, "The state").ToMemory());
 
-    private PendingTransactionState<TState> ToPending(KeyValuePair<ReadOnlyMemory<byte>, StateRecord> pair)
+    private async ValueTask<PendingTransactionState<TState>> ToPendingAsync(KeyValuePair<ReadOnlyMemory<byte>, StateRecord> pair)
     {
         var prepared = PreparedState.Decode(pair.Value.Value);
         var transaction = serializer.Deserialize<PreparedTransaction>(prepared.Transaction.Span)
@@ -89,17 +97,18 @@ internal sealed class RaftTransactionalStateStorage<TState>(
             TransactionId = transaction.TransactionId,
             TimeStamp = transaction.TimeStamp,
             TransactionManager = transaction.TransactionManager,
-            State = Read(prepared.State),
+            State = await ReadAsync(prepared.State).ConfigureAwait(false),
         };
     }
 
-    private TState Read(ReadOnlyMemory<byte> state)
+    private async ValueTask<TState> ReadAsync(ReadOnlyMemory<byte> state)
     {
         try
         {
-            return states.Deserialize<TState>(new BinaryData(state)) ?? throw new InvalidDataException("The state is null.");
+            var reading = Renamed?.ReadAsync<TState>(states, state) ?? new(states.Deserialize<TState>(new BinaryData(state)));
+            return await reading.ConfigureAwait(false) ?? throw new InvalidDataException("The state is null.");
         }
-        catch (Exception error) when (error is not OutOfMemoryException)
+        catch (Exception error) when (error is not (OutOfMemoryException or ReplicationUnavailableException))
         {
             throw new UnreadableRecordException(name, null, error);
         }
@@ -115,6 +124,9 @@ internal sealed class RaftTransactionalStateStorage<TState>(
 internal sealed class RaftTransactionalStateStorageFactory(
     string name, RaftTransactionalStateOptions options, Func<GrainId, IGroupClient> group, Serializer serializer) : ITransactionalStateStorageFactory
 {
+    /// <inheritdoc cref="RaftTransactionalStateStorage{TState}.Renamed"/>
+    public RenamedTypes? Renamed { get; init; }
+
     /// <summary>Creates the provider with a name.</summary>
     public static RaftTransactionalStateStorageFactory Create(IServiceProvider services, string name)
     {
@@ -123,7 +135,10 @@ internal sealed class RaftTransactionalStateStorageFactory(
             name,
             options,
             grain => services.GetGroupClient(options.Group, grain),
-            services.GetRequiredService<Serializer>());
+            services.GetRequiredService<Serializer>())
+        {
+            Renamed = services.GetService<RenamedTypes>(),
+        };
     }
 
     /// <inheritdoc/>
@@ -142,7 +157,10 @@ internal sealed class RaftTransactionalStateStorageFactory(
             TransactionStateTable.Header(name, grainId, stateName),
             () => group(grainId),
             options.GrainStorageSerializer,
-            serializer);
+            serializer)
+        {
+            Renamed = Renamed,
+        };
 }
 
 /// <summary>The transaction that prepared a state. Stored on disk.</summary>

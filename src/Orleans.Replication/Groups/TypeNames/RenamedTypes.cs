@@ -1,0 +1,169 @@
+using System.Collections.Concurrent;
+using System.Collections.Immutable;
+using System.Reflection.Metadata;
+using System.Text;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Logging;
+using Newtonsoft.Json;
+using Orleans.Replication.Model;
+using Orleans.Runtime;
+using Orleans.Serialization.TypeSystem;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Groups.TypeNames;
+
+/// <summary>
+/// Reads records whose classes were renamed. Orleans' JSON serializer stores class names and ignores aliases. So the
+/// former names in a copy of the record are replaced, and the provider's serializer reads the copy. What is written does
+/// not change.
+/// </summary>
+/// <remarks>
+/// A former name leads to its class through a <see cref="FormerTypeName"/>, an alias with the same text, the
+/// <see cref="AliasHistory"/>, or the <see cref="DeclaredTypes"/>, in this order.
+/// </remarks>
+internal sealed partial class RenamedTypes(IServiceProvider services)
+{
+    /// <summary>How long it is remembered that a name has no class. A journal can have the name in each event.</summary>
+    private static readonly TimeSpan MissLifetime = TimeSpan.FromSeconds(5);
+
+    private readonly ConcurrentDictionary<string, Type?> _existing = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, Type> _renamed = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, (bool IsRecorded, long At)> _misses = new(StringComparer.Ordinal);
+
+    /// <summary>The former names that were found so far. A record with one of them is repaired without a failed attempt.</summary>
+    private ImmutableDictionary<string, byte[]> _seen = ImmutableDictionary<string, byte[]>.Empty;
+
+    /// <summary>Deserializes a record.</summary>
+    public delegate ValueTask<T?> Reader<T>(IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, CancellationToken cancellationToken);
+
+    private AliasHistory History => services.GetRequiredService<AliasHistory>();
+
+    private TimeProvider Time => services.GetService<TimeProvider>() ?? TimeProvider.System;
+
+    /// <summary>Adds the services to a silo. Can be called several times.</summary>
+    public static void AddTo(IServiceCollection services)
+    {
+        if (services.Any(service => service.ServiceType == typeof(RenamedTypes)))
+            return;
+        services.AddSingleton<RenamedTypes>();
+        services.TryAddSingleton<AliasHistory>();
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<AliasHistory>());
+    }
+
+    /// <summary>Deserializes a record. Other exceptions than those below come from the serializer.</summary>
+    /// <param name="serializer">The provider's serializer.</param>
+    /// <param name="record">The record.</param>
+    /// <param name="read">Calls the serializer; null for <see cref="IGrainStorageSerializer.Deserialize"/>.</param>
+    /// <param name="cancellationToken">Cancels the waiting.</param>
+    /// <exception cref="ReplicationUnavailableException">A name must be looked up, and the group <c>default</c> did not answer.</exception>
+    /// <exception cref="InvalidDataException">No class was found for a name.</exception>
+    public async ValueTask<T?> ReadAsync<T>(
+        IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, Reader<T>? read = null, CancellationToken cancellationToken = default)
+    {
+        read ??= static (serializer, record, _) => new(serializer.Deserialize<T>(new BinaryData(record)));
+        if (!HasSeenName(record.Span))
+        {
+            try
+            {
+                return await read(serializer, record, cancellationToken).ConfigureAwait(false);
+            }
+            catch (JsonSerializationException) when (record.Span.IndexOf("\"$type\""u8) >= 0 && System.Text.Unicode.Utf8.IsValid(record.Span))
+            {
+                // Without a former name, the next attempt throws the same.
+            }
+        }
+
+        var (repaired, missing) = await RepairAsync(Encoding.UTF8.GetString(record.Span), typeof(T), cancellationToken).ConfigureAwait(false);
+        try
+        {
+            return await read(serializer, Encoding.UTF8.GetBytes(repaired), cancellationToken).ConfigureAwait(false);
+        }
+        catch (JsonSerializationException error) when (missing.Count > 0)
+        {
+            throw new InvalidDataException(
+                $"This silo has no class {string.Join(", ", missing.Select(name => $"'{name}'"))}. If it was renamed, call "
+                + $"AddRaftFormerTypeName(\"{missing[0]}\", typeof(NEW CLASS)) on all silos. If it is new, finish the rollout. {error.Message}",
+                error);
+        }
+    }
+
+    private bool HasSeenName(ReadOnlySpan<byte> record)
+    {
+        foreach (var (_, name) in _seen)
+        {
+            if (record.IndexOf(name) >= 0 && System.Text.Unicode.Utf8.IsValid(record))
+                return true;
+        }
+
+        return false;
+    }
+
+    /// <returns>The record with the current names, and the names without a class. These may be in properties that are not read.</returns>
+    private async ValueTask<(string Json, List<string> Missing)> RepairAsync(string json, Type expected, CancellationToken cancellationToken)
+    {
+        var former = StoredNames.ClassesIn(json).Where(name => FindExisting(name) is null).Select(name => name.FullName).Distinct().ToList();
+        var unrecorded = new HashSet<string>();
+        foreach (var name in former)
+        {
+            if (!_renamed.ContainsKey(name) && !await LookUpAsync(name, cancellationToken).ConfigureAwait(false))
+                unrecorded.Add(name);
+        }
+
+        var declared = unrecorded.Count > 0 ? DeclaredTypes.Find(json, expected, unrecorded, Find) : [];
+        var missing = new List<string>();
+        foreach (var name in former)
+        {
+            if ((_renamed.GetValueOrDefault(name) ?? declared.GetValueOrDefault(name)) is not { } type)
+                missing.Add(name);
+            else if (!_seen.ContainsKey(name) && ImmutableInterlocked.TryAdd(ref _seen, name, Encoding.UTF8.GetBytes($"{name},")))
+                LogRenamed(services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RenamedTypes), name, type);
+        }
+
+        return (StoredNames.Replace(json, name => Find(name) ?? declared.GetValueOrDefault(name.FullName)), missing);
+    }
+
+    /// <summary>Adds the class of a former name to <see cref="_renamed"/>, if there is exactly one.</summary>
+    /// <returns>False if nothing is known about the name.</returns>
+    private async ValueTask<bool> LookUpAsync(string name, CancellationToken cancellationToken)
+    {
+        if (_misses.TryGetValue(name, out var miss) && Time.GetElapsedTime(miss.At) < MissLifetime)
+            return miss.IsRecorded;
+        var types = History.Types;
+        var type = services.GetServices<FormerTypeName>().LastOrDefault(former => former.Name == name)?.Type
+            ?? types.GetValueOrDefault(name)
+            ?? types.Values.FirstOrDefault(moved => moved.FullName == name);
+        var aliases = type is null ? await History.FindAsync(name, cancellationToken).ConfigureAwait(false) : [];
+        if (aliases.Where(types.ContainsKey).Select(alias => types[alias]).Distinct().ToList() is [var only])
+            type = only;
+        if (type is null)
+            _misses[name] = (aliases.Count > 0, Time.GetTimestamp());
+        else
+            _renamed[name] = type;
+        return type is not null || aliases.Count > 0;
+    }
+
+    private Type? Find(TypeName name) => FindExisting(name) ?? _renamed.GetValueOrDefault(name.FullName);
+
+    private Type? FindExisting(TypeName name) => _existing.GetOrAdd(name.AssemblyQualifiedName, Load);
+
+    private Type? Load(string name)
+    {
+        try
+        {
+            return services.GetRequiredService<TypeResolver>().TryResolveType(name, out var type) ? type : null;
+        }
+        catch (Exception error) when (error is IOException or TypeLoadException or BadImageFormatException)
+        {
+            return null;
+        }
+    }
+
+    [LoggerMessage(Level = LogLevel.Information, Message = "Stored records name the class '{FormerName}', which no longer exists. They are read as {Type}.")]
+    private static partial void LogRenamed(ILogger logger, string formerName, Type type);
+}
+
+/// <summary>A name that the application has declared as a former name of a class.</summary>
+/// <param name="Name">The former <see cref="Type.FullName"/>.</param>
+/// <param name="Type">The class.</param>
+internal sealed record FormerTypeName(string Name, Type Type);
