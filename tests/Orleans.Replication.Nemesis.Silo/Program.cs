@@ -7,6 +7,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Console;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Nemesis.Silo.Activations;
 using Orleans.Replication.Nemesis.Silo.Calls;
 using Orleans.Replication.Nemesis.Silo.Holding;
 using Orleans.Replication.Nemesis.Silo.Membership;
@@ -15,7 +16,7 @@ using Orleans.Replication.Nemesis.Silo.Providers;
 using Orleans.Replication.Nemesis.Silo.Storage;
 
 // One silo with one job, which it begins when it serves and reports on, a line of JSON for each event, on its standard output:
-//   --job lock|election|calls|providers|members|mesh|storage --name NAME --silo-port N --gateway-port N --lease SECONDS, Orleans:Replication:… for the replica,
+//   --job lock|election|activations|calls|providers|members|mesh|storage --name NAME --silo-port N --gateway-port N --lease SECONDS, Orleans:Replication:… for the replica,
 //   --transport libp2p for Orleans' connections over libp2p, and --http N --storage GROUP --address IP for the job storage.
 var builder = Host.CreateEmptyApplicationBuilder(null);
 builder.Configuration.AddCommandLine(args);
@@ -31,6 +32,8 @@ builder.UseOrleans(silo =>
 builder.Services.Configure<SiloOptions>(silo => silo.SiloName = settings["name"]!);
 if (settings["job"] == "members")
     builder.Services.Configure<ClusterMembershipOptions>(membership => membership.ProbeTimeout = MemberWatch.ProbeTimeout);
+if (settings["job"] is "activations" or "providers")
+    builder.Services.Configure<RaftReplicationOptions>(replication => replication.ActivationLease = Lease());
 
 // After the silo: it serves when the job begins, and until the job has ended.
 var name = settings["name"]!;
@@ -39,6 +42,7 @@ builder.Services.AddSingleton<IHostedService>(services => settings["job"] switch
 {
     "lock" => new Holder(name, new LockOffice(services.GetRequiredService<IGrainFactory>(), name, Lease()), Grains(services)),
     "election" => new Holder(name, new ElectionOffice(services.GetRequiredService<IGrainFactory>(), name, Lease()), Grains(services)),
+    "activations" => ActivatorUtilities.CreateInstance<UniqueCalls>(services),
     "calls" => ActivatorUtilities.CreateInstance<LocalCalls>(services, name),
     "members" => ActivatorUtilities.CreateInstance<MemberWatch>(services, name),
     "mesh" => ActivatorUtilities.CreateInstance<MeshCalls>(services, name, settings["others"]!.Split(',')),

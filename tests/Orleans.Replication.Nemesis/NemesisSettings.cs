@@ -14,6 +14,9 @@ internal static class NemesisSettings
     /// <summary>True if the environment asks for more than the short version. Then all variants of a drill run, at full load.</summary>
     public static bool IsLong { get; } = Kills > 1 || Read("NEMESIS_MINUTES", 0) > 0;
 
+    /// <summary>The activation lease of its drill: <c>NEMESIS_LEASE</c> seconds; else the default in a long run, and 3 s in a short one.</summary>
+    public static TimeSpan Lease { get; } = TimeSpan.FromSeconds(Read("NEMESIS_LEASE", IsLong ? 10 : 3));
+
     /// <summary>Where the random choices begin: <c>NEMESIS_SEED</c>, drawn anew for each run when it is not set, and printed when a test fails.</summary>
     public static int Seed { get; } = Read("NEMESIS_SEED", Random.Shared.Next(1, 1_000_000));
 

@@ -25,6 +25,7 @@ internal static class BuiltInTables
         MembershipStateTable.Register(services);
         ReminderStateTable.Register(services);
         DirectoryStateTable.Register(services);
+        LeaseTable.Register(services);
         TransactionStateTable.Register(services);
         JournalTable.Register(services);
         TypeNameTable.Register(services);

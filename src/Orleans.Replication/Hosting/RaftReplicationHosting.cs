@@ -53,7 +53,8 @@ public static partial class RaftReplicationExtensions
     /// </summary>
     /// <remarks>
     /// Providers that the configuration names call this method automatically when <c>Orleans:Replication</c> has <see cref="RaftAccessOptions.Seeds"/> but no <see cref="RaftReplicationOptions.Peers"/>,
-    /// <see cref="RaftReplicationOptions.JoinAddresses"/> or <see cref="RaftReplicationOptions.Discovery"/>. Three options of <see cref="RaftReplicationOptions"/> also apply to this silo:
+    /// <see cref="RaftReplicationOptions.JoinAddresses"/> or <see cref="RaftReplicationOptions.Discovery"/>. Four options of <see cref="RaftReplicationOptions"/> also apply to this silo:
+    /// <see cref="RaftReplicationOptions.ActivationLease"/>,
     /// <see cref="RaftReplicationOptions.ShutdownTimeout"/>, <see cref="RaftOptions.MaxCommandBytes"/> and <see cref="RaftReplicationOptions.Shards"/>. The last two must be the same as on the silos with
     /// replicas.
     /// </remarks>

@@ -16,6 +16,7 @@ internal static class LogCategories
     public const string StoppingSilos = "Orleans.Replication.Clustering.Membership.StoppingSilos";
     public const string TableNews = "Orleans.Replication.Clustering.Membership.TableNews";
     public const string SiloDiscovery = "Orleans.Replication.Discovery.SiloDiscovery";
+    public const string SiloLease = "Orleans.Replication.GrainDirectories.SiloLease";
     public const string LifecycleLoops = "Orleans.Replication.Groups.LifecycleLoops";
     public const string ReplicationHost = "Orleans.Replication.Groups.ReplicationHost";
     public const string StallWatch = "Orleans.Replication.Health.StallWatch";

@@ -144,6 +144,14 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     public TimeSpan DiskStallTimeout { get; set; } = TimeSpan.FromSeconds(20);
 
     /// <summary>
+    /// The length of the lease under which the grains of a Raft grain directory work on this silo, with or without a replica.
+    /// If the silo cannot renew it in the group <c>default</c>, these grains wait, and after this time other silos may activate
+    /// them. The grains of a killed silo are unavailable for as long. It grows by itself while the group is slow. Default: 10 s;
+    /// 1 s to 10 minutes. Zero switches it off: the grains never wait, and a grain can have two activations.
+    /// </summary>
+    public TimeSpan ActivationLease { get; set; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>
     /// Limits for connections and streams with peers that are not members, for example <c>Limits:MaxConnections</c>. Connections with members have no common limit, so other peers cannot keep members out.
     /// </summary>
     public Libp2pLimits Limits { get; set; } = new();

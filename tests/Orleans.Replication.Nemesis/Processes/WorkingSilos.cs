@@ -1,3 +1,5 @@
+using Orleans.Replication.Tests.Samples;
+
 namespace Orleans.Replication.Nemesis.Processes;
 
 /// <summary>Three silos that do the same job, each a process of its own.</summary>
@@ -14,20 +16,23 @@ internal sealed class WorkingSilos : IAsyncDisposable
     /// <param name="lease">For jobs with a lease.</param>
     /// <param name="onReport">Is given each line that one of them writes to its standard output, from any thread.</param>
     /// <param name="cancellationToken">Ends the wait for their identities.</param>
-    public static async Task<WorkingSilos> PrepareAsync(string job, TimeSpan lease, Action<string> onReport, CancellationToken cancellationToken)
+    /// <param name="network">Gives each silo a namespace of its own; null for loopback.</param>
+    public static async Task<WorkingSilos> PrepareAsync(
+        string job, TimeSpan lease, Action<string> onReport, CancellationToken cancellationToken, NetworkNamespaces? network = null)
     {
         var silos = new WorkingSilos(Directory.CreateTempSubdirectory("orleans-replication-nemesis-"));
         var root = silos._folder.FullName;
         var ports = LoopbackPorts.Take(9).Chunk(3).ToArray();
         var names = Enumerable.Range(0, 3).Select(i => $"silo{i}").ToArray();
         var ids = await Task.WhenAll(names.Select(name => Keygen.RunAsync(Path.Combine(root, name), cancellationToken)));
-        var peers = ids.SelectMany((id, i) => new[] { $"--Orleans:Replication:Peers:{i}", $"/ip4/127.0.0.1/tcp/{ports[i][2]}/p2p/{id}" }).ToArray();
+        var peers = ids.SelectMany((id, i) => new[] { $"--Orleans:Replication:Peers:{i}", $"/ip4/{Address(i)}/tcp/{ports[i][2]}/p2p/{id}" }).ToArray();
         silos.All = [.. names.Select((name, i) => new WorkingSilo(
             name,
             [
                 Path.Combine(AppContext.BaseDirectory, "Orleans.Replication.Nemesis.Silo.dll"),
                 "--job", job,
                 "--name", name,
+                "--address", Address(i),
                 "--lease", $"{lease.TotalSeconds}",
                 "--silo-port", $"{ports[i][0]}",
                 "--gateway-port", $"{ports[i][1]}",
@@ -35,8 +40,11 @@ internal sealed class WorkingSilos : IAsyncDisposable
                 .. peers,
             ],
             Path.Combine(root, $"{name}.log"),
-            onReport))];
+            onReport,
+            network?.Name(i)))];
         return silos;
+
+        string Address(int silo) => network is null ? "127.0.0.1" : NetworkNamespaces.Address(silo);
     }
 
     /// <summary>Waits until the silos have reported something.</summary>

@@ -22,7 +22,7 @@ public sealed class ProvidersTests(ITestOutputHelper output)
     [Fact]
     public async Task Every_provider_continues_without_loss_after_a_kill_of_the_leader_and_of_all_silos()
     {
-        await using var silos = await WorkingSilos.PrepareAsync("providers", TimeSpan.Zero, Keep, Cancelled);
+        await using var silos = await WorkingSilos.PrepareAsync("providers", lease: TimeSpan.FromSeconds(2), Keep, Cancelled);
         foreach (var silo in silos.All)
             await silo.StartAsync();
         await WaitForUsesAsync(silos, silos.All, silos.All);

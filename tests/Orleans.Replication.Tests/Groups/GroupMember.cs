@@ -95,7 +95,7 @@ internal sealed class GroupMember(TestNetwork network, RaftPeer self, IReadOnlyL
             Tables =
             [
                 new GrainStorageTable(), new MembershipStateTable(), options.Reminders ?? new ReminderStateTable(), new DirectoryStateTable(), new TransactionStateTable(),
-                new JournalTable(new JournalFeed()), new StreamPositionTable(), States(),
+                new JournalTable(new JournalFeed()), new StreamPositionTable(), new LeaseTable(TimeProvider.System), States(),
             ],
             ProposalTimeout = options.ProposalTimeout,
             EvaluationTimeout = options.EvaluationTimeout,

@@ -18,6 +18,7 @@ namespace Orleans.Replication.Groups.Tables;
 /// type-names        class name | alias
 /// reminders         service id | hash of the grain | grain | reminder name
 /// grain-directory   directory | kind | silo, in the list of its grains | grain
+/// activation-leases kind | silo
 /// membership        cluster id | kind | silo
 /// stream-positions  provider | number of queues | queue
 /// shards            shard set

@@ -116,10 +116,22 @@ internal sealed class DirectoryStateTable() : ProviderTable<DirectoryCommand>(Ta
 /// <summary>The record of a grain's entry: the location of its activation.</summary>
 internal sealed record DirectoryEntry(SiloAddress Silo, ActivationId Activation, long MembershipVersion)
 {
-    /// <summary>Encodes the record.</summary>
-    public byte[] Encode() => Write(FieldWriter.Record()).ToArray();
+    /// <summary>
+    /// The number of the silo's lease that covers the activation. It is not stored if it is 0, as it always is before cluster
+    /// version 3.
+    /// </summary>
+    public long Lease { get; init; }
 
-    /// <summary>Writes the fields of the entry.</summary>
+    /// <summary>Encodes the record.</summary>
+    public byte[] Encode() => WriteLease(Write(FieldWriter.Record())).ToArray();
+
+    /// <summary>Writes the number of the lease, as the last field of a record or a command.</summary>
+    public FieldWriter WriteLease(FieldWriter writer) => Lease == 0 ? writer : writer.Int64(Lease);
+
+    /// <summary>Reads what <see cref="WriteLease"/> has written.</summary>
+    public DirectoryEntry ReadLease(ref FieldReader reader) => reader.IsEnd ? this : this with { Lease = reader.Int64() };
+
+    /// <summary>Writes the other fields of the entry.</summary>
     public FieldWriter Write(FieldWriter writer) => writer.Silo(Silo).Text(Activation.ToParsableString()).Int64(MembershipVersion);
 
     /// <summary>Decodes the record.</summary>
@@ -127,7 +139,7 @@ internal sealed record DirectoryEntry(SiloAddress Silo, ActivationId Activation,
     public static DirectoryEntry Decode(ReadOnlyMemory<byte> record)
     {
         var reader = FieldReader.Record(record);
-        return Read(ref reader);
+        return Read(ref reader).ReadLease(ref reader);
     }
 
     /// <summary>Reads the fields of an entry.</summary>
@@ -161,6 +173,7 @@ internal abstract record DirectoryCommand
             case Register register:
                 register.Entry.Write(writer.Byte(RegisterKind)).Byte(register.Previous is null ? (byte)0 : (byte)1);
                 register.Previous?.Write(writer);
+                register.Entry.WriteLease(writer);
                 break;
             case Unregister unregister:
                 writer.Byte(UnregisterKind).Text(unregister.Activation.ToParsableString());
@@ -181,7 +194,8 @@ internal abstract record DirectoryCommand
         switch (reader.Byte())
         {
             case RegisterKind:
-                return new Register(DirectoryEntry.Read(ref reader), reader.Byte() == 0 ? null : DirectoryEntry.Read(ref reader));
+                var (entry, previous) = (DirectoryEntry.Read(ref reader), reader.Byte() == 0 ? null : DirectoryEntry.Read(ref reader));
+                return new Register(entry.ReadLease(ref reader), previous);
             case UnregisterKind:
                 return new Unregister(ActivationId.FromParsableString(reader.Text()));
             case UnregisterSilosKind:

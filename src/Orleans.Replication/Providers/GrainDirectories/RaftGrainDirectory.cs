@@ -12,7 +12,13 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 /// <param name="groupOf">Returns the group with the entry of a grain. Not called before the first operation, because replication starts after the services are created.</param>
 /// <param name="groups">Returns all groups with entries.</param>
 /// <param name="shutdown">Limits the duration of accesses while the silo stops.</param>
-internal sealed class RaftGrainDirectory(string name, Func<GrainId, IGroupClient> groupOf, Func<IReadOnlyList<IGroupClient>> groups, ShutdownLimit shutdown) : IGrainDirectory
+/// <param name="leases">
+/// The leases of the silos. An entry whose lease has ended counts as absent, and no other entry of a dead silo is removed
+/// (SAFETY 16). Null for a directory outside a silo.
+/// </param>
+internal sealed class RaftGrainDirectory(
+    string name, Func<GrainId, IGroupClient> groupOf, Func<IReadOnlyList<IGroupClient>> groups, ShutdownLimit shutdown,
+    DirectoryLeases? leases = null) : IGrainDirectory
 {
     /// <inheritdoc/>
     public Task<GrainAddress?> Register(GrainAddress address) => Register(address, null, CancellationToken.None);
@@ -45,7 +51,19 @@ internal sealed class RaftGrainDirectory(string name, Func<GrainId, IGroupClient
 
         // A previous address without a silo, or of another grain, never matches.
         var previous = previousAddress is { SiloAddress: not null } && previousAddress.GrainId == address.GrainId ? ToEntry(previousAddress) : null;
-        var registered = await ChangeAsync(groupOf(address.GrainId), DirectoryStateTable.Entry(name, address.GrainId), new DirectoryCommand.Register(ToEntry(address), previous), cancellationToken).ConfigureAwait(false);
+        if (leases is null)
+            return ToAddress(address.GrainId, (await RegisterAsync(address.GrainId, ToEntry(address), previous, cancellationToken).ConfigureAwait(false)).Entry);
+
+        leases.Routing.Add(address.GrainId);
+        var caller = leases.Activations.CallerOf(address);
+        if (previous is not null)
+            await leases.Activations.WaitIfGoneAsync(previous.Silo, cancellationToken).ConfigureAwait(false);
+        var entry = ToEntry(address) with { Lease = await leases.Activations.BeginAsync(address, cancellationToken).ConfigureAwait(false) };
+        var (registered, version) = await RegisterAsync(address.GrainId, entry, previous, cancellationToken).ConfigureAwait(false);
+
+        // Versions of one key only grow, even if the record is deleted in between. So the version is a fencing token.
+        if (registered.Activation == entry.Activation)
+            await leases.Activations.AddAsync(address, caller, registered.Lease, version, cancellationToken).ConfigureAwait(false);
         return ToAddress(address.GrainId, registered);
     }
 
@@ -56,21 +74,38 @@ internal sealed class RaftGrainDirectory(string name, Func<GrainId, IGroupClient
         // An address without an activation is never registered.
         if (address.ActivationId.IsDefault)
             return;
+        if (leases is not null)
+        {
+            // After the loss of a lease, all activations end at once. Their entries are ignored, and need no writes.
+            var isLost = leases.Activations.IsLost(address.ActivationId);
+            leases.Activations.OnUnregistered(address.ActivationId);
+            if (isLost)
+                return;
+            if (address.SiloAddress is { } silo)
+                await leases.Activations.WaitIfGoneAsync(silo, cancellationToken).ConfigureAwait(false);
+        }
+
         await ChangeAsync(groupOf(address.GrainId), DirectoryStateTable.Entry(name, address.GrainId), new DirectoryCommand.Unregister(address.ActivationId), cancellationToken).ConfigureAwait(false);
     }
 
     /// <inheritdoc/>
-    public async Task<GrainAddress?> Lookup(GrainId grainId, CancellationToken cancellationToken) =>
-        await groupOf(grainId).FindAsync(DirectoryStateTable.TableName, DirectoryStateTable.Entry(name, grainId), cancellationToken).ConfigureAwait(false) is { } record
-            ? ToAddress(grainId, record.Value)
-            : null;
+    public async Task<GrainAddress?> Lookup(GrainId grainId, CancellationToken cancellationToken)
+    {
+        leases?.Routing.Add(grainId);
+        var key = DirectoryStateTable.Entry(name, grainId);
+        var record = await groupOf(grainId).FindAsync(DirectoryStateTable.TableName, key, cancellationToken).ConfigureAwait(false);
+        return record is { Value: var value } && DirectoryEntry.Decode(value) is var entry && !HasEnded(entry) ? ToAddress(grainId, entry) : null;
+    }
 
     /// <summary>
     /// Removes the entries of all grains on these silos. Every silo calls this method after another silo has died. Only the first one finds entries and proposes a command.
+    /// Waits until the leases of the silos have ended, because a silo that was declared dead may still run.
     /// </summary>
     public async Task UnregisterSilos(List<SiloAddress> siloAddresses, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(siloAddresses);
+        if (leases is not null)
+            await Task.WhenAll(siloAddresses.Select(silo => leases.Lease.WaitForEndAsync(silo, isDead: true, cancellationToken))).ConfigureAwait(false);
         var directory = DirectoryStateTable.Directory(name);
         await groups().ForEachAsync(
             async (group, stop) =>
@@ -84,11 +119,8 @@ internal sealed class RaftGrainDirectory(string name, Func<GrainId, IGroupClient
 
     private static DirectoryEntry ToEntry(GrainAddress address) => new(address.SiloAddress!, address.ActivationId, address.MembershipVersion.Value);
 
-    private static GrainAddress ToAddress(GrainId grainId, ReadOnlyMemory<byte> record)
-    {
-        var entry = DirectoryEntry.Decode(record);
-        return new() { GrainId = grainId, SiloAddress = entry.Silo, ActivationId = entry.Activation, MembershipVersion = new(entry.MembershipVersion) };
-    }
+    private static GrainAddress ToAddress(GrainId grainId, DirectoryEntry entry) =>
+        new() { GrainId = grainId, SiloAddress = entry.Silo, ActivationId = entry.Activation, MembershipVersion = new(entry.MembershipVersion) };
 
     private static async Task<List<SiloAddress>> FindOccupiedAsync(IGroupClient group, byte[] directory, List<SiloAddress> silos, CancellationToken cancellationToken)
     {
@@ -98,10 +130,29 @@ internal sealed class RaftGrainDirectory(string name, Func<GrainId, IGroupClient
         return [.. distinct.Where((_, i) => snapshot.ScanRange(ranges[i].First, ranges[i].End).Any())];
     }
 
-    private async Task<ReadOnlyMemory<byte>> ChangeAsync(IGroupClient group, byte[] key, DirectoryCommand change, CancellationToken cancellationToken)
+    private bool HasEnded(DirectoryEntry entry) => leases is not null && leases.Lease.HasEnded(entry.Silo, entry.Lease);
+
+    /// <returns>The entry that is registered afterwards, and the version of its record.</returns>
+    private async Task<(DirectoryEntry Entry, long Version)> RegisterAsync(
+        GrainId grain, DirectoryEntry entry, DirectoryEntry? previous, CancellationToken cancellationToken)
+    {
+        var key = DirectoryStateTable.Entry(name, grain);
+        while (true)
+        {
+            var result = await ChangeAsync(groupOf(grain), key, new DirectoryCommand.Register(entry, previous), cancellationToken).ConfigureAwait(false);
+            var registered = DirectoryEntry.Decode(result.Payload);
+            if (registered.Activation == entry.Activation || !HasEnded(registered))
+                return (registered, result.Version);
+            previous = registered;
+        }
+    }
+
+    private async Task<CommandResult> ChangeAsync(IGroupClient group, byte[] key, DirectoryCommand change, CancellationToken cancellationToken)
     {
         var command = new Command(DirectoryStateTable.TableName, key, change.Encode());
-        var result = await shutdown.LimitAsync(group, command, static (access, command, token) => access.ProposeAsync(command, token), cancellationToken).ConfigureAwait(false);
-        return result.Payload;
+        return await shutdown.LimitAsync(group, command, static (access, command, token) => access.ProposeAsync(command, token), cancellationToken).ConfigureAwait(false);
     }
 }
+
+/// <summary>The parts of a silo's activation lease that its directories use.</summary>
+internal sealed record DirectoryLeases(SiloLease Lease, LeasedActivations Activations, LeaseRouting Routing);

@@ -70,6 +70,7 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(services);
         services.AddProviderOptions("Grain directory", name, configureOptions, options => options.Group, canShard: true);
         ShutdownLimit.AddTo(services);
+        LeaseHosting.AddTo(services);
         services.AddGrainDirectory(name, CreateGrainDirectory);
         return services;
     }
@@ -89,6 +90,7 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
     {
         var options = services.GetRequiredService<IOptionsMonitor<RaftGrainDirectoryOptions>>().Get(name);
         return new RaftGrainDirectory(
-            name, grain => services.GetGroupClient(options.Group, grain), () => services.GetGroupClients(options.Group), services.GetRequiredService<ShutdownLimit>());
+            name, grain => services.GetGroupClient(options.Group, grain), () => services.GetGroupClients(options.Group), services.GetRequiredService<ShutdownLimit>(),
+            services.GetRequiredService<DirectoryLeases>());
     }
 }

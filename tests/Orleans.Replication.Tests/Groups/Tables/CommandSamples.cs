@@ -38,6 +38,7 @@ internal static class CommandSamples
         GrainStorageTable.TableName => new GrainStorageTable(),
         ReminderStateTable.TableName => new ReminderStateTable(),
         DirectoryStateTable.TableName => new DirectoryStateTable(),
+        LeaseTable.TableName => new LeaseTable(TimeProvider.System),
         TransactionStateTable.TableName => new TransactionStateTable(),
         JournalTable.TableName => new JournalTable(new()),
         StreamPositionTable.TableName => new StreamPositionTable(),
@@ -85,6 +86,9 @@ internal static class CommandSamples
     {
         var (key, entry) = (DirectoryStateTable.Entry(Provider, Grain), new DirectoryEntry(Silo, ActivationId.NewId(), 3));
         yield return Change(key, new DirectoryCommand.Register(entry, entry));
+        yield return Change(key, new DirectoryCommand.Register(entry with { Lease = 1 }, entry));
+        foreach (var wish in Enum.GetValues<LeaseWish>())
+            yield return LeaseTable.ToCommand(new(Silo, wish, 0, TimeSpan.FromSeconds(10), 0, wish == LeaseWish.Nothing ? [Silo] : []));
         yield return Change(key, new DirectoryCommand.Unregister(entry.Activation));
         yield return Change(DirectoryStateTable.Directory(Provider), new DirectoryCommand.UnregisterSilos([Silo]));
 

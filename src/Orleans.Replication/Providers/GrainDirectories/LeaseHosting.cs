@@ -1,0 +1,56 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Lifecycle;
+using Orleans.Runtime;
+using Orleans.Runtime.GrainDirectory;
+
+namespace Orleans.Replication.Providers.GrainDirectories;
+
+/// <summary>Adds the activation lease to a silo. All directories of the silo share it.</summary>
+internal static class LeaseHosting
+{
+    /// <summary>Can be called more than once.</summary>
+    public static void AddTo(IServiceCollection services)
+    {
+        if (services.Any(service => service.ServiceType == typeof(SiloLease)))
+            return;
+        services.TryAddSingleton<LifecycleLoops>();
+        services.TryAddSingleton<ILeaseClient, LeaseClient>();
+        services.AddSingleton<SiloLease>();
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<SiloLease>());
+        services.AddSingleton<IConfigurationValidator, Validator>();
+        services.AddSingleton<LeasedActivations>();
+        services.AddSingleton<IFencingTokens>(provider => provider.GetRequiredService<LeasedActivations>());
+
+        // The first filter, because the application's filters may answer calls too.
+        services.Insert(0, ServiceDescriptor.Singleton<IIncomingGrainCallFilter>(provider => provider.GetRequiredService<LeasedActivations>()));
+
+        services.AddSingleton<LeaseRouting>();
+        services.AddSingleton<DirectoryLeases>();
+        services.Replace(ServiceDescriptor.Singleton(LeaseRouting.CreateResolver));
+
+        // Orleans would create the same cache, but keep it to itself.
+        services.TryAddSingleton(provider =>
+        {
+            var options = provider.GetRequiredService<IOptions<GrainDirectoryOptions>>().Value;
+            return GrainDirectoryCacheFactory.CreateGrainDirectoryCache(
+                provider, new() { CacheSize = options.CacheSize, MaximumCacheTTL = options.MaximumCacheTTL });
+        });
+    }
+
+    private sealed class Validator(IOptions<RaftReplicationOptions> options) : IConfigurationValidator
+    {
+        public void ValidateConfiguration()
+        {
+            var length = options.Value.ActivationLease;
+            if (length != TimeSpan.Zero && (length < LeaseHolder.MinLength || length > LeaseHolder.MaxLength))
+            {
+                throw new OrleansConfigurationException(
+                    $"{nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.ActivationLease)} is {length}. "
+                    + "Set it to a time from 1 s to 10 minutes, or to 00:00:00 to switch the lease off.");
+            }
+        }
+    }
+}
