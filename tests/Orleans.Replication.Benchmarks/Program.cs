@@ -3,6 +3,7 @@ using Orleans.Replication.Benchmarks.Calls;
 using Orleans.Replication.Benchmarks.Clustering;
 using Orleans.Replication.Benchmarks.Frames;
 using Orleans.Replication.Benchmarks.Groups;
+using Orleans.Replication.Benchmarks.Leases;
 using Orleans.Replication.Benchmarks.Partitions;
 using Orleans.Replication.Benchmarks.Reads;
 using Orleans.Replication.Benchmarks.Recovery;
@@ -26,6 +27,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new RestartCommand(),
     new ReadsCommand(),
     new CallsCommand(),
+    new LeasesCommand(),
     new WriteCostCommand(),
     new GroupsCommand(),
     new ServePartitionsCommand(),

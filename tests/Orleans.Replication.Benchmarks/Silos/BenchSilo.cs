@@ -74,7 +74,8 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
     }
 
     /// <summary>The silo, not started yet.</summary>
-    public IHost Build()
+    /// <param name="configure">Adds more to it.</param>
+    public IHost Build(Action<ISiloBuilder>? configure = null)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Logging.SetMinimumLevel(LogLevel.Error).AddSimpleConsole();
@@ -83,6 +84,7 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
             silo.Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = (Cluster, Cluster));
             silo.ConfigureEndpoints(IPAddress.Loopback, SiloPort, GatewayPort);
             AddStore(silo);
+            configure?.Invoke(silo);
             if (Transport == SiloTransport.Libp2p)
                 silo.UseLibp2pTransport();
             else if (Transport == SiloTransport.Tls)
