@@ -12,11 +12,11 @@ internal sealed class AdminClient : IAsyncDisposable
     private readonly string? _identityFile;
     private readonly Libp2pHost _host;
     private readonly PeerId _silo;
-    private readonly string _token;
+    private readonly RpcToken _token;
     private readonly Hello _hello;
     private readonly TimeSpan _timeout;
 
-    private AdminClient(PeerIdentity identity, string? identityFile, Libp2pHost host, PeerId silo, string token, Hello hello, TimeSpan timeout)
+    private AdminClient(PeerIdentity identity, string? identityFile, Libp2pHost host, PeerId silo, RpcToken token, Hello hello, TimeSpan timeout)
     {
         _identity = identity;
         _identityFile = identityFile;
@@ -34,7 +34,7 @@ internal sealed class AdminClient : IAsyncDisposable
     public string Group => _hello.Group;
 
     /// <exception cref="AdminException">The silo cannot be reached.</exception>
-    public static async Task<AdminClient> ConnectAsync(Multiaddr at, string? identityFile, string token, string group, TimeSpan timeout, CancellationToken cancellationToken)
+    public static async Task<AdminClient> ConnectAsync(Multiaddr at, string? identityFile, RpcToken token, string group, TimeSpan timeout, CancellationToken cancellationToken)
     {
         if (identityFile is not null && !File.Exists(identityFile))
             throw new ArgumentException($"The identity file '{identityFile}' does not exist. Create it with 'orleans-replication keygen --data DIR', and add its peer id to the silo's Administrators.");
@@ -90,7 +90,8 @@ internal sealed class AdminClient : IAsyncDisposable
             deadline.CancelAfter(_timeout);
             var connections = new Libp2pConnectionFactory(_host, new ProtocolId(RpcExchange<AdminResponse>.Protocol));
             var stream = await connections.ConnectAsync(new PeerEndPoint(_silo), deadline.Token).ConfigureAwait(false);
-            var exchange = new RpcExchange<AdminResponse>(_host.PeerId.ToString(), _silo.ToString(), stream);
+            var exchange = new RpcExchange<AdminResponse>(
+                _host.PeerId.ToString(), _silo.ToString(), stream, token => connections.ConnectAsync(new PeerEndPoint(_silo), token));
             await using var closing = exchange.ConfigureAwait(false);
             exchange.Progressed = () => deadline.CancelAfter(_timeout);
             var response = await exchange.AskAsync(_token, new Hello(_hello) { Group = group }, request, deadline.Token).ConfigureAwait(false);

@@ -27,6 +27,7 @@ var root = new RootCommand(
     new RecoverCommand(),
     new QuarantineCommand(),
 };
+TypedValues.AddTo(root);
 var arguments = root.Parse(args);
 var code = await arguments.InvokeAsync();
 return arguments.Errors.Count > 0 ? ExitCodes.WrongArguments : code;

@@ -24,7 +24,11 @@ internal abstract class RemoteCommand : OperatorCommand
 
     private readonly Option<FileInfo?> _tokenFile = new("--token-file") { Description = $"A file that contains the silo's AdminToken. Default: the environment variable {TokenVariable}.", HelpName = "FILE" };
 
-    private readonly Option<int> _timeout = new("--timeout") { Description = "Maximum time for an answer of the silo, in seconds. Default: 30.", DefaultValueFactory = _ => 30 };
+    private readonly Option<TimeSpan?> _timeout = new("--timeout")
+    {
+        Description = "Maximum time for an answer of the silo, in seconds or with a unit. Default: 30.",
+        HelpName = "SECONDS",
+    };
 
     private readonly Option<string> _group = new("--group") { Description = "The group. Default: default.", HelpName = "NAME", DefaultValueFactory = _ => "default" };
 
@@ -41,11 +45,14 @@ internal abstract class RemoteCommand : OperatorCommand
     protected override async Task<int> RunAsync(ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var token = arguments.GetValue(_tokenFile) is { } file
-            ? (await File.ReadAllTextAsync(file.FullName, cancellationToken).ConfigureAwait(false)).Trim()
-            : Environment.GetEnvironmentVariable(TokenVariable) ?? string.Empty;
+            ? await TokenText.ReadAsync(file, cancellationToken).ConfigureAwait(false)
+            : TokenText.Read(Environment.GetEnvironmentVariable(TokenVariable) ?? string.Empty);
+        var timeout = arguments.GetValue(_timeout) ?? TimeSpan.FromSeconds(30);
+        if (timeout <= TimeSpan.Zero || timeout > TimeSpan.FromDays(49))
+            throw new ArgumentException($"--timeout is {timeout}. Write more than 0, and at most 49 days.");
         var group = IsForAllGroups && arguments.GetResult(_group) is not { Implicit: false } ? string.Empty : arguments.GetRequiredValue(_group);
         var client = await AdminClient.ConnectAsync(
-            Multiaddr.Parse(arguments.GetRequiredValue(_at)), arguments.GetValue(_identity)?.FullName, token, group, TimeSpan.FromSeconds(arguments.GetValue(_timeout)), cancellationToken)
+            Multiaddr.Parse(arguments.GetRequiredValue(_at)), arguments.GetValue(_identity)?.FullName, token, group, timeout, cancellationToken)
             .ConfigureAwait(false);
         await using (client.ConfigureAwait(false))
             return await AskAsync(client, arguments, report, cancellationToken).ConfigureAwait(false);

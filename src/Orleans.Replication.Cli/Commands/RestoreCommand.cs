@@ -59,7 +59,7 @@ internal sealed class RestoreCommand : OperatorCommand
         {
             DataDirectory = data,
             Member = MemberOf(data),
-            Voters = [.. arguments.GetRequiredValue(_voters).SelectMany(voters => voters.Split(',', StringSplitOptions.RemoveEmptyEntries)).Select(IdOf)],
+            Voters = [.. arguments.GetRequiredValue(_voters).Select(IdOf)],
             Cluster = arguments.GetValue(_cluster),
             Incarnation = arguments.GetValue(_incarnation),
             ReplaceExisting = arguments.GetValue(_replace),

@@ -51,10 +51,10 @@ internal class SettingsCommand : RemoteCommand
 /// <summary><c>settings set</c>: changes the settings for all members.</summary>
 internal sealed class SettingsSetCommand : SettingsCommand
 {
-    private readonly Option<double?> _minElectionTimeout = Seconds("--min-election-timeout", "Minimum time without a heartbeat before a follower starts an election: 0.05 to 60.");
-    private readonly Option<double?> _maxElectionTimeout = Seconds("--max-election-timeout", "Maximum time without a heartbeat before a follower starts an election: at least 1.5 times the minimum, at most 300.");
+    private readonly Option<TimeSpan?> _minElectionTimeout = Seconds("--min-election-timeout", "Minimum time without a heartbeat before a follower starts an election: 0.05 to 60.");
+    private readonly Option<TimeSpan?> _maxElectionTimeout = Seconds("--max-election-timeout", "Maximum time without a heartbeat before a follower starts an election: at least 1.5 times the minimum, at most 300.");
     private readonly Option<double?> _maxClockDrift = new("--max-clock-drift") { Description = "Maximum relative clock drift between silos, for reads by lease: 0 to 1.", HelpName = "PART" };
-    private readonly Option<double?> _sessionTimeout = Seconds("--session-timeout", "Time after which the session of a silo without writes expires: at least 60.");
+    private readonly Option<TimeSpan?> _sessionTimeout = Seconds("--session-timeout", "Time after which the session of a silo without writes expires: at least 60.");
     private readonly Option<int?> _maxCommandBytes = new("--max-command-bytes") { Description = "Maximum size of a command: 1024 to 33554432.", HelpName = "BYTES" };
 
     public SettingsSetCommand() : base(
@@ -80,9 +80,10 @@ internal sealed class SettingsSetCommand : SettingsCommand
         return request.Equals(new SettingsRequest()) ? throw new ArgumentException("No setting was specified. 'settings set --help' lists the settings.") : request;
     }
 
-    private static Option<double?> Seconds(string name, string description) => new(name) { Description = description, HelpName = "SECONDS" };
+    private static Option<TimeSpan?> Seconds(string name, string description) => new(name) { Description = description, HelpName = "SECONDS" };
 
-    private static long Ticks(double seconds) => seconds is >= 0 and < 1e9 ? TimeSpan.FromSeconds(seconds).Ticks : throw new ArgumentException($"{seconds} seconds is out of range.");
+    private static long Ticks(TimeSpan time) =>
+        time.TotalSeconds is >= 0 and < 1e9 ? time.Ticks : throw new ArgumentException($"{time.TotalSeconds} seconds is out of range.");
 }
 
 /// <summary><c>settings set-time</c>: corrects the time of a group.</summary>

@@ -81,6 +81,9 @@ internal sealed partial class Admission(
         _isFounding = step.Action != FoundingAction.Join;
         switch (step.Action)
         {
+            case FoundingAction.Confirm when step.Genesis!.Restored.Length == 0 && options.ObjectToFounding?.Invoke() is { } objection:
+                Wait(objection);
+                return false;
             case FoundingAction.Confirm:
                 folder.Confirm(step.Genesis!);
                 return true;

@@ -28,19 +28,19 @@ public abstract record RaftOptions
     /// True adds peers that ask to join as learners, while the group has fewer than 16 members. It also promotes learners that have caught up, while the group has fewer than <see cref="MaxVoters"/>
     /// voters; this includes learners that an operator has added or demoted. Default: false. Must be the same on every member.
     /// </summary>
-    public bool AutoAdmit { get; set; }
+    public bool AutoAdmit { get; set => field = Assign(value); }
 
     /// <summary>
     /// How many voters <see cref="AutoAdmit"/> makes in a group: 1, 3 or 5. Default: 3, which survives the loss of one. 5 survive the loss of two, and each write waits for three disks. An operator
     /// may add more.
     /// </summary>
-    public int MaxVoters { get; set; } = 3;
+    public int MaxVoters { get; set => field = Assign(value); } = 3;
 
     /// <summary>
     /// True replaces a voter that has been silent for <see cref="DeadVoterGracePeriod"/>: a learner that has caught up is promoted, then the voter becomes a learner. This needs a majority that is
     /// alive. Default: false. Must be the same on every member.
     /// </summary>
-    public bool ReplaceDeadVoters { get; set; }
+    public bool ReplaceDeadVoters { get; set => field = Assign(value); }
 
     /// <summary>
     /// How long a voter must be silent before it is replaced. A new leader continues the time of the last one. Default: 10
@@ -257,6 +257,17 @@ public abstract record RaftOptions
             throw new ArgumentException($"{option} is '{found}'; it must be {expected}.");
     }
 
+    /// <summary>Called for options whose default depends on other options of a silo. A value that was set must stay.</summary>
+    private protected virtual void OnAssigned(string option)
+    {
+    }
+
+    private protected T Assign<T>(T value, [CallerMemberName] string option = "")
+    {
+        OnAssigned(option);
+        return value;
+    }
+
     /// <summary>Replaces these options by the group's settings, as soon as the group has settings and whenever they change.</summary>
     private protected void Use(SettingsTable group) => _group = group;
 
@@ -311,6 +322,9 @@ public sealed partial record RaftGroupOptions : RaftOptions
     /// cref="Storage.GroupFolder.Prepare"/>). Null if the first voters agree among themselves.
     /// </summary>
     internal Genesis? Genesis { get; init; }
+
+    /// <summary>Called before this member agrees to found an empty group. Returns the reason why it must not; null if it may.</summary>
+    internal Func<string?>? ObjectToFounding { get; init; }
 
     /// <summary>Returns the cluster version of another group, which decides it for this one. Null if this group decides.</summary>
     internal Func<int>? FollowedVersion { get; init; }

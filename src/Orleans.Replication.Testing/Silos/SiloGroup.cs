@@ -95,6 +95,7 @@ internal sealed class SiloGroup(Func<int> initialSilos)
         options.DataDirectory = member.Folder;
         options.ListenAddresses = [member.ListenAddress];
         options.Discovery = [];
+        options.IsInTestCluster = true;
         options.Peers = founds ? [.. Members.Take(_founders).Select(founder => founder.Address)] : [];
         options.JoinAddresses = founds ? [] : [.. others.Select(voter => voter.Address)];
         AccessToken = options.AccessToken ??= AccessToken;

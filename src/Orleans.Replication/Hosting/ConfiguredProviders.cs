@@ -27,7 +27,7 @@ internal sealed class RaftClusteringProviderBuilder : IProviderBuilder<ISiloBuil
 
     /// <inheritdoc/>
     public void Configure(IClientBuilder builder, string? name, IConfigurationSection configurationSection) =>
-        builder.UseRaftClustering(options => configurationSection.BindKnown(options, typeof(RaftClusteringOptions)));
+        builder.UseRaftClustering(options => configurationSection.BindKnown(options, typeof(RaftClusteringOptions), builder.Configuration));
 }
 
 /// <summary>Configures grain storage from <c>Orleans:GrainStorage:&lt;name&gt;</c> with <c>ProviderType</c> "Raft". Also adds replication, configured from <c>Orleans:Replication</c>.</summary>

@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication;
 using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Hosting;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Providers.Clustering.Connections;
@@ -36,7 +37,7 @@ public static partial class RaftReplicationExtensions
         services.AddOptions<RaftReplicationOptions>().PostConfigure<IOptions<SiloMessagingOptions>>((options, messages) => options.OrleansMessageBytes = LargestMessage(messages.Value));
         services.AddSingleton(provider => new OrleansListener<SiloReply>(new RpcCallers { Members = true }, provider.GetRequiredService<IOptions<ClusterOptions>>()));
         services.AddSingleton(provider => new OrleansListener<ClientReply>(
-            new RpcCallers { Members = true, Token = new(nameof(RaftReplicationOptions.AccessToken), provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.AccessToken) },
+            new RpcCallers { Members = true, Token = provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.AccessTokens() },
             provider.GetRequiredService<IOptions<ClusterOptions>>()));
         services.AddSingleton<RpcService>(provider => provider.GetRequiredService<OrleansListener<SiloReply>>());
         services.AddSingleton<RpcService>(provider => provider.GetRequiredService<OrleansListener<ClientReply>>());
@@ -62,7 +63,8 @@ public static partial class RaftReplicationExtensions
             return builder;
 
         builder.UseRaftClustering(static _ => { });
-        services.AddOptions<RaftGatewayListOptions>().PostConfigure<IOptions<RaftAccessOptions>>((gateways, access) => gateways.Seeds = access.Value.Seeds);
+        services.AddOptions<RaftGatewayListOptions>().PostConfigure<IOptions<RaftAccessOptions>>(
+            (gateways, access) => gateways.Seeds = [.. access.Value.Seeds.Union(gateways.Seeds)]);
         services.AddOptions<RaftAccessOptions>().PostConfigure<IOptions<ClientMessagingOptions>>((options, messages) => options.OrleansMessageBytes = LargestMessage(messages.Value));
         services.AddSingleton<ClientConnections>();
         Replace<IConnectionFactory, ClientConnections>(services);
@@ -86,6 +88,7 @@ public static partial class RaftReplicationExtensions
     {
         if (string.IsNullOrEmpty(replication.Value.DataDirectory))
             return; // The validation of the options reports it.
+        RaftReplicationOptionsValidator.RequireDataDirectory(replication.Value); // The peer id creates the folder.
         endPoints.AdvertisedIPAddress = PeerAddress.Of(transport.PeerId);
         if (endPoints.GatewayPort == 0)
             endPoints.GatewayPort = endPoints.GatewayListeningEndpoint?.Port ?? 0;

@@ -31,6 +31,10 @@ internal sealed class RaftAccessOptionsValidator(IOptions<RaftAccessOptions> opt
 
         Require(value.AccessToken is not null, nameof(value.AccessToken), $"is missing. Write the {nameof(RaftReplicationOptions.AccessToken)} of the silos.");
         Require(Secrets.IsGood(value.AccessToken), nameof(value.AccessToken), Secrets.Problem(value.AccessToken));
+        Require(
+            value.PreviousAccessToken is "" || Secrets.IsGood(value.PreviousAccessToken),
+            nameof(value.PreviousAccessToken),
+            Secrets.Problem(value.PreviousAccessToken));
         var clusterId = value.ClusterId ?? cluster.Value.ClusterId;
         Require(
             clusterId is { Length: > 0 and <= MaxClusterIdChars },

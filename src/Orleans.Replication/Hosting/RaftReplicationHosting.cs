@@ -135,12 +135,8 @@ public static partial class RaftReplicationExtensions
         services.BindReplicationOptions();
         services.PostConfigure<RaftReplicationOptions>(options =>
         {
-            if (options.Discovery.Count == 0)
-                return;
-
-            // Silos that are not founders join the group, and replace a voter that is lost.
-            options.JoinToken ??= options.ClusterSecret;
-            (options.AutoAdmit, options.ReplaceDeadVoters, options.MaxVoters) = (true, true, options.Voters);
+            options.ApplyDiscoveryDefaults();
+            RaftReplicationOptionsValidator.ResolveDataDirectory(options);
         });
         services.ConfigureFormatter<RaftReplicationOptions>();
 
@@ -164,6 +160,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<RpcService, AccessService>();
         services.AddSingleton<JoinClient>();
         services.AddSingleton<IConfigurationValidator, RaftReplicationOptionsValidator>();
+        services.AddSettingDoubts();
         services.AddSingleton<GroupTables>();
         BuiltInTables.AddTo(services);
 

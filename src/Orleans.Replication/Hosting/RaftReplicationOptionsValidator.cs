@@ -29,13 +29,14 @@ internal sealed class RaftReplicationOptionsValidator(IOptions<RaftReplicationOp
     public void ValidateConfiguration()
     {
         var value = options.Value;
-        Require(!string.IsNullOrWhiteSpace(value.DataDirectory), nameof(value.DataDirectory), "is empty. Name a folder of this silo's own, for example 'data'.");
+        RequireDataDirectory(value);
         ValidateAddresses(value);
         ValidateDiscovery(value);
         ValidateNames(value);
         ValidateAdministration(value);
         ValidateJoining(value);
         ValidateAccess(value);
+        ValidatePreviousSecrets(value);
         ValidateConnections(value);
         Require(
             value.DiskStallTimeout >= TimeSpan.FromSeconds(1) && value.DiskStallTimeout <= TimeSpan.FromDays(1),
@@ -50,6 +51,46 @@ internal sealed class RaftReplicationOptionsValidator(IOptions<RaftReplicationOp
             value.PeerShutdownTimeout >= TimeSpan.Zero && value.PeerShutdownTimeout <= MaxPeerShutdownTimeout,
             nameof(value.PeerShutdownTimeout),
             $"is {value.PeerShutdownTimeout}. Write zero to {MaxPeerShutdownTimeout}.");
+    }
+
+    /// <summary>Replaces the path as it was typed by the folder that it means. Keeps an invalid path for the validation.</summary>
+    public static void ResolveDataDirectory(RaftReplicationOptions value)
+    {
+        try
+        {
+            value.DataDirectory = TypedPath.Resolve(value.DataDirectory ?? "");
+        }
+        catch (FormatException)
+        {
+            // A later step may still set another folder, as a test cluster does.
+        }
+    }
+
+    /// <exception cref="ReplicationConfigurationException">The folder does not exist, and the meaning of its path is unknown.</exception>
+    public static void RequireDataDirectory(RaftReplicationOptions value)
+    {
+        const string Name = nameof(value.DataDirectory);
+        Require(!string.IsNullOrWhiteSpace(value.DataDirectory), Name, "is empty. Name a folder of this silo's own, for example 'data'.");
+        Parse($"{Name} is {SettingText.Show(value.DataDirectory)}", () => TypedPath.Resolve(value.DataDirectory));
+    }
+
+    /// <summary>A previous value gives the same rights as the current one, so it must not be the secret of other callers.</summary>
+    private static void ValidatePreviousSecrets(RaftReplicationOptions value)
+    {
+        (string Name, string Callers, string? Current, string? Previous)[] secrets =
+        [
+            (nameof(value.ClusterSecret), "silos", value.ClusterSecret, value.PreviousClusterSecret),
+            (nameof(value.JoinToken), "silos", value.JoinToken, value.PreviousJoinToken),
+            (nameof(value.AdminToken), "operators", value.AdminToken, value.PreviousAdminToken),
+            (nameof(value.AccessToken), "clients", value.AccessToken, value.PreviousAccessToken),
+        ];
+        foreach (var (name, callers, current, previous) in secrets.Where(secret => !string.IsNullOrEmpty(secret.Previous)))
+        {
+            RequireSecret($"Previous{name}", previous);
+            Require(current is not null, $"Previous{name}", $"is set without {name}. Write the new value there.");
+            var other = secrets.FirstOrDefault(other => other.Callers != callers && (other.Current == previous || other.Previous == previous));
+            Require(other.Name is null, $"Previous{name}", $"is also a value of {other.Name}, so {other.Callers} would have the rights of {callers}.");
+        }
     }
 
     private static void ValidateAddresses(RaftReplicationOptions value)

@@ -34,8 +34,9 @@ internal static class RemoteAccess
         services.AddOptions<RaftAccessOptions>().Configure<IServiceProvider>((options, provider) =>
             provider.GetService<IConfiguration>().BindReplication(options));
         services.ConfigureFormatter<RaftAccessOptions>();
-        services.BindReplicationOptions();
+        services.BindReplicationOptions(hasReplicas: false);
         services.AddSingleton<IConfigurationValidator, RaftAccessOptionsValidator>();
+        services.AddSettingDoubts();
         services.AddStates();
         services.AddSingleton<AccessClient>();
         services.TryAddSingleton<LifecycleLoops>();

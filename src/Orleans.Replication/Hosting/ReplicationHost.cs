@@ -5,6 +5,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Transport;
@@ -27,6 +28,7 @@ internal sealed partial class ReplicationHost(
     GroupTables tables,
     KnownSilos silos,
     ISiloEnvironment environment,
+    SettingDoubts doubts,
     IServiceProvider services,
     ILoggerFactory loggers) : ILocalReplicas, ILifecycleParticipant<ISiloLifecycle>, IAsyncDisposable
 {
@@ -161,6 +163,7 @@ internal sealed partial class ReplicationHost(
             await node.StartAsync(cancellationToken).ConfigureAwait(false);
             _running = new Running(endpoints.Local.Id, node, Follow);
             LogStarted(endpoints.Local.Id, folder, endpoints.Voters.Count, node.Groups.Keys);
+            await doubts.RequireExistingClusterAsync(cancellationToken).ConfigureAwait(false);
 
             // A shard may have no other members. Any other group without peers has not started yet.
             void Follow() => silos.Follow(
@@ -209,6 +212,7 @@ internal sealed partial class ReplicationHost(
                 Tables = tables.Create(name),
                 StateMachineVersion = options.Value.OperationsVersion,
                 FollowedVersion = name == ReplicationGroups.Default ? null : ReadClusterVersion,
+                ObjectToFounding = name == ReplicationGroups.Default ? doubts.ObjectToFounding : null,
                 OtherProcesses = environment.ReadSiloVersions,
             });
         try

@@ -6,6 +6,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Joining;
+using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
@@ -26,6 +27,7 @@ internal sealed class SiloNetwork(
     SiloDiscovery discovery,
     JoinClient joining,
     KnownSilos silos,
+    SettingDoubts doubts,
     TimeProvider time,
     ILoggerFactory loggers) : IAsyncDisposable
 {
@@ -56,6 +58,7 @@ internal sealed class SiloNetwork(
             _following = time.CreateTimer(_ => FollowGroups(libp2p), null, FollowInterval, FollowInterval);
         if (searches)
         {
+            discovery.Objection = doubts.Objection;
             peers = ClusterPeers.Parse(await discovery.FindFoundersAsync(cancellationToken).ConfigureAwait(false));
             joins = !peers.Addresses.ContainsKey(self);
         }

@@ -4,6 +4,7 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
 using Orleans.Metadata;
 using Orleans.Replication.Groups.States;
+using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Model;
 using Orleans.Replication.Placement;
 using Orleans.Replication.Providers.Placement;
@@ -26,11 +27,16 @@ internal static class StatesServiceCollectionExtensions
     }
 
     /// <summary>Sets the <see cref="RaftReplicationOptions"/> from the configuration. Processes without replicas use some of them too.</summary>
-    public static void BindReplicationOptions(this IServiceCollection services)
+    public static void BindReplicationOptions(this IServiceCollection services, bool hasReplicas = true)
     {
-        services.AddOptions<RaftReplicationOptions>().Configure<IServiceProvider>((options, provider) => provider.GetService<IConfiguration>().BindReplication(options));
+        services.AddOptions<RaftReplicationOptions>().Configure<IServiceProvider>((options, provider) =>
+            provider.GetService<IConfiguration>().BindReplication(options, hasReplicas));
         services.AddSingleton<IConfigurationValidator, FormerOptionsValidator>();
     }
+
+    /// <summary>Adds the <see cref="SettingDoubts"/>. Call it after the validator of the options is added, so that it runs later.</summary>
+    public static void AddSettingDoubts(this IServiceCollection services) => services.AddSingleton<SettingDoubts>()
+        .AddSingleton<IConfigurationValidator>(provider => provider.GetRequiredService<SettingDoubts>());
 
     /// <summary>
     /// Adds a clear error message for a silo without clustering. Without it, Orleans only reports that a service cannot be resolved. Every clustering provider replaces this registration.

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers;
 
 namespace Orleans.Replication.Hosting;
@@ -27,7 +28,8 @@ internal static class UnlistedProviders
     }
 
     private static IEnumerable<IConfigurationSection> Find(ISiloBuilder silo, string kind) =>
-        silo.Configuration.GetSection($"Orleans:{kind}").GetChildren().Where(section => section["ProviderType"] == ProviderType);
+        silo.Configuration.GetSection($"Orleans:{kind}").GetChildren()
+            .Where(section => SettingText.Clean(section["ProviderType"] ?? "").Equals(ProviderType, StringComparison.OrdinalIgnoreCase));
 
     private sealed class Added;
 }

@@ -15,6 +15,13 @@ public sealed class RaftAccessOptions
     [Redact]
     public string? AccessToken { get; set; }
 
+    /// <summary>
+    /// The <see cref="AccessToken"/> before a change. While it is set, this process works with peers that have either value.
+    /// Remove it when all peers have the new one. Default: none; an empty text is none too.
+    /// </summary>
+    [Redact]
+    public string? PreviousAccessToken { get; set; }
+
     /// <summary>The <see cref="RaftReplicationOptions.ClusterId"/> of the silos: 1 to 128 characters. Default: <see cref="ClusterOptions.ClusterId"/>.</summary>
     public string? ClusterId { get; set; }
 

@@ -16,7 +16,8 @@ public sealed partial record RaftReplicationOptions : RaftOptions
 
     /// <summary>
     /// The data folder of this silo, relative to the current directory. It is created when it does not exist. It contains the silo's identity (<c>identity.key</c>) and its replicas
-    /// (<c>groups</c>). Two silos must not use the same folder. Default: <c>data</c>.
+    /// (<c>groups</c>). Two silos must not use the same folder. <c>~</c> and environment variables are expanded, unless a folder with
+    /// the literal name exists. Default: <c>data</c>.
     /// </summary>
     public string DataDirectory { get; set; } = "data";
 
@@ -45,7 +46,7 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     /// Number of voters in a cluster that uses <see cref="Discovery"/>: 1, 3 or 5. Other silos have a copy of the data, and replace a voter that is lost. Must be the same on every silo.
     /// Default: 3, which survives the loss of one voter. 5 voters survive the loss of two, but writes are slower.
     /// </summary>
-    public int Voters { get; set; } = 3;
+    public int Voters { get; set => field = Assign(value); } = 3;
 
     /// <summary>
     /// The secret with which silos authenticate to each other for <see cref="Discovery"/>: 16 to 1,024 characters, for example from <c>openssl rand -hex 32</c>. Every process that knows the secret
@@ -53,6 +54,13 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     /// </summary>
     [Redact]
     public string? ClusterSecret { get; set; }
+
+    /// <summary>
+    /// The <see cref="ClusterSecret"/> before a change. While it is set, this process works with peers that have either value.
+    /// Remove it when all peers have the new one. Default: none; an empty text is none too.
+    /// </summary>
+    [Redact]
+    public string? PreviousClusterSecret { get; set; }
 
     /// <summary>
     /// The addresses of all first voters, this silo included, each with its peer id: <c>/ip4/10.0.0.2/tcp/4001/p2p/12D3Koo…</c>. Write 1, 3 or 5 peers. For a peer with several addresses, add one
@@ -77,6 +85,13 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     public string? JoinToken { get; set; }
 
     /// <summary>
+    /// The <see cref="JoinToken"/> before a change. While it is set, this process works with peers that have either value.
+    /// Remove it when all peers have the new one. Default: none; an empty text is none too.
+    /// </summary>
+    [Redact]
+    public string? PreviousJoinToken { get; set; }
+
+    /// <summary>
     /// The name of the cluster, 1 to 128 characters. The silo refuses peers and data with another name. Must be the same on every silo. Default: <see cref="ClusterOptions.ClusterId"/>. Set it
     /// when your deployments change <see cref="ClusterOptions.ClusterId"/> but keep the data.
     /// </summary>
@@ -96,12 +111,26 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     public string? AdminToken { get; set; }
 
     /// <summary>
+    /// The <see cref="AdminToken"/> before a change. While it is set, this process works with peers that have either value.
+    /// Remove it when all peers have the new one. Default: none; an empty text is none too.
+    /// </summary>
+    [Redact]
+    public string? PreviousAdminToken { get; set; }
+
+    /// <summary>
     /// A secret that gives clients and silos without a replica access to the data: 16 to 1,024 characters, the same on every silo. It allows them to read, write and watch all replicated states of
     /// this silo's groups, and to read and write the records of this package's providers, including the membership table. Give it only to processes that you trust as much as a silo. With this
     /// option, any peer may connect, but it has no rights before it has authenticated. At most 32 unauthenticated and 128 authenticated peers are connected at a time. Default: none; no remote access.
     /// </summary>
     [Redact]
     public string? AccessToken { get; set; }
+
+    /// <summary>
+    /// The <see cref="AccessToken"/> before a change. While it is set, this process works with peers that have either value.
+    /// Remove it when all peers have the new one. Default: none; an empty text is none too.
+    /// </summary>
+    [Redact]
+    public string? PreviousAccessToken { get; set; }
 
     /// <summary>
     /// Names of additional groups. The group <c>default</c> always exists. Each name has 1 to 64 letters, digits, '-', '_' or '.'. Each group has its own log and leader, so several groups can
@@ -154,7 +183,7 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     /// <summary>
     /// Limits for connections and streams with peers that are not members, for example <c>Limits:MaxConnections</c>. Connections with members have no common limit, so other peers cannot keep members out.
     /// </summary>
-    public Libp2pLimits Limits { get; set; } = new();
+    public Libp2pLimits Limits { get; set => field = ReferenceEquals(field, value) ? Assign(value) : value; } = new();
 
     /// <summary>
     /// Maximum time for each access of the Orleans runtime to the membership table, a grain directory or the storage of stream subscriptions (<c>PubSubStore</c>) while the silo stops. The last silos

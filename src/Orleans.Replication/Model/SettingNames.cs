@@ -1,6 +1,7 @@
 using System.Reflection;
 using Microsoft.Extensions.Configuration;
 using Orleans.Configuration;
+using Orleans.Storage;
 
 namespace Orleans.Replication.Model;
 
@@ -12,31 +13,44 @@ internal static class SettingNames
     /// <summary>Names that Orleans, its Aspire integration and this package use next to a provider's options.</summary>
     private static readonly string[] OfProviders = ["ProviderType", "ServiceKey", "SerializerKey"];
 
+    /// <summary>The lists that only a silo with replicas uses.</summary>
+    private static readonly string[] OfReplicas = ["Peers", "Discovery", "JoinAddresses", "ListenAddresses", "Administrators"];
+
     /// <summary>Binds a provider's section.</summary>
     /// <param name="section">The section.</param>
     /// <param name="options">The options to set.</param>
-    /// <param name="others">Types whose options may be in the same section, for silos and clients that share a configuration file.</param>
-    /// <exception cref="ReplicationConfigurationException">The section contains an unknown name.</exception>
-    public static void BindKnown<TOptions>(this IConfigurationSection section, TOptions options, params Type[] others) where TOptions : class
+    /// <param name="other">A type whose options may be in the same section, for silos and clients that share a configuration file.</param>
+    /// <param name="configuration">The whole configuration, for options with a list.</param>
+    /// <exception cref="ReplicationConfigurationException">The section contains an unknown name, or an invalid value.</exception>
+    public static void BindKnown(this IConfigurationSection section, object options, Type? other = null, IConfiguration? configuration = null)
     {
-        section.RequireKnown([typeof(TOptions), .. others]);
-        section.Bind(options);
+        RequireKnown(section, [options.GetType(), other ?? options.GetType()], OfProviders);
+        if (options is not IStorageProviderSerializerOptions && !string.IsNullOrWhiteSpace(section["SerializerKey"]))
+        {
+            throw new ReplicationConfigurationException(
+                $"The configuration has '{section.Path}:SerializerKey', but this provider has no serializer. Remove the name.");
+        }
+
+        new SettingBinder(configuration).Bind(section, options);
     }
 
     /// <summary>Binds <c>Orleans:Replication</c>. This section contains the options of silos with replicas, and of clients and silos without replicas.</summary>
-    /// <exception cref="ReplicationConfigurationException">The section contains an unknown name.</exception>
-    public static void BindReplication(this IConfiguration? configuration, object options)
+    /// <exception cref="ReplicationConfigurationException">The section contains an unknown name, or an invalid value.</exception>
+    public static void BindReplication(this IConfiguration? configuration, object options, bool hasReplicas = true)
     {
         if (configuration?.GetSection(RaftReplicationOptions.ConfigurationSection) is not { } section)
             return;
-        section.RequireKnown(typeof(RaftReplicationOptions), typeof(RaftAccessOptions));
-        section.Bind(options);
-        if (options is RaftReplicationOptions silo && section[nameof(silo.Discovery)] is { Length: > 0 } names)
-            silo.Discovery = names.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        RequireKnown(section, [typeof(RaftReplicationOptions), typeof(RaftAccessOptions)], OfProviders);
+        new SettingBinder(configuration).Bind(section, options, hasReplicas ? [] : OfReplicas);
     }
 
-    /// <exception cref="ReplicationConfigurationException">The section contains an unknown name.</exception>
-    public static void RequireKnown(this IConfigurationSection section, params Type[] options) => RequireKnown(section, options, OfProviders);
+    /// <summary>True for the type of an option that is itself a class with options.</summary>
+    public static bool HasOptions(Type type) =>
+        type.IsClass && type.Assembly.GetName().Name!.StartsWith("Orleans.Replication", StringComparison.Ordinal);
+
+    /// <summary>The type of the entries of a dictionary; null for another type.</summary>
+    public static Type? EntriesOf(Type type) =>
+        type.IsGenericType && type.GetGenericTypeDefinition() == typeof(IDictionary<,>) ? type.GenericTypeArguments[1] : null;
 
     private static void RequireKnown(IConfigurationSection section, IEnumerable<Type> options, IEnumerable<string> besides)
     {
@@ -51,19 +65,19 @@ internal static class SettingNames
             }
 
             // An option may itself be a class with options. Check the names in it too.
-            var groups = properties[child.Key].Select(property => property.PropertyType).Where(type => type.IsClass && type.Assembly.GetName().Name!.StartsWith("Orleans.Replication", StringComparison.Ordinal)).ToList();
+            var groups = properties[child.Key].Select(property => property.PropertyType).Where(HasOptions).ToList();
             if (groups.Count > 0)
                 RequireKnown(child, groups, []);
 
             // In a dictionary, each entry has options.
-            var entries = properties[child.Key].Select(property => property.PropertyType).Where(type => type.IsGenericType && type.GetGenericTypeDefinition() == typeof(IDictionary<,>)).ToList();
+            var entries = properties[child.Key].Select(property => EntriesOf(property.PropertyType)).OfType<Type>().ToList();
             foreach (var entry in entries.Count > 0 ? child.GetChildren() : [])
-                RequireKnown(entry, entries.Select(type => type.GenericTypeArguments[1]), []);
+                RequireKnown(entry, entries, []);
         }
     }
 
     /// <summary>The Levenshtein distance: the number of characters to add, remove or replace to change one text into the other.</summary>
-    private static int Distance(string first, string second)
+    public static int Distance(string first, string second)
     {
         var row = Enumerable.Range(0, second.Length + 1).ToArray();
         for (var i = 1; i <= first.Length; i++)

@@ -91,7 +91,12 @@ internal static class ProviderOptions
         services.AddOptions<TOptions>(name).Configure<IServiceProvider>((options, provider) =>
         {
             section.BindKnown(options);
-            if (section["SerializerKey"] is { Length: > 0 } key)
-                options.GrainStorageSerializer = provider.GetRequiredKeyedService<IGrainStorageSerializer>(key);
+            if (section["SerializerKey"] is not { Length: > 0 } key)
+                return;
+            options.GrainStorageSerializer = provider.GetKeyedService<IGrainStorageSerializer>(key)
+                ?? provider.GetKeyedService<IGrainStorageSerializer>(SettingText.Clean(key))
+                ?? throw new ReplicationConfigurationException(
+                    $"The configuration has {SettingText.Show(key)} for '{section.Path}:SerializerKey'. "
+                    + $"Write the key with which an {nameof(IGrainStorageSerializer)} is registered.");
         });
 }

@@ -29,7 +29,7 @@ internal sealed partial class AdminService(
     {
         Members = true,
         Administrators = options.Value.Administrators.Select(ClusterPeers.ParseId).ToHashSet(),
-        Token = new(nameof(RaftReplicationOptions.AdminToken), options.Value.AdminToken),
+        Token = options.Value.AdminTokens(),
     };
 
     public override string KindOf(AdminRequest request) => request.KindCase.ToString();

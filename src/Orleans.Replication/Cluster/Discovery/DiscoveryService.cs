@@ -7,14 +7,14 @@ namespace Orleans.Replication.Cluster.Discovery;
 /// <summary>Answers silos that search for other silos (<see cref="SiloDiscovery"/>). A caller needs the <see cref="RaftReplicationOptions.ClusterSecret"/>.</summary>
 internal sealed class DiscoveryService(IOptions<RaftReplicationOptions> options, IOptions<ClusterOptions> cluster, SiloDiscovery discovery) : RpcService<DiscoveryRequest, DiscoveryReply>
 {
-    public override RpcCallers Callers { get; } = new() { Token = new(nameof(RaftReplicationOptions.ClusterSecret), options.Value.ClusterSecret) };
+    public override RpcCallers Callers { get; } = new() { Token = options.Value.ClusterSecrets() };
     public override string Cluster => options.Value.ClusterId ?? cluster.Value.ClusterId;
 
     public override ValueTask<DiscoveryReply?> AnswerAsync(RpcCall<DiscoveryReply> call, DiscoveryRequest request, CancellationToken cancellationToken)
     {
         var offer = discovery.Exchange(call.Peer, request.Offer ?? new Offer()) ?? throw new RpcException(
             FailureKind.Unavailable, $"The silo does not look for others, or not yet. It does so with {nameof(RaftReplicationOptions.Discovery)}.");
-        return new(new DiscoveryReply { Token = discovery.ProveTo(call.Peer), Offer = offer });
+        return new(new DiscoveryReply { Token = discovery.ProveTo(call.Peer, call.Proof), Offer = offer });
     }
 }
 

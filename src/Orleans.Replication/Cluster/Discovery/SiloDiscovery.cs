@@ -43,6 +43,10 @@ internal sealed partial class SiloDiscovery(
     /// <summary>A silo that has no list of founders counts as stopped after this time without a message. Silos that wait for a cluster send messages much more often.</summary>
     private static readonly TimeSpan PresenceTimeout = 2 * RequestTimeout;
 
+    /// <summary>How long a silo with an <see cref="Objection"/> looks for an existing cluster while some silos are silent.</summary>
+    private static readonly TimeSpan ObjectionDelay = TimeSpan.FromSeconds(10);
+
+    private readonly RpcToken _secret = options.Value.ClusterSecrets();
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.SiloDiscovery);
     private readonly ConcurrentDictionary<string, (Offer Offer, long ReceivedAt)> _offers = new();
     private readonly ConcurrentDictionary<IPEndPoint, string> _peers = new();
@@ -63,6 +67,9 @@ internal sealed partial class SiloDiscovery(
 
     /// <summary>The report of this silo, which other silos receive.</summary>
     public Offer Offer => new() { Founders = _own, Disk = _disk, Addresses = { SiloEndPoint.Announce(transport) } };
+
+    /// <summary>The reason why this silo may only join a cluster that exists; null if it may also found one.</summary>
+    public string? Objection { get; set; }
 
     /// <summary>The agreement that founds a group, after <see cref="FindFoundersAsync"/>; null if its voters must agree on one.</summary>
     public Genesis? GenesisOf(string group) => NewDisk.GenesisOf(_own?.Disks ?? [], group);
@@ -96,6 +103,14 @@ internal sealed partial class SiloDiscovery(
         while (_own is not { IsSettled: true })
         {
             var silent = await LookAroundAsync(cancellationToken).ConfigureAwait(false);
+            if (Objection is not null && _disk.Length > 0 && !_offers.Values.Any(other => other.Offer.Founders?.IsSettled == true))
+            {
+                if (silent.Count == 0 || time.GetElapsedTime(began) > ObjectionDelay)
+                    throw new ReplicationConfigurationException($"{Objection} No silo of an existing cluster has answered.");
+                await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false);
+                continue;
+            }
+
             var step = Decide(silent, since: decidedAt);
             decidedAt = time.GetTimestamp();
             if (step.Action == FoundersAction.Wait)
@@ -139,8 +154,8 @@ internal sealed partial class SiloDiscovery(
     /// <param name="missing">Returns the number of these members.</param>
     public void Follow(Func<int> missing) => _following = loops.Run("discovery", stop => FollowAsync(missing, stop), _stopping.Token);
 
-    /// <summary>Creates the proof for another silo that this silo knows the secret.</summary>
-    public string ProveTo(string peer) => RpcToken.Prove(options.Value.ClusterSecret, transport.PeerId, peer);
+    /// <summary>Creates the proof for another silo that this silo knows the secret that the other one has proven.</summary>
+    public string ProveTo(string peer, string proof) => _secret.Answer(proof, peer, transport.PeerId);
 
     /// <summary>
     /// Answers another silo, which has proven that it knows the secret. Either the next decision of this silo knows the
@@ -271,12 +286,11 @@ internal sealed partial class SiloDiscovery(
         var exchange = await transport.OpenAsync<DiscoveryReply>(peer, cancellationToken).ConfigureAwait(false);
         await using (exchange.ConfigureAwait(false))
         {
-            var secret = options.Value.ClusterSecret!;
             var hello = new Hello { Version = Hello.CurrentVersion, Cluster = options.Value.ClusterId ?? cluster.Value.ClusterId };
-            var reply = await exchange.AskAsync(secret, hello, new DiscoveryRequest { Offer = Offer }, cancellationToken).ConfigureAwait(false);
+            var reply = await exchange.AskAsync(_secret, hello, new DiscoveryRequest { Offer = Offer }, cancellationToken).ConfigureAwait(false);
             if (reply.Failure is { } failure)
                 return $"{endPoint} ({failure.Message})";
-            if (!new RpcToken(nameof(RaftReplicationOptions.ClusterSecret), secret).IsProof(reply.Token, peer, transport.PeerId))
+            if (!_secret.IsProof(reply.Token, peer, transport.PeerId))
                 return $"{endPoint} (it does not know the {nameof(RaftReplicationOptions.ClusterSecret)})";
             Learn(peer, reply.Offer ?? new Offer());
             return null;

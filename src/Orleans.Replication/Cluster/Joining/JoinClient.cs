@@ -42,14 +42,14 @@ internal sealed partial class JoinClient(
     /// <summary>Starts to send requests if there is a <see cref="RaftReplicationOptions.JoinToken"/>. Without a token, an operator must add this silo.</summary>
     public void Begin(ClusterPeers members)
     {
-        if (options.Value.JoinToken is { } token)
+        if (options.Value.JoinTokens() is { IsSet: true } token)
             _asking = loops.Run("requests to join", _ => AskAsync(members, token), _stopping.Token);
     }
 
     /// <summary>Starts to prove the token to the voters of groups without a leader (<see cref="ProvenPeers"/>).</summary>
     public void BeginIntroductions()
     {
-        if (options.Value.JoinToken is { } token)
+        if (options.Value.JoinTokens() is { IsSet: true } token)
             _introducing = loops.Run("introductions to voters", _ => IntroduceAsync(token), _stopping.Token);
     }
 
@@ -59,7 +59,7 @@ internal sealed partial class JoinClient(
         await Task.WhenAll(_asking, _introducing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    private async Task AskAsync(ClusterPeers members, string token)
+    private async Task AskAsync(ClusterPeers members, RpcToken token)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         while (true)
@@ -78,7 +78,7 @@ internal sealed partial class JoinClient(
         }
     }
 
-    private async Task IntroduceAsync(string token)
+    private async Task IntroduceAsync(RpcToken token)
     {
         for (List<string> before = []; ;)
         {
@@ -122,7 +122,7 @@ internal sealed partial class JoinClient(
     }
 
     /// <summary>Sends one silo a request for each group. Throws only when this silo stops.</summary>
-    private async Task AskAsync(string peer, List<string> groups, JoinRequest request, string token)
+    private async Task AskAsync(string peer, List<string> groups, JoinRequest request, RpcToken token)
     {
         try
         {

@@ -20,7 +20,7 @@ internal sealed partial class JoinService(
 {
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.JoinService);
 
-    public override RpcCallers Callers { get; } = new() { Token = new(nameof(RaftReplicationOptions.JoinToken), options.Value.JoinToken) };
+    public override RpcCallers Callers { get; } = new() { Token = options.Value.JoinTokens() };
     public override string Cluster => options.Value.ClusterId ?? cluster.Value.ClusterId;
     public override int MaxRequestsPerSecond => 20;
 

@@ -90,7 +90,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
     public KnownMembers Members => MembersOf(ReplicationGroups.Default);
 
     /// <summary>The access token of the silos.</summary>
-    public string? Token => _options.AccessToken;
+    public RpcToken Token => field ??= _options.AccessTokens();
 
     /// <summary>The last silo that did not serve a request, and the reason; null when the last request was served.</summary>
     public string? Problem { get; private set; }
@@ -532,7 +532,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
         request.TellMembers = members.ToldAt is not { } toldAt || _time.GetElapsedTime(toldAt) > TellInterval;
         request.Shards = _replication is null ? 0 : (uint)ShardSets.CountOf(_replication, group);
         using var attempt = LimitAttempt(call, exchange, request.Propose);
-        return await exchange.AskAsync(_options.AccessToken, hello, request, attempt.Token).ConfigureAwait(false);
+        return await exchange.AskAsync(Token, hello, request, attempt.Token).ConfigureAwait(false);
     }
 
     private static string Explain(Exception error) => error switch

@@ -33,7 +33,7 @@ internal sealed class AccessService(
 
     private readonly AccessWatches _watches = new(time);
 
-    public override RpcCallers Callers { get; } = new() { Members = true, Token = new(nameof(RaftReplicationOptions.AccessToken), options.Value.AccessToken) };
+    public override RpcCallers Callers { get; } = new() { Members = true, Token = options.Value.AccessTokens() };
     public override string Cluster => options.Value.ClusterId ?? cluster.Value.ClusterId;
     public override int MaxStreams => 1024 + (ConnectionPolicy.MaxAuthenticated * WatchLimits.AddedBy(options.Value));
     public override int MaxStreamsPerPeer => AccessProtocol.MaxStreamsPerConnection + WatchLimits.AddedBy(options.Value);

@@ -8,7 +8,7 @@ namespace Orleans.Hosting;
 public static partial class RaftReplicationExtensions
 {
     /// <summary>
-    /// Adds eight health checks. They also work in silos and clients without replicas. Only the last one sends requests.
+    /// Adds health checks. They also work in silos and clients without replicas. Only the last one sends requests.
     /// <c>raft-replication-live</c>, tagged <c>live</c>, fails when a replica is out of service and only a restart or a repair can help.
     /// <c>raft-replication-disk</c>, tagged <c>live</c> and <c>ready</c>, fails while a flush on this silo's own disk has hung for
     /// <see cref="Configuration.RaftReplicationOptions.DiskStallTimeout"/>.
@@ -18,6 +18,7 @@ public static partial class RaftReplicationExtensions
     /// <c>raft-replication-equal</c>, tagged <c>equal</c>, fails while the members of a group have different states and no majority has the same state.
     /// <c>raft-replication-clocks</c>, tagged <c>clocks</c>, is degraded while the clock of this silo, or the time of a group, differs much from the clocks of a majority.
     /// <c>raft-replication-shards</c>, tagged <c>shards</c>, fails while a shard has no leader, and is degraded while a shard has fewer replicas than it should. It asks all silos, and names the shards.
+    /// <c>raft-replication-settings</c>, tagged <c>settings</c>, is degraded while the process has settings that a new cluster would refuse.
     /// <c>raft-replication-tasks</c>, tagged <c>tasks</c>, fails while a background task has failed within about a minute.
     /// </summary>
     /// <remarks>
@@ -37,6 +38,11 @@ public static partial class RaftReplicationExtensions
             .AddReplicaCheck("raft-replication-ready", failureStatus, "ready", (manager, services) => ActivatorUtilities.CreateInstance<ReplicasReadyCheck>(services, manager))
             .AddReplicaCheck("raft-replication-equal", failureStatus, "equal", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Divergence))
             .AddReplicaCheck("raft-replication-clocks", HealthStatus.Degraded, "clocks", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Clock))
+            .Add(new HealthCheckRegistration(
+                "raft-replication-settings",
+                services => new StallCheck(services.GetService<SettingDoubts>()?.All is [_, ..] all ? string.Join(' ', all) : null),
+                HealthStatus.Degraded,
+                ["settings"]))
             .AddCheck<FailedTasksCheck>("raft-replication-tasks", failureStatus, ["tasks"])
             .AddReplicaCheck("raft-replication-shards", failureStatus, "shards", (_, services) => ActivatorUtilities.CreateInstance<ShardsCheck>(services));
     }

@@ -104,8 +104,13 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
             // The caller may have been removed from the group while it sent the request.
             if (service.Callers.Members)
                 host.RequireRight(service.Callers, peer, hello);
+            host.NotePreviousSecret(service.Callers, peer, hello);
             host.Count(TResponse.Service, service.KindOf(request), peer);
-            call = new RpcCall<TResponse>(peer, hello.Group, group, SendPartAsync, stream) { Speaks = Raft.Model.ClusterVersions.Of(hello.Speaks) };
+            call = new RpcCall<TResponse>(peer, hello.Group, group, SendPartAsync, stream)
+            {
+                Speaks = Raft.Model.ClusterVersions.Of(hello.Speaks),
+                Proof = hello.Token,
+            };
             return await service.AnswerAsync(call, request, gone).ConfigureAwait(false);
         }
         catch (Exception error) when (error is not OperationCanceledException && (call is not null || error is not IOException))

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Connections;
 using Orleans.Replication.Libp2p;
@@ -29,10 +30,14 @@ internal sealed partial class Hello
 /// <param name="self">The peer id of this process.</param>
 /// <param name="peer">The silo.</param>
 /// <param name="stream">A stream of <see cref="Protocol"/> to the silo. The exchange owns it.</param>
-internal sealed class RpcExchange<TResponse>(string self, string peer, ConnectionContext stream) : IAsyncDisposable
+/// <param name="reopen">Opens another such stream, to try another value of a secret.</param>
+internal sealed class RpcExchange<TResponse>(
+    string self, string peer, ConnectionContext stream, Func<CancellationToken, ValueTask<ConnectionContext>>? reopen = null)
+    : IAsyncDisposable
     where TResponse : class, IRpcResponse<TResponse>, new()
 {
-    private readonly MessageStream _messages = new(stream.Transport);
+    private ConnectionContext _stream = stream;
+    private MessageStream _messages = new(stream.Transport);
     private bool _staysOpen;
 
     /// <summary>The protocol id of the service.</summary>
@@ -53,20 +58,42 @@ internal sealed class RpcExchange<TResponse>(string self, string peer, Connectio
     /// <param name="request">The request.</param>
     /// <param name="cancellationToken">Cancels the request.</param>
     /// <returns>The stream after the first response. The caller owns it.</returns>
-    /// <exception cref="IOException">The silo refused the request, or as for <see cref="AskAsync"/>.</exception>
-    public async ValueTask<ConnectionContext> ConnectAsync(string? secret, Hello hello, IMessage request, CancellationToken cancellationToken)
+    /// <exception cref="IOException">The silo refused the request, or is lost.</exception>
+    public async ValueTask<ConnectionContext> ConnectAsync(RpcToken? secret, Hello hello, IMessage request, CancellationToken cancellationToken)
     {
         try
         {
             _staysOpen = true;
             var response = await AskAsync(secret, hello, request, cancellationToken).ConfigureAwait(false);
-            return response.Failure is { } failure ? throw new IOException($"Silo {peer} refused the connection: {failure.Message}") : stream;
+            return response.Failure is { } failure ? throw new IOException($"Silo {peer} refused the connection: {failure.Message}") : _stream;
         }
         catch
         {
             await DisposeAsync().ConfigureAwait(false);
             throw;
         }
+    }
+
+    /// <summary>Sends the request with each value of a secret, until the silo accepts one. A refused request has no effect.</summary>
+    /// <inheritdoc cref="AskAsync(string, Hello, IMessage, CancellationToken)"/>
+    public async ValueTask<TResponse> AskAsync(RpcToken? secret, Hello hello, IMessage request, CancellationToken cancellationToken)
+    {
+        var values = secret?.ValuesFor(peer) ?? [];
+        var response = await AskAsync(values.Count > 0 ? values[0] : null, hello, request, cancellationToken).ConfigureAwait(false);
+        for (var i = 1; i < values.Count && reopen is not null && response.Failure?.Kind == FailureKind.NotAllowed; i++)
+        {
+            MayBeReceived = false;
+            var refused = _stream;
+            refused.Abort();
+            _stream = await reopen(cancellationToken).ConfigureAwait(false);
+            _messages = new(_stream.Transport) { Progressed = _messages.Progressed };
+            await refused.DisposeAsync().ConfigureAwait(false);
+            response = await AskAsync(values[i], hello, request, cancellationToken).ConfigureAwait(false);
+            if (response.Failure?.Kind != FailureKind.NotAllowed)
+                secret!.Remember(peer, values[i]);
+        }
+
+        return response;
     }
 
     /// <summary>Sends the request, and waits for the first response. It may be a failure.</summary>
@@ -77,6 +104,7 @@ internal sealed class RpcExchange<TResponse>(string self, string peer, Connectio
     /// <exception cref="ServiceRefusedException">The silo does not offer the service to this peer.</exception>
     /// <exception cref="InvalidDataException">The silo sent something else than a response.</exception>
     /// <exception cref="IOException">The silo is lost, or ended the stream.</exception>
+    [OverloadResolutionPriority(1)] // For null.
     public async ValueTask<TResponse> AskAsync(string? secret, Hello hello, IMessage request, CancellationToken cancellationToken)
     {
         if (hello.Speaks == 0)
@@ -103,7 +131,7 @@ internal sealed class RpcExchange<TResponse>(string self, string peer, Connectio
     }
 
     /// <summary>Waits for the next response.</summary>
-    /// <inheritdoc cref="AskAsync" path="/exception"/>
+    /// <inheritdoc cref="AskAsync(string, Hello, IMessage, CancellationToken)" path="/exception"/>
     public async ValueTask<TResponse> NextAsync(CancellationToken cancellationToken) =>
         await _messages.ReadAsync<TResponse>(TResponse.MaxBytes, cancellationToken).ConfigureAwait(false)
             ?? throw new EndOfStreamException("The silo ended the stream without an answer.");
@@ -111,14 +139,14 @@ internal sealed class RpcExchange<TResponse>(string self, string peer, Connectio
     /// <summary>Ends the request on both sides.</summary>
     public async ValueTask DisposeAsync()
     {
-        stream.Abort();
-        await stream.DisposeAsync().ConfigureAwait(false);
+        _stream.Abort();
+        await _stream.DisposeAsync().ConfigureAwait(false);
     }
 
     private async Task SendAsync(byte[] frame, CancellationToken cancellationToken)
     {
         await _messages.WriteAsync(frame, cancellationToken).ConfigureAwait(false);
         if (!_staysOpen)
-            await stream.Transport.Output.CompleteAsync().ConfigureAwait(false);
+            await _stream.Transport.Output.CompleteAsync().ConfigureAwait(false);
     }
 }

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft;
@@ -16,6 +17,8 @@ internal sealed partial class RpcHost : IDisposable
     private readonly Meter _meter = new("Orleans.Replication");
     private readonly Counter<long> _requests;
     private readonly Counter<long> _refused;
+    private readonly Counter<long> _previous;
+    private readonly ConcurrentDictionary<string, long> _previousLoggedAt = new();
     private readonly FormerMetrics _former;
     private readonly string _self;
 
@@ -39,6 +42,8 @@ internal sealed partial class RpcHost : IDisposable
             transport, isMember, services.SelectMany(service => service.Callers.Administrators).ToHashSet(), services.Any(service => service.Callers.IsOpen), time);
         _requests = _meter.CreateCounter<long>("orleans.replication.rpc.requests", "{request}", "Requests whose caller was admitted, by 'service' and 'kind'.");
         _refused = _meter.CreateCounter<long>("orleans.replication.rpc.refused", "{request}", "Requests that were refused, by 'service' and 'reason'.");
+        _previous = _meter.CreateCounter<long>(
+            "orleans.replication.rpc.previous_secret", "{request}", "Requests with the previous value of a secret, by 'option'.");
         _meter.CreateObservableUpDownCounter(
             "orleans.replication.rpc.connections", () => Connections.Authenticated, "{connection}", "Connections of authenticated clients, tools, and silos that are not members.");
         _former = new FormerMetrics(_meter, Connections);
@@ -91,6 +96,18 @@ internal sealed partial class RpcHost : IDisposable
                 : $"The caller's {callers.Token?.Option} differs from the one of this silo. Write the same one on both.");
     }
 
+    /// <summary>Counts a request with the previous value of a secret, and logs one each minute. Operators wait for their end.</summary>
+    public void NotePreviousSecret(RpcCallers callers, string peer, Hello hello)
+    {
+        if (callers.Token is not { } token || !token.IsProofOfPrevious(hello.Token, peer, _self))
+            return;
+        _previous.Add(1, new KeyValuePair<string, object?>("option", token.Option));
+        if (_previousLoggedAt.TryGetValue(token.Option, out var at) && Time.GetElapsedTime(at) < TimeSpan.FromMinutes(1))
+            return;
+        _previousLoggedAt[token.Option] = Time.GetTimestamp();
+        LogPreviousSecret(peer, token.Option);
+    }
+
     /// <summary>Counts an admitted request.</summary>
     public void Count(string service, string kind, string peer)
     {
@@ -116,6 +133,9 @@ internal sealed partial class RpcHost : IDisposable
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "Peer {Peer} left service '{Service}' before its request was answered")]
     public partial void LogGone(Exception exception, string peer, string service);
+
+    [LoggerMessage(Level = LogLevel.Information, Message = "Peer {Peer} still uses the previous {Option}.")]
+    private partial void LogPreviousSecret(string peer, string option);
 
     private bool IsMember(string peer, string group) =>
         _replication.Groups.Any(candidate => (group.Length == 0 || candidate.Name == group || candidate.Name == ReplicationGroups.Default) && candidate.IsMember(peer));

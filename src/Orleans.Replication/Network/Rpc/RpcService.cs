@@ -95,6 +95,9 @@ internal sealed class RpcCall<TResponse>(string peer, string groupName, RaftGrou
     /// <summary>The stream of the request. A service that uses it directly must wait until the stream has ended before it returns.</summary>
     public ConnectionContext Stream => stream ?? throw new InvalidOperationException("The request has no stream.");
 
+    /// <summary>The caller's proof of a secret; empty if it has sent none.</summary>
+    public string Proof { get; init; } = string.Empty;
+
     /// <summary>The newest cluster version that the caller speaks.</summary>
     public int Speaks { get; init; } = ClusterVersions.Newest;
 

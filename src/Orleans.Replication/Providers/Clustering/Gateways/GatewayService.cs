@@ -18,7 +18,7 @@ internal sealed class GatewayService(
     public override RpcCallers Callers { get; } = new()
     {
         Everyone = options.Value.ServeGateways,
-        Token = new(nameof(RaftReplicationOptions.AccessToken), access.Value.AccessToken),
+        Token = access.Value.AccessTokens(),
     };
 
     public override string Cluster => cluster.Value.ClusterId;

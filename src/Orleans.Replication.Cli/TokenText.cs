@@ -1,0 +1,33 @@
+using System.Text;
+using Orleans.Replication.Model;
+using Orleans.Replication.Network.Rpc;
+
+namespace Orleans.Replication.Cli;
+
+/// <summary>
+/// Reads the admin token. A silo uses the exact text that it gets from a file, and this text depends on the way: Kubernetes
+/// passes all bytes, .NET drops a byte order mark and one line end, and a shell drops all line ends. The tool tries each.
+/// </summary>
+internal static class TokenText
+{
+    public static async Task<RpcToken> ReadAsync(FileInfo file, CancellationToken cancellationToken)
+    {
+        var text = await File.ReadAllTextAsync(file.FullName, cancellationToken).ConfigureAwait(false);
+        if (text.Length == 0)
+            throw new ArgumentException($"The token file '{file.FullName}' is empty. Write the silo's AdminToken into it.");
+        var bytes = Encoding.UTF8.GetString(await File.ReadAllBytesAsync(file.FullName, cancellationToken).ConfigureAwait(false));
+        return new("AdminToken", [text.Trim(), .. Forms(text), .. Forms(bytes)]);
+    }
+
+    public static RpcToken Read(string text) => new("AdminToken", Forms(text));
+
+    private static string[] Forms(string text) =>
+    [
+        text,
+        text.EndsWith('\n') ? text[..^1] : text,
+        text.EndsWith("\r\n", StringComparison.Ordinal) ? text[..^2] : text,
+        text.TrimEnd('\n'),
+        text.Trim(),
+        SettingText.Clean(text),
+    ];
+}
