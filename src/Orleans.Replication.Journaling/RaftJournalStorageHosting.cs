@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Journaling;
 using Orleans.Providers;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Journaling;
 using Orleans.Replication.Model;
@@ -36,6 +37,12 @@ public static class RaftJournalStorageSiloBuilderExtensions
         var options = new RaftJournalStorageOptions();
         configureOptions?.Invoke(options);
         builder.Services.AddProviderOptions("Journal storage", name, configureOptions, configured => configured.Group, canShard: true);
+        ProviderClaim.Add<RaftJournalStorageOptions>(
+            builder.Services,
+            DataNames.DurableJournals,
+            name,
+            configured => configured.Group,
+            services => services.GetRequiredService<IOptions<JournaledStateManagerOptions>>().Value.JournalFormatKey);
         builder.Services.AddTransient<IConfigurationValidator>(services => new RaftJournalStorageOptionsValidator(
             name, services.GetRequiredService<IOptionsMonitor<RaftJournalStorageOptions>>().Get(name)));
         if (!string.IsNullOrEmpty(options.Group))

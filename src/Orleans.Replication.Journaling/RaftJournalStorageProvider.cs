@@ -5,6 +5,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Journaling;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -20,12 +21,13 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
     public static RaftJournalStorageProvider Create(IServiceProvider services, string name)
     {
         var options = services.GetRequiredService<IOptionsMonitor<RaftJournalStorageOptions>>().Get(name);
+        var route = services.GetRoute(DataNames.DurableJournals, name, options.Group);
         return new(
             name,
             services.GetRequiredService<IOptions<JournaledStateManagerOptions>>().Value.JournalFormatKey,
             options,
-            grain => services.GetGroupClient(options.Group, grain),
-            () => services.GetGroupClients(options.Group));
+            route.For,
+            route.All);
     }
 
     /// <inheritdoc/>

@@ -39,6 +39,7 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                 }),
                 Shards = shards.Select(shard => new { shard.Name, shard.State }),
                 ShardsError = shardsError,
+                reply.CatalogProblems,
             },
             people =>
             {
@@ -63,6 +64,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                     people.Line(failed);
                 foreach (var wrong in reply.Groups.Where(group => group.Clock.Length > 0))
                     people.Line($"Group '{wrong.Name}': {wrong.Clock}");
+                foreach (var problem in reply.CatalogProblems)
+                    people.Line(problem);
                 if (shardsError is not null)
                     people.Line($"The states of the shards are unknown: {shardsError}");
                 if (shards.Count > 0)

@@ -21,6 +21,7 @@ internal sealed class CommandEvaluator
 {
     private readonly RaftGroupOptions _options;
     private readonly VersionTable _versions;
+    private readonly ICommandGuard? _guard;
     private readonly StateStore _store;
     private readonly byte[] _group;
     private readonly StateBatch _batch = new();
@@ -39,6 +40,7 @@ internal sealed class CommandEvaluator
     {
         _options = options;
         _versions = versions;
+        _guard = options.Tables.OfType<ICommandGuard>().SingleOrDefault();
         _store = store;
         _group = Encoding.UTF8.GetBytes(options.Name);
         _sessions = new SessionTable(store, settings);
@@ -157,6 +159,8 @@ internal sealed class CommandEvaluator
         state.Begin(_commands);
         try
         {
+            if (_guard?.Refuse(table.Table, command.Key.Span, command.Payload) is { } refusal)
+                return Failed(refusal);
             if (command.ExpectedVersion is { } expected && state.VersionOf(command.Key.Span) is var current && current != expected)
                 return (new CommandResult(CommandStatus.VersionMismatch, current, default), default);
             var outcome = table.Table.Apply(

@@ -39,6 +39,9 @@ internal sealed partial class VersionKeeper(
     /// <summary>The processes that kept the version from rising when they were last asked.</summary>
     public IReadOnlyList<VersionReport> Obstacles => IsBehind ? FindObstacles(_reports) : [];
 
+    /// <summary>True while the version of a new group is about to rise without a hold time.</summary>
+    public bool RisesAtOnce => IsBehind && !_hasSeenOlder && isNew();
+
     private bool IsBehind => table.Current < options.NewestVersion;
 
     private bool Leads => !engine.Leadership.IsCancellationRequested;

@@ -1,3 +1,4 @@
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
@@ -9,6 +10,7 @@ namespace Orleans.Replication.Groups;
 internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
 {
     private readonly IStatesTable? _states = group.Tables.OfType<IStatesTable>().FirstOrDefault();
+    private readonly FenceTable? _fences = FenceTable.Of(group);
     private readonly IJournalTable? _journals = group.Tables.OfType<IJournalTable>().FirstOrDefault();
 
     /// <inheritdoc/>
@@ -55,15 +57,15 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
 
     /// <inheritdoc/>
     public ValueTask<StateRecord?> FindAsync(string table, ReadOnlyMemory<byte> key, CancellationToken cancellationToken) => ReadAsync(
-        group, ReadConsistency.Linearizable, maxStaleness: null, (group, table, key), static at => Get(at.group, at.table, at.key.Span) is { Version: > 0 } record ? record : default(StateRecord?), cancellationToken);
+        group, ReadConsistency.Linearizable, maxStaleness: null, (client: this, table, key), static at => at.client.Get(at.table, at.key.Span) is { Version: > 0 } record ? record : default(StateRecord?), cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<IStateSnapshot> ReadAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) =>
-        OpenAsync(table, ReadConsistency.Linearizable, cancellationToken);
+        OpenAsync(table, ranges, ReadConsistency.Linearizable, cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<IStateSnapshot> ReadAgainAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) =>
-        OpenAsync(table, ReadConsistency.Stale, cancellationToken);
+        OpenAsync(table, ranges, ReadConsistency.Stale, cancellationToken);
 
     /// <inheritdoc/>
     public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) =>
@@ -74,7 +76,7 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     {
         try
         {
-            record = Get(group, IStatesTable.TableName, state);
+            record = Get(IStatesTable.TableName, state);
             return true;
         }
         catch (Exception error) when (RaftErrors.OfRead(error, Name) is { } translated)
@@ -85,13 +87,14 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
 
     /// <inheritdoc/>
     public ValueTask<StateRecord> ReadStateAsync(byte[] state, ReadConsistency consistency, TimeSpan? maxStaleness, CancellationToken cancellationToken) =>
-        ReadAsync(group, consistency, maxStaleness, (group, state), static at => Get(at.group, IStatesTable.TableName, at.state), cancellationToken);
+        ReadAsync(group, consistency, maxStaleness, (client: this, state), static at => at.client.Get(IStatesTable.TableName, at.state), cancellationToken);
 
     /// <inheritdoc/>
     public async ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken)
     {
         try
         {
+            _fences?.RequireHere(IStatesTable.TableName, state);
             return await new PastState(group, state, History).ReadAsync(version.Number, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception error) when (RaftErrors.OfRead(error, Name) is { } translated)
@@ -143,10 +146,23 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     }
 
     // Get a new reader each time: it throws when the replica is out of service.
-    private static StateRecord Get(RaftGroup group, string table, ReadOnlySpan<byte> key) => group.GetReader(table).TryGet(key, out var record) ? record : default;
+    private StateRecord Get(string table, ReadOnlySpan<byte> key)
+    {
+        var found = group.GetReader(table).TryGet(key, out var record) ? record : default;
+        _fences?.RequireHere(table, key);
+        return found;
+    }
 
-    private ValueTask<IStateSnapshot> OpenAsync(string table, ReadConsistency consistency, CancellationToken cancellationToken) => ReadAsync<(RaftGroup Group, string Table), IStateSnapshot>(
-        group, consistency, maxStaleness: null, (group, table), static at => new LocalSnapshot(at.Group.OpenSnapshot(at.Table), at.Group.Name), cancellationToken);
+    private ValueTask<IStateSnapshot> OpenAsync(
+        string table, IReadOnlyList<RecordRange> ranges, ReadConsistency consistency, CancellationToken cancellationToken) =>
+        ReadAsync(group, consistency, maxStaleness: null, (client: this, table, ranges), static at => at.client.Open(at.table, at.ranges), cancellationToken);
+
+    private IStateSnapshot Open(string table, IReadOnlyList<RecordRange> ranges)
+    {
+        for (var i = 0; i < ranges.Count; i++)
+            _fences?.RequireHere(table, ranges[i].First.Span);
+        return new LocalSnapshot(group.OpenSnapshot(table), group.Name);
+    }
 
     // Called before the read, so that the data that is read cannot be older than the age that is checked.
     private static void RequireNotOlderThan(RaftGroup group, TimeSpan maxStaleness)

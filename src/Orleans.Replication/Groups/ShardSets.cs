@@ -1,6 +1,4 @@
 using System.Globalization;
-using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Runtime;
 
@@ -37,23 +35,6 @@ internal static class ShardSets
     /// <param name="grain">The grain.</param>
     public static string GroupOf(RaftReplicationOptions options, string name, GrainId grain) =>
         options.Shards.TryGetValue(name, out var set) ? GroupOf(name, ShardKey.GetShard(grain, set.Count)) : name;
-
-    /// <summary>Returns the client of the group that has the data of a grain.</summary>
-    /// <param name="services">The silo's services.</param>
-    /// <param name="name">The name of a group or of a shard set.</param>
-    /// <param name="grain">The grain.</param>
-    public static IGroupClient GetGroupClient(this IServiceProvider services, string name, GrainId grain) =>
-        services.GetRequiredKeyedService<IGroupClient>(GroupOf(services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value, name, grain));
-
-    /// <summary>Returns the clients of all groups that a name stands for: those of all shards, or the one of the group.</summary>
-    /// <param name="services">The silo's services.</param>
-    /// <param name="name">The name of a group or of a shard set.</param>
-    public static IReadOnlyList<IGroupClient> GetGroupClients(this IServiceProvider services, string name)
-    {
-        var sets = services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.Shards;
-        var groups = sets.TryGetValue(name, out var set) ? Enumerable.Range(0, set.Count).Select(shard => GroupOf(name, shard)) : [name];
-        return [.. groups.Select(group => services.GetRequiredKeyedService<IGroupClient>(group))];
-    }
 
     /// <summary>Uses several groups, <see cref="MaxParallel"/> at the same time. Fails if one of them fails.</summary>
     public static Task ForEachAsync(this IReadOnlyList<IGroupClient> groups, Func<IGroupClient, CancellationToken, Task> use, CancellationToken cancellationToken) => Parallel.ForEachAsync(

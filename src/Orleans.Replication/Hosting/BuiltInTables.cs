@@ -1,5 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Replication.Providers.GrainDirectories;
@@ -9,6 +11,7 @@ using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.Storage;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Providers.Transactions;
+using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Hosting;
 
@@ -31,5 +34,7 @@ internal static class BuiltInTables
         TypeNameTable.Register(services);
         StreamPositionTable.Register(services);
         ShardTable.Register(services);
+        GroupTables.Register(services, (_, _) => new FenceTable());
+        services.AddKeyedSingleton<IReplicatedTable, CatalogTable>(ReplicationGroups.Default);
     }
 }

@@ -6,6 +6,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication;
 using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Joining;
 using Orleans.Replication.Cluster.Shards;
@@ -76,6 +77,9 @@ public static partial class RaftReplicationExtensions
             services.AddReplicatedGrains();
             services.AddMissingClusteringError();
             ShutdownLimit.AddTo(services);
+            ClaimSource.AddCatalog(services);
+            services.AddOptions<RaftAccessOptions>()
+                .PostConfigure<IOptions<ClusterOptions>>((options, cluster) => options.ServiceId = cluster.Value.ServiceId ?? "");
         }
 
         RemoteAccess.Add(services, configure);
@@ -86,7 +90,7 @@ public static partial class RaftReplicationExtensions
     /// <summary>
     /// Adds <see cref="IReplicationGroup"/> to the client's services: the group <c>default</c>, and every other group as a keyed service with its name as key. The client can read, write and watch
     /// states of grains and commit transactions, without grain calls. Its requests go to a silo with a replica. The silos must have an <see cref="RaftReplicationOptions.AccessToken"/>. To use a shard
-    /// set, the client needs the same <see cref="RaftReplicationOptions.Shards"/>. Can be called more than once; all options apply.
+    /// set before cluster version 3, the client needs the same <see cref="RaftReplicationOptions.Shards"/>. Can be called more than once; all options apply.
     /// </summary>
     /// <param name="builder">The client.</param>
     /// <param name="configure">Sets options. Runs after the configuration is bound.</param>
@@ -163,6 +167,8 @@ public static partial class RaftReplicationExtensions
         services.AddSettingDoubts();
         services.AddSingleton<GroupTables>();
         BuiltInTables.AddTo(services);
+        ClaimSource.AddCatalog(services);
+        services.AddSingleton<CatalogCommands>();
 
         services.AddSingleton<ShardReplicas>();
         services.AddSingleton<IServedShards>(provider => provider.GetRequiredService<ShardReplicas>());

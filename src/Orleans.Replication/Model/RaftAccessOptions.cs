@@ -42,6 +42,9 @@ public sealed class RaftAccessOptions
     /// </summary>
     public TimeSpan SilenceTimeout { get; set; } = TimeSpan.FromSeconds(3);
 
+    /// <summary>The service id that the silos must have; empty for any.</summary>
+    internal string ServiceId { get; set; } = "";
+
     /// <summary>The largest message on Orleans' own connections; 0 when they do not use libp2p.</summary>
     internal int OrleansMessageBytes { get; set; }
 }

@@ -146,6 +146,13 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     public IDictionary<string, RaftShardSetOptions> Shards { get; set; } = new Dictionary<string, RaftShardSetOptions>();
 
     /// <summary>
+    /// Changes of the catalog that this silo may make when it starts, as its refusal prints them: <c>storage/Default@1</c>. The name
+    /// then points to the place in this silo's settings, and its data stays behind. Each value works once. Use it when no silo
+    /// runs that could take <c>orleans-replication catalog set</c>. Default: none.
+    /// </summary>
+    public IList<string> CatalogChanges { get; set; } = [];
+
+    /// <summary>
     /// Maximum time that a starting silo waits until its replicas have all acknowledged writes. After this time the silo logs a warning and becomes active. Calls then wait for the replicas, or
     /// fail because the group is unavailable. Default: 30 s; zero: do not wait.
     /// </summary>

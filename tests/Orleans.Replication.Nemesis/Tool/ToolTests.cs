@@ -47,6 +47,18 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
     }
 
     [Fact]
+    public async Task The_catalog_is_listed_and_refuses_a_change_that_does_not_fit()
+    {
+        var entries = (await ToolRun.StartAsync(["catalog", .. Remote, "--json"])).Done().Json.GetProperty("entries").EnumerateArray();
+        var service = Assert.Single(entries, entry => entry.GetProperty("name").GetString() == "service");
+        var same = await ToolRun.StartAsync(["catalog", "set", "service", service.GetProperty("places")[0].GetString()!, .. Remote]);
+        Assert.Contains("already", same.Done().Output, StringComparison.Ordinal);
+        var wrong = await ToolRun.StartAsync(["catalog", "set", "group/default", "shards:2", .. Remote]);
+        Assert.Equal(2, wrong.ExitCode);
+        Assert.Contains("This group always exists.", wrong.Errors, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task The_error_for_an_unknown_group_lists_the_groups_of_the_silo()
     {
         var run = await ToolRun.StartAsync(["snapshot", .. Remote, "--group", "other"]);

@@ -10,8 +10,8 @@ public sealed class SiloLayerTests
         typeof(IReplicationHost).Assembly,
         "Model", "Lifecycle",
         "Network/Rpc", "Network/Transport",
-        "Groups/Tables", "Groups/States", "Groups", "Groups/Messages", "Groups/Access", "Groups/TypeNames",
-        "Cluster/Messages", "Cluster/Discovery", "Cluster/Joining", "Cluster/Shards", "Cluster/Administration",
+        "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups", "Groups/Messages", "Groups/Access", "Groups/TypeNames",
+        "Cluster/Messages", "Cluster/Discovery", "Cluster/Joining", "Cluster/Shards", "Cluster/Catalog", "Cluster/Administration",
         "Providers", "Providers/*",
         "Hosting/Health", "Hosting", "Compatibility");
 

@@ -2,6 +2,7 @@ using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Model;
@@ -18,7 +19,8 @@ namespace Orleans.Replication.Cluster.Administration;
 /// <see cref="RaftReplicationOptions.AdminToken"/>.
 /// </summary>
 internal sealed partial class AdminService(
-    IReplicationHost host, ReplicationManager manager, IOptions<RaftReplicationOptions> options, ILoggerFactory loggers, ShardBalancer? shards = null)
+    IReplicationHost host, ReplicationManager manager, IOptions<RaftReplicationOptions> options, ILoggerFactory loggers, ShardBalancer? shards = null,
+    CatalogCommands? catalog = null)
     : RpcService<AdminRequest, AdminResponse>
 {
     private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
@@ -51,6 +53,8 @@ internal sealed partial class AdminService(
         {
             case AdminRequest.KindOneofCase.Status:
                 return new AdminResponse { Status = Describe(group) };
+            case AdminRequest.KindOneofCase.Catalog when catalog is not null:
+                return new AdminResponse { Catalog = await catalog.AnswerAsync(request.Catalog, cancellationToken).ConfigureAwait(false) };
             case AdminRequest.KindOneofCase.Transfer:
                 await manager.TransferLeadershipAsync(group, request.Transfer.To.Length == 0 ? null : request.Transfer.To, cancellationToken).ConfigureAwait(false);
                 return Done();
@@ -138,7 +142,13 @@ internal sealed partial class AdminService(
     private StatusReply Describe(string group)
     {
         var statuses = group.Length == 0 ? manager.GetStatus() : [manager.GetStatus(group)];
-        return new StatusReply { PeerId = host.PeerId, Groups = { statuses.Select(Describe) }, Version = DescribeVersion() };
+        return new StatusReply
+        {
+            PeerId = host.PeerId,
+            Groups = { statuses.Select(Describe) },
+            Version = DescribeVersion(),
+            CatalogProblems = { catalog?.Problems ?? [] },
+        };
     }
 
     private VersionStatus? DescribeVersion()

@@ -530,6 +530,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
             Speaks = (uint)(_replication?.NewestVersion ?? ClusterVersions.Newest),
         };
         request.TellMembers = members.ToldAt is not { } toldAt || _time.GetElapsedTime(toldAt) > TellInterval;
+        request.Service = _options.ServiceId;
         request.Shards = _replication is null ? 0 : (uint)ShardSets.CountOf(_replication, group);
         using var attempt = LimitAttempt(call, exchange, request.Propose);
         return await exchange.AskAsync(Token, hello, request, attempt.Token).ConfigureAwait(false);

@@ -46,6 +46,7 @@ internal sealed class AccessService(
         var group = call.Group;
         RequireSameCount(group.Name, (int)request.Shards);
         RequireVersion(call, request);
+        AccessChecks.RequireSameService(request, cluster.Value.ServiceId);
         shards?.RequireServing(group);
         if (request.OpenSession && group.ClusterVersion >= SessionsVersion)
             return Complete(new AccessResponse { Session = await group.OpenSessionAsync(cancellationToken).ConfigureAwait(false) });
@@ -88,7 +89,11 @@ internal sealed class AccessService(
                 throw new RpcException(FailureKind.Invalid, "This silo's version does not know the request. Update the silo.");
         }
 
-        ValueTask SendAsync(AccessResponse response) => call.SendAsync(Complete(response));
+        ValueTask SendAsync(AccessResponse response)
+        {
+            AccessChecks.RequireDataHere(group, request);
+            return call.SendAsync(Complete(response));
+        }
 
         AccessResponse Complete(AccessResponse response)
         {

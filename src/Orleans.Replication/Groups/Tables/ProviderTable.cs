@@ -22,6 +22,8 @@ namespace Orleans.Replication.Groups.Tables;
 /// membership        cluster id | kind | silo
 /// stream-positions  provider | number of queues | queue
 /// shards            shard set
+/// catalog           name, without its length
+/// fences            provider | grain type | state name
 /// </code>
 /// </remarks>
 /// <typeparam name="TCommand">The type of a decoded command.</typeparam>

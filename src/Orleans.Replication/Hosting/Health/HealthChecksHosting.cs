@@ -16,6 +16,7 @@ public static partial class RaftReplicationExtensions
     /// <c>raft-replication-serving</c>, tagged <c>ready</c>, fails until the silo serves grain calls.
     /// <c>raft-replication-ready</c>, tagged <c>ready</c>, fails while a replica knows no leader, has many committed entries to apply, or is new and a lost voter is not replaced yet.
     /// <c>raft-replication-equal</c>, tagged <c>equal</c>, fails while the members of a group have different states and no majority has the same state.
+    /// <c>raft-replication-catalog</c>, tagged <c>catalog</c>, fails while this silo contradicts the catalog, and is degraded while it has data that no silo claims.
     /// <c>raft-replication-clocks</c>, tagged <c>clocks</c>, is degraded while the clock of this silo, or the time of a group, differs much from the clocks of a majority.
     /// <c>raft-replication-shards</c>, tagged <c>shards</c>, fails while a shard has no leader, and is degraded while a shard has fewer replicas than it should. It asks all silos, and names the shards.
     /// <c>raft-replication-settings</c>, tagged <c>settings</c>, is degraded while the process has settings that a new cluster would refuse.
@@ -32,6 +33,7 @@ public static partial class RaftReplicationExtensions
         ArgumentNullException.ThrowIfNull(builder);
         return builder
             .AddCheck<SiloServesCheck>("raft-replication-serving", failureStatus, ["ready"])
+            .AddCheck<CatalogHealthCheck>("raft-replication-catalog", failureStatus, ["catalog"])
             .AddReplicaCheck("raft-replication-live", failureStatus, "live", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Fault))
             .AddStallCheck("raft-replication-disk", failureStatus, ["live", "ready"], watch => watch.Disk?.Problem)
             .AddStallCheck("raft-replication-progress", failureStatus, ["progress"], watch => watch.Progress.Problem)

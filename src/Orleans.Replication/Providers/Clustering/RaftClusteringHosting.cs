@@ -7,6 +7,7 @@ using Orleans.Configuration;
 using Orleans.Messaging;
 using Orleans.Replication;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
@@ -35,6 +36,7 @@ public static partial class RaftReplicationExtensions
             return builder;
 
         services.ConfigureFormatter<RaftClusteringOptions>();
+        ProviderClaim.Add<RaftClusteringOptions>(services, DataNames.Clustering, "", options => options.Group);
         services.AddTransient<IConfigurationValidator, RaftClusteringOptionsValidator>();
         services.AddTransient<IConfigurationValidator>(provider =>
             new ProviderGroupValidator("Clustering", provider.GetRequiredService<IOptions<RaftClusteringOptions>>().Value.Group, provider));

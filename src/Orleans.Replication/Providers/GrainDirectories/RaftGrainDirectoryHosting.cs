@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.GrainDirectory;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Runtime.Hosting;
@@ -69,6 +70,7 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
     {
         ArgumentNullException.ThrowIfNull(services);
         services.AddProviderOptions("Grain directory", name, configureOptions, options => options.Group, canShard: true);
+        ProviderClaim.Add<RaftGrainDirectoryOptions>(services, DataNames.Directory, name, options => options.Group);
         ShutdownLimit.AddTo(services);
         LeaseHosting.AddTo(services);
         services.AddGrainDirectory(name, CreateGrainDirectory);
@@ -89,8 +91,8 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
     private static RaftGrainDirectory CreateGrainDirectory(IServiceProvider services, string name)
     {
         var options = services.GetRequiredService<IOptionsMonitor<RaftGrainDirectoryOptions>>().Get(name);
+        var route = services.GetRoute(DataNames.Directory, name, options.Group);
         return new RaftGrainDirectory(
-            name, grain => services.GetGroupClient(options.Group, grain), () => services.GetGroupClients(options.Group), services.GetRequiredService<ShutdownLimit>(),
-            services.GetRequiredService<DirectoryLeases>());
+            name, route.For, route.All, services.GetRequiredService<ShutdownLimit>(), services.GetRequiredService<DirectoryLeases>());
     }
 }

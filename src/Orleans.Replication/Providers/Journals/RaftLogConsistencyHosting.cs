@@ -5,6 +5,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.EventSourcing;
 using Orleans.Providers;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Journals;
 using Orleans.Runtime;
@@ -70,6 +71,7 @@ public static class RaftLogConsistencyServiceCollectionExtensions
     {
         ArgumentNullException.ThrowIfNull(services);
         services.AddSerializingProviderOptions("Log-consistency provider", name, configureOptions, options => options.Group);
+        ProviderClaim.Add<RaftLogConsistencyOptions>(services, DataNames.Journals, name, options => options.Group);
         services.TryAddSingleton(CreateProtocolServices);
         services.AddKeyedSingleton<ILogViewAdaptorFactory>(name, (provider, key) => RaftLogConsistencyProvider.Create(provider, (string)key!));
         if (name == ProviderConstants.DEFAULT_LOG_CONSISTENCY_PROVIDER_NAME)

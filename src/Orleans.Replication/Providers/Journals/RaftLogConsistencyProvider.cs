@@ -5,6 +5,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.EventSourcing;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
@@ -25,7 +26,7 @@ internal sealed class RaftLogConsistencyProvider(
         return new(
             name,
             options,
-            grain => services.GetGroupClient(options.Group, grain),
+            services.GetRoute(DataNames.Journals, name, options.Group).For,
             services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.MaxCommandBytes,
             services.GetRequiredService<RenamedTypes>());
     }

@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Reminders;
 
@@ -47,6 +48,7 @@ public static class RaftReminderServiceCollectionExtensions
 
         services.AddReminders();
         services.ConfigureFormatter<RaftReminderOptions>();
+        ProviderClaim.Add<RaftReminderOptions>(services, DataNames.Reminders, "", options => options.Group);
         services.AddTransient<IConfigurationValidator, RaftReminderOptionsValidator>();
         services.AddTransient<IConfigurationValidator>(provider =>
             new ProviderGroupValidator("The reminder service", provider.GetRequiredService<IOptions<RaftReminderOptions>>().Value.Group, provider, canShard: true));
@@ -68,10 +70,7 @@ public static class RaftReminderServiceCollectionExtensions
 
     private static RaftReminderTable CreateReminderTable(IServiceProvider services)
     {
-        var options = services.GetRequiredService<IOptions<RaftReminderOptions>>();
-        return new RaftReminderTable(
-            services.GetRequiredService<IOptions<ClusterOptions>>(),
-            grain => services.GetGroupClient(options.Value.Group, grain),
-            () => services.GetGroupClients(options.Value.Group));
+        var route = services.GetRoute(DataNames.Reminders, "", services.GetRequiredService<IOptions<RaftReminderOptions>>().Value.Group);
+        return new RaftReminderTable(services.GetRequiredService<IOptions<ClusterOptions>>(), route.For, route.All);
     }
 }

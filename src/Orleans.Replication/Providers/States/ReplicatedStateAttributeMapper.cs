@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Reflection;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.States;
@@ -27,7 +28,7 @@ internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper
 
     private static ReplicatedState<TState> Create<TState>(IGrainContext context, ReplicatedStateAttribute metadata, bool isReplicatedGrain)
     {
-        var group = context.ActivationServices.GetGroupClient(metadata.Group, context.GrainId);
+        var group = context.ActivationServices.GetRoute(DataNames.States, metadata.Group, metadata.Group).For(context.GrainId);
         var reference = new StateReference<TState>(context.GrainId, metadata.StateName, metadata.Group);
         var state = new ReplicatedState<TState>(
             group, reference, context.GrainId, context.ActivationServices, metadata.Consistency, MaxStalenessOf(metadata), isReplicatedGrain);

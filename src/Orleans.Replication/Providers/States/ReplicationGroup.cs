@@ -3,6 +3,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
@@ -27,6 +28,8 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
 
     private RaftReplicationOptions Options => services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
 
+    private DataRoute Route => field ??= services.GetRoute(DataNames.States, name, name);
+
     /// <summary>The calling grain; null for a client. A call from a client also has a grain context, but no grain.</summary>
     private GrainId? Caller => _caller?.GrainContext?.GrainId is { } grain && !grain.IsClient() ? grain : null;
 
@@ -42,7 +45,7 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
 
         var encoder = new TransactionEncoder(name, services);
         transaction.Accept(encoder);
-        var group = FindGroup(encoder.Grains);
+        var group = FindRoute().For(encoder.Grains);
         var command = encoder.Encode(OriginFormat.Encode(new(group.PeerId, Caller)));
         var result = await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
         return encoder.Decode(TransactionAnswer.Parse(result.Payload));
@@ -52,7 +55,7 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
     public IReplicatedState<TState> GetState<TState>(StateReference<TState> state)
     {
         Check(state, name);
-        return new ReplicatedState<TState>(FindGroup(state.Grain), state, Caller, services);
+        return new ReplicatedState<TState>(FindRoute().For(state.Grain), state, Caller, services);
     }
 
     /// <inheritdoc/>
@@ -60,41 +63,27 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
     {
         if (fromVersion < 0)
             throw new ArgumentOutOfRangeException(nameof(fromVersion), fromVersion, "A version cannot be negative.");
-        if (Options.Shards.TryGetValue(name, out var set))
+        var groups = Route.All();
+        if (groups.Count > 1 || Options.Shards.ContainsKey(name))
         {
             throw new NotSupportedException(
-                $"'{name}' is a shard set, and each of its shards has its own versions. Watch each shard: get an IReplicationGroup with the key '{ShardSets.GroupOf(name, 0)}', "
-                + $"and so on to '{ShardSets.GroupOf(name, set.Count - 1)}'.");
+                $"'{name}' is a shard set, and each of its shards has its own versions. Watch each shard: get an IReplicationGroup with the key '{groups[0].Name}', "
+                + $"and so on to '{groups[^1].Name}'.");
         }
 
         // The references to the states of a shard have the name of the set.
-        var changes = services.GetRequiredKeyedService<IGroupClient>(name).WatchStates(state: null, GroupVersion.Of(fromVersion));
+        var changes = groups[0].WatchStates(state: null, GroupVersion.Of(fromVersion));
         return ChangeReader.ToGroupChangesAsync(changes, ShardSets.SetOf(Options, name) ?? name, cancellationToken);
     }
 
     /// <inheritdoc/>
     public StateChange<TState> Read<TState>(GroupChange change) => ChangeReader.Read<TState>(change, services);
 
-    /// <summary>Returns the group with the states of a grain.</summary>
+    /// <summary>Returns the route to the states of grains.</summary>
     /// <exception cref="ArgumentException">This is one shard of a set.</exception>
-    private IGroupClient FindGroup(GrainId grain) => ShardSets.SetOf(Options, name) is { } set
+    private DataRoute FindRoute() => ShardSets.SetOf(Options, name) is { } set
         ? throw new ArgumentException($"'{name}' is a shard of '{set}', and can only be watched. Use the IReplicationGroup with the key '{set}'. It finds the shard of each grain. Nothing was proposed.")
-        : services.GetGroupClient(name, grain);
-
-    /// <summary>Returns the group with the states of all grains of a transaction.</summary>
-    /// <exception cref="ArgumentException">The grains are in several shards.</exception>
-    private IGroupClient FindGroup(IReadOnlyList<GrainId> grains)
-    {
-        var group = FindGroup(grains[0]);
-        if (Options.Shards.ContainsKey(name) && grains.FirstOrDefault(grain => ShardSets.GroupOf(Options, name, grain) != group.Name) is { IsDefault: false } other)
-        {
-            throw new ArgumentException(
-                $"{grains[0]} is in shard '{group.Name}', and {other} in '{ShardSets.GroupOf(Options, name, other)}'. A transaction is atomic within one shard only. Give the keys of these grains the same part in "
-                + "braces, for example '{customer-7}/cart' and '{customer-7}/orders', or use a separate transaction for each grain. Nothing was proposed.");
-        }
-
-        return group;
-    }
+        : Route;
 
     /// <summary>Checks that a reference is complete, and refers to a state of a group.</summary>
     /// <exception cref="ArgumentException">The reference has no grain or no state name, or refers to another group.</exception>

@@ -1,6 +1,7 @@
 using System.Buffers;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
@@ -12,7 +13,7 @@ namespace Orleans.Replication.Providers.States;
 /// The replicated states of grains, one record for each state. Only the leader runs an operation, and the log contains the new state. So silos with different builds store the same bytes, and
 /// application code cannot stop a replica. If the leader is lost before the commit, the next leader may run the operation again.
 /// </summary>
-internal sealed class StatesTable(OperationRunner operations) : ProviderTable<StateCommand>(TableName), IStatesTable
+internal sealed class StatesTable(OperationRunner operations) : ProviderTable<StateCommand>(TableName), IStatesTable, IKeysInPayload
 {
     /// <summary>The table's name.</summary>
     public const string TableName = IStatesTable.TableName;
@@ -47,6 +48,12 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
             return "malformed command";
         }
     }
+
+    /// <inheritdoc/>
+    public IEnumerable<ReadOnlyMemory<byte>> KeysOf(ReadOnlyMemory<byte> payload) =>
+        StateCommand.Parse(payload) is { Kind: StateCommandKind.Transact, Body: var body } && TransactionBody.Parse(body) is var transaction
+            ? transaction.Conditions.Select(condition => condition.Key).Concat(transaction.Steps.Select(step => step.Key))
+            : [];
 
     /// <inheritdoc/>
     public override void Changed(in RecordChange change) => History.Add(change);

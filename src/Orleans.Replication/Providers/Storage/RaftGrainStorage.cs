@@ -5,6 +5,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Providers;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Groups.TypeNames;
@@ -45,7 +46,7 @@ internal sealed partial class RaftGrainStorage(
         return new RaftGrainStorage(
             name,
             options,
-            grain => services.GetGroupClient(options.Group, grain),
+            services.GetRoute(DataNames.Storage, name, options.Group).For,
             services.GetRequiredService<IActivatorProvider>(),
             services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RaftGrainStorage),
             name == ProviderConstants.DEFAULT_PUBSUB_PROVIDER_NAME ? services.GetRequiredService<ShutdownLimit>() : null)

@@ -4,6 +4,7 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Providers;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Storage;
 using Orleans.Runtime;
@@ -70,6 +71,7 @@ public static class RaftGrainStorageServiceCollectionExtensions
     {
         ArgumentNullException.ThrowIfNull(services);
         services.AddSerializingProviderOptions("Grain storage", name, configureOptions, options => options.Group);
+        ProviderClaim.Add<RaftGrainStorageOptions>(services, DataNames.Storage, name, options => options.Group);
 
         // Do not replace a factory that the application has registered.
         if (services.LastOrDefault(service => service.ServiceType == typeof(IPersistentStateFactory)) is not { } factory || factory.ImplementationType == typeof(PersistentStateFactory))

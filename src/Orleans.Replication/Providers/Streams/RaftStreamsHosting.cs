@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Runtime;
@@ -35,6 +36,7 @@ public static partial class RaftReplicationExtensions
         ArgumentException.ThrowIfNullOrEmpty(name);
 
         RaftStreamAdapterFactory.AddOptions(builder.Services, name, configureOptions);
+        ProviderClaim.Add<RaftStreamOptions>(builder.Services, DataNames.Streams, name, options => options.Group);
         builder.Services.AddTransient<IConfigurationValidator>(services =>
             new ProviderGroupValidator($"Stream provider '{name}'", services.GetRequiredService<IOptionsMonitor<RaftStreamOptions>>().Get(name).Group, services, StreamsNeedReplica));
         return builder.AddPersistentStreams(name, RaftStreamAdapterFactory.Create, configureStream ?? (_ => { }));

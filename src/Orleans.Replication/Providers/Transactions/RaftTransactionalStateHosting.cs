@@ -4,6 +4,7 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Providers;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Transactions;
 using Orleans.Transactions.Abstractions;
@@ -69,6 +70,7 @@ public static class RaftTransactionalStateServiceCollectionExtensions
     {
         ArgumentNullException.ThrowIfNull(services);
         services.AddSerializingProviderOptions("Transactional state storage", name, configureOptions, options => options.Group);
+        ProviderClaim.Add<RaftTransactionalStateOptions>(services, DataNames.Transactions, name, options => options.Group);
         services.AddKeyedSingleton<ITransactionalStateStorageFactory>(name,
             (provider, key) => RaftTransactionalStateStorageFactory.Create(provider, (string)key!));
         if (name == ProviderConstants.DEFAULT_STORAGE_PROVIDER_NAME)

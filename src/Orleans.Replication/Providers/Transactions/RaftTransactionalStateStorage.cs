@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Groups.TypeNames;
@@ -134,7 +135,7 @@ internal sealed class RaftTransactionalStateStorageFactory(
         return new(
             name,
             options,
-            grain => services.GetGroupClient(options.Group, grain),
+            services.GetRoute(DataNames.Transactions, name, options.Group).For,
             services.GetRequiredService<Serializer>())
         {
             Renamed = services.GetService<RenamedTypes>(),

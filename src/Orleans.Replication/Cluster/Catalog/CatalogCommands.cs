@@ -1,0 +1,55 @@
+using Microsoft.Extensions.Logging;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Model;
+using Orleans.Replication.Raft;
+
+namespace Orleans.Replication.Cluster.Catalog;
+
+/// <summary>Answers <c>orleans-replication catalog</c>, <c>catalog set</c> and <c>catalog forget</c>.</summary>
+internal sealed partial class CatalogCommands(DataRoutes routes, CatalogWatch watch, ILoggerFactory loggers)
+{
+    private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Catalog);
+
+    /// <summary>The conflicts and alarms of this silo.</summary>
+    public IEnumerable<string> Problems => watch.Conflicts.Concat(watch.Unclaimed);
+
+    /// <summary>Makes the change in a request, if it has one, and returns the catalog. Idempotent.</summary>
+    /// <exception cref="ArgumentException">The catalog lacks the name, or the places do not fit it.</exception>
+    /// <exception cref="ReplicationException">The group <c>default</c> has not answered.</exception>
+    public async Task<CatalogReply> AnswerAsync(CatalogRequest request, CancellationToken cancellationToken)
+    {
+        var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
+        var isChanged = false;
+        while (!isChanged && Plan(catalog, request) is { } change)
+        {
+            var result = await routes.ClientOf(ReplicationGroups.Default)
+                .ProposeAsync(CatalogTable.Change(catalog, change), cancellationToken).ConfigureAwait(false);
+            isChanged = result.Status == CommandStatus.Ok;
+            if (isChanged)
+                LogChanged(request.Name, catalog.Find(request.Name)!.Places, request.Forget ? ["nothing"] : request.Places);
+            catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
+        }
+
+        return new CatalogReply { Entries = { catalog.Entries }, Problems = { Problems }, IsChanged = isChanged };
+    }
+
+    /// <returns>Null if there is nothing to change.</returns>
+    private static CatalogChange? Plan(CatalogContent catalog, CatalogRequest request)
+    {
+        if (request is { Name: "", Places: [], Forget: false })
+            return null;
+        if (catalog.Version == 0)
+            throw new ArgumentException("The cluster has no catalog before its version is 3. 'status' shows what the rise waits for.");
+        var entry = catalog.Find(request.Name);
+        if (request.Forget)
+            return entry is null ? null : new() { Remove = { entry.Name } };
+        if (entry is null)
+            throw new ArgumentException($"The catalog has no '{request.Name}'. 'catalog' lists the names. A new name registers itself.");
+        return CatalogRules.Set(entry, request.Places) is var next && next.Equals(entry) ? null : new() { Put = { next } };
+    }
+
+    [LoggerMessage(Level = LogLevel.Warning, Message = "An operator has changed '{Name}' in the catalog from {Before} to {After}.")]
+    private partial void LogChanged(string name, IEnumerable<string> before, IEnumerable<string> after);
+}

@@ -1,0 +1,156 @@
+using System.Diagnostics.Metrics;
+using System.Threading.Channels;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
+using Orleans.Replication.Raft;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Cluster.Catalog;
+
+/// <summary>
+/// Makes a silo follow the catalog: runs the <see cref="CatalogCheck"/> at the start and after each change, writes the fences
+/// of the groups that the silo leads, and raises the alarm for unclaimed data in its replicas.
+/// </summary>
+/// <param name="host">Null on a silo without a replica.</param>
+internal sealed partial class CatalogWatch(
+    CatalogCheck check,
+    DataRoutes routes,
+    IClaimSource claims,
+    IOptions<RaftReplicationOptions> options,
+    LifecycleLoops loops,
+    TimeProvider time,
+    ILoggerFactory loggers,
+    ILocalReplicas? host = null) : ILifecycleParticipant<ISiloLifecycle>, IDisposable
+{
+    private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
+
+    /// <summary>A silo without a replica must ask for changes. It also asks when a group refuses a call.</summary>
+    private static readonly TimeSpan RemoteInterval = TimeSpan.FromSeconds(5);
+
+    /// <summary>How long the result of a search for data is used.</summary>
+    private static readonly TimeSpan SearchInterval = TimeSpan.FromMinutes(1);
+
+    private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Catalog);
+    private readonly Meter _meter = new("Orleans.Replication");
+    private readonly Channel<bool> _updates = Channel.CreateBounded<bool>(
+        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
+
+    private (CatalogContent? Catalog, ILookup<string, Fence>? Fences) _wanted;
+    private (List<Unclaimed> Places, long At) _searched = ([], 0);
+    private volatile IReadOnlyList<string> _unclaimed = [];
+
+    /// <summary>Describes the names for which this silo refuses calls.</summary>
+    public IReadOnlyList<string> Conflicts => [.. routes.View.Conflicts.Select(conflict => conflict.ToString())];
+
+    /// <summary>Describes the data in the replicas of this silo that is not in use.</summary>
+    public IReadOnlyList<string> Unclaimed => _unclaimed;
+
+    public void Participate(ISiloLifecycle observer)
+    {
+        if (options.Value.NewestVersion < CatalogTable.SinceVersion)
+            return;
+        _meter.CreateObservableGauge(
+            "orleans.replication.catalog.conflicts", () => routes.View.Conflicts.Count, "{name}", "Names for which this silo contradicts the catalog.");
+        _meter.CreateObservableGauge(
+            "orleans.replication.catalog.unclaimed", () => _unclaimed.Count, "{name}", "Names with data on this silo that no silo claims.");
+        observer.Subscribe(nameof(CatalogCheck.RefuseEarlyAsync), ReplicationStages.CatchUp - 1, check.RefuseEarlyAsync);
+        observer.Subscribe(nameof(CatalogCheck), ReplicationStages.CatchUp + 1, check.StartAsync);
+        loops.Subscribe(observer, "Catalog", ReplicationStages.CatchUp + 2, RunAsync);
+    }
+
+    public void Dispose() => _meter.Dispose();
+
+    private async Task RunAsync(CancellationToken cancellationToken)
+    {
+        var table = host?.GetGroup(ReplicationGroups.Default).Tables.OfType<CatalogTable>().Single();
+        table?.Updated += Wake;
+        try
+        {
+            for (var isStale = host is not null; ; isStale |= await WaitAsync(cancellationToken).ConfigureAwait(false) || host is null)
+            {
+                try
+                {
+                    if (isStale || check.IsDue)
+                        await routes.RefreshAsync(cancellationToken).ConfigureAwait(false);
+
+                    // The attempt may have begun before the change.
+                    isStale = host?.GetGroup(ReplicationGroups.Default).GetReader(CatalogTable.TableName) is { } local
+                        && local.TryGet(CatalogTable.HeaderKey, out var header) && header.Version != routes.View.Catalog.Version;
+                    FindUnclaimed();
+                    await Task.WhenAll((host?.Groups ?? []).Where(group => group.Role == RaftRole.Leader)
+                        .Select(group => (Group: group, Wanted: Wanted(group, routes.View.Catalog)))
+                        .Where(led => FenceTable.Of(led.Group)?.Current.ToHashSet().SetEquals(led.Wanted) == false)
+                        .Select(led => WriteFencesAsync(led.Group, cancellationToken))).ConfigureAwait(false);
+                }
+                catch (Exception error) when (error is ReplicationUnavailableException or GroupUnavailableException or OutcomeUnknownException)
+                {
+                    LogRetry(error);
+                }
+            }
+        }
+        finally
+        {
+            table?.Updated -= Wake;
+        }
+    }
+
+    private void Wake() => _updates.Writer.TryWrite(true);
+
+    /// <returns>True after a change; false after the interval.</returns>
+    private async Task<bool> WaitAsync(CancellationToken cancellationToken)
+    {
+        using var interval = new CancellationTokenSource(host is null ? RemoteInterval : Interval, time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(interval.Token, cancellationToken);
+        await ((Task)_updates.Reader.WaitToReadAsync(either.Token).AsTask()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        cancellationToken.ThrowIfCancellationRequested();
+        return _updates.Reader.TryRead(out _);
+    }
+
+    private IEnumerable<Fence> Wanted(RaftGroup group, CatalogContent catalog)
+    {
+        if (_wanted.Catalog != catalog)
+            _wanted = (catalog, CatalogRules.Fences(catalog));
+        return _wanted.Fences![ShardSets.SetOf(options.Value, group.Name) ?? group.Name];
+    }
+
+    private async Task WriteFencesAsync(RaftGroup group, CancellationToken cancellationToken)
+    {
+        // An old copy of the catalog must not remove a fence.
+        var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
+        if (group.ClusterVersion < CatalogTable.SinceVersion)
+            return;
+        var wanted = CatalogRules.Fences(catalog)[ShardSets.SetOf(options.Value, group.Name) ?? group.Name].ToList();
+        var table = FenceTable.Of(group)!;
+        foreach (var fence in wanted.Except(table.Current).ToList())
+            await group.ProposeAsync(FenceTable.Add(fence), cancellationToken).ConfigureAwait(false);
+        foreach (var fence in table.Current.Except(wanted).ToList())
+            await group.ProposeAsync(FenceTable.Remove(fence), cancellationToken).ConfigureAwait(false);
+    }
+
+    private void FindUnclaimed()
+    {
+        if (check.Data is not { } data)
+            return;
+        var catalog = routes.View.Catalog;
+        var places = CatalogRules.FindUnclaimed(catalog, claims.Own, claims.ReadAll).ToList();
+        if (places.SequenceEqual(_searched.Places) && (places.Count == 0 || time.GetElapsedTime(_searched.At) < SearchInterval))
+            return;
+        _searched = (places, time.GetTimestamp());
+        List<string> found = [.. places.Where(place => data.MayHave(catalog, place)).Select(place => place.ToString())];
+        foreach (var alarm in found.Except(_unclaimed))
+            LogUnclaimed(alarm);
+        _unclaimed = found;
+    }
+
+    [LoggerMessage(Level = LogLevel.Warning, Message = "{Alarm}")]
+    private partial void LogUnclaimed(string alarm);
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "This silo could not follow the catalog. Trying again.")]
+    private partial void LogRetry(Exception exception);
+}

@@ -1,0 +1,66 @@
+using System.Text;
+using Orleans.Configuration;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Groups.Catalog;
+
+/// <summary>A silo expects the data of a known name in another place.</summary>
+/// <param name="Claim">What the silo's settings or attributes declare.</param>
+/// <param name="Places">Where the data is.</param>
+/// <param name="Generation">The generation of the entry; 0 if there is none, and the data itself was found.</param>
+internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string> Places, long Generation)
+{
+    /// <summary>True if only the number of shards differs. No command changes that.</summary>
+    public bool IsOfCount => Kind == DataNames.Group && DataNames.CountOf(Places[0]) > 0 && DataNames.CountOf(Claim.Places[0]) > 0;
+
+    /// <summary>The value of <see cref="RaftReplicationOptions.CatalogChanges"/> that allows this change, once.</summary>
+    /// <remarks>It has none of the characters that separate the items of a list in the configuration.</remarks>
+    public string Permit => $"{string.Join('_', Claim.Name.Split([' ', ',', ';']))}@{Generation}";
+
+    private string Kind => DataNames.KindOf(Claim.Name);
+
+    /// <summary>True if the silo must not use a provider because of this conflict.</summary>
+    /// <param name="provider">The provider's name in the catalog.</param>
+    /// <param name="group">The group or shard set that the provider names.</param>
+    /// <param name="grainType">The type of the grain; the default for a call that is not about one grain.</param>
+    public bool Blocks(string provider, string group, GrainType grainType) => Kind switch
+    {
+        DataNames.Service => true,
+        DataNames.Group => DataNames.Split(Claim.Name).Name == group,
+        DataNames.Grain => Claim.Places.Contains(provider) && !Places.Contains(provider)
+            && Encoding.UTF8.GetString(DataNames.WithoutArguments(grainType.AsSpan())) == Claim.GrainType,
+        _ => Claim.Name == provider,
+    };
+
+    public override string ToString() => Describe(0);
+
+    /// <summary>Names both values, and how to make the change on purpose.</summary>
+    /// <param name="index">The position of the <see cref="Permit"/> in the setting.</param>
+    public string Describe(int index)
+    {
+        var (stored, claimed) = (Quote(Places), Quote(Claim.Places));
+        var found = Kind switch
+        {
+            DataNames.Service => $"The data of this cluster belongs to the service {stored}, but this silo has the ServiceId {claimed}.",
+            DataNames.Group => $"The catalog has '{Claim.Name}' as {stored}, but the Groups and Shards of this silo have it as {claimed}.",
+            _ when Generation == 0 => $"The data of '{Claim.Name}' is in {stored}, but this silo looks for it in {claimed}, which has none.",
+            _ => $"The catalog has the data of '{Claim.Name}' in {stored}, but this silo looks for it in {claimed}.",
+        };
+        if (IsOfCount)
+            return $"{found} The number of shards cannot change. Write the Count {DataNames.CountOf(Places[0])}.";
+        var effect = Kind == DataNames.Service ? "hand the data to this service" : "make the change on purpose, and leave the data behind";
+        var command = Generation == 0
+            ? ""
+            : $"run: orleans-replication catalog set {string.Join(' ', Claim.Places.Prepend(Claim.Name).Select(ForShell))} --at ADDRESS   or ";
+        return $"{found} Undo the change. To {effect}, {command}start this silo with the setting "
+            + $"{ForShell($"{RaftReplicationOptions.ConfigurationSection}:{nameof(RaftReplicationOptions.CatalogChanges)}:{index}={Permit}")}";
+    }
+
+    /// <summary>Quotes an argument if a shell would change it.</summary>
+    public static string ForShell(string argument) =>
+        argument.Length > 0 && argument.All(letter => char.IsAsciiLetterOrDigit(letter) || "/:@=._-".Contains(letter, StringComparison.Ordinal))
+            ? argument
+            : $"'{argument.Replace("'", "'\\''", StringComparison.Ordinal)}'";
+
+    public static string Quote(IEnumerable<string> places) => string.Join(" and ", places.Select(place => $"'{place}'"));
+}

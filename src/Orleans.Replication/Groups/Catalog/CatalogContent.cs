@@ -1,0 +1,31 @@
+using System.Collections.Immutable;
+
+namespace Orleans.Replication.Groups.Catalog;
+
+/// <summary>The catalog at one version. Do not change its entries: clone them.</summary>
+/// <param name="version">The version of the last change; 0 before the cluster has a catalog.</param>
+internal sealed class CatalogContent(long version, IEnumerable<CatalogEntry> entries)
+{
+    public static readonly CatalogContent Empty = new(0, []);
+
+    private readonly ImmutableSortedDictionary<string, CatalogEntry> _entries =
+        entries.ToImmutableSortedDictionary(entry => entry.Name, entry => entry, StringComparer.Ordinal);
+
+    public long Version => version;
+
+    /// <summary>The entries, ordered by name.</summary>
+    public IEnumerable<CatalogEntry> Entries => _entries.Values;
+
+    public CatalogEntry? Find(string name) => _entries.GetValueOrDefault(name);
+
+    /// <summary>Returns the group or shard set with the data of a provider; null for an unknown provider.</summary>
+    public string? PlaceOf(string provider) =>
+        Find(provider)?.Places[0] ?? (DataNames.Split(provider) is (DataNames.States, var group) ? group : null);
+
+    /// <summary>Returns the number of shards of a set; 0 for a group, and for an unknown name.</summary>
+    public int CountOf(string set) => Find(DataNames.Of(DataNames.Group, set)) is { } entry ? DataNames.CountOf(entry.Places[0]) : 0;
+
+    /// <summary>Returns where the data is that settings or attributes expect in <paramref name="named"/>.</summary>
+    public string Route(string provider, string named) =>
+        Find(provider) is { } entry && entry.Aliases.Contains(named) ? entry.Places[0] : named;
+}

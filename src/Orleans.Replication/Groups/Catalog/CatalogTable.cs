@@ -1,0 +1,71 @@
+using System.Text;
+using Google.Protobuf;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
+
+namespace Orleans.Replication.Groups.Catalog;
+
+/// <summary>
+/// The catalog, in the group <c>default</c>: a record for each name, and an empty header. Every change writes the header,
+/// and expects the version of the header from which it was planned.
+/// </summary>
+internal sealed class CatalogTable() : ProviderTable<CatalogChange>(TableName), IRemoteTable, IVersionedTable
+{
+    public const string TableName = "catalog";
+
+    /// <summary>The cluster version from which there is a catalog.</summary>
+    public const int SinceVersion = 3;
+
+    public static readonly byte[] HeaderKey = [0];
+
+    private bool _isChanged;
+
+    /// <summary>Raised when a change can be read, on the thread that applies entries. Handlers must not block.</summary>
+    public event Action? Updated;
+
+    public int Layout => SinceVersion;
+
+    /// <summary>Creates the command that changes a catalog, unless that has changed meanwhile.</summary>
+    public static Command Change(CatalogContent catalog, CatalogChange change) =>
+        new(TableName, HeaderKey, Encode(change), catalog.Version);
+
+    /// <summary>Reads the whole catalog from a snapshot of the table.</summary>
+    public static CatalogContent Read(IStateReader table) => table.TryGet(HeaderKey, out var header)
+        ? new(header.Version, table.ScanRange(default, null).Where(row => !row.Key.Span.SequenceEqual(HeaderKey))
+            .Select(row => CatalogEntry.Parser.ParseFrom(FieldReader.Record(row.Value.Value).Rest().Span)))
+        : CatalogContent.Empty;
+
+    public override void Changed(in RecordChange change) => _isChanged = true;
+
+    public override void Reset() => _isChanged = true;
+
+    public override void Applied(long lastCommand)
+    {
+        if (!_isChanged)
+            return;
+        _isChanged = false;
+        Updated?.Invoke();
+    }
+
+    protected override CatalogChange Decode(ref FieldReader payload) => CatalogChange.Parser.ParseFrom(payload.Rest().Span);
+
+    protected override bool Validate(in CatalogChange command, FieldReader key) =>
+        key.Byte() == HeaderKey[0] && key.IsEnd && command.Put.All(entry => entry is { Places.Count: > 0, Generation: > 0 })
+        && command.Put.Select(entry => entry.Name).Concat(command.Remove).All(name => name is [not '\0', ..] && name.Length <= 8 << 10);
+
+    protected override CommandOutcome Apply(in CatalogChange command, in CommandContext context, IStateTransaction state)
+    {
+        foreach (var entry in command.Put)
+            state.Put(Encoding.UTF8.GetBytes(entry.Name), Encode(entry).AsSpan());
+        foreach (var name in command.Remove)
+            state.Delete(Encoding.UTF8.GetBytes(name));
+        state.Put(context.Key, FieldWriter.Record().ToArray().AsSpan());
+        return CommandOutcome.Ok();
+    }
+
+    /// <remarks>A silo must be able to start, so that it can delete data.</remarks>
+    protected override bool RunsOnFullDisk(in CatalogChange command) => true;
+
+    private static byte[] Encode(IMessage message) => FieldWriter.Record().Rest(message.ToByteArray()).ToArray();
+}

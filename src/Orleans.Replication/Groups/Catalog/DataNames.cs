@@ -1,0 +1,58 @@
+using System.Globalization;
+
+namespace Orleans.Replication.Groups.Catalog;
+
+/// <summary>The names in the catalog, and their places. Both are stored, and operators type them: do not change them.</summary>
+/// <remarks>
+/// <code>
+/// name                    place
+/// service                 the service id
+/// group/NAME              "group", or "shards:COUNT"
+/// KIND/PROVIDER           a group or a shard set. "reminders" and "clustering" have no provider name
+/// states/GROUP            the same, for all replicated states that name this group. Without an entry: GROUP
+/// grain/TYPE/STATE        a name of the two rows above, or "outside" for a provider of another library
+/// </code>
+/// </remarks>
+internal static class DataNames
+{
+    public const string Service = "service";
+    public const string Group = "group";
+    public const string Grain = "grain";
+    public const string States = "states";
+    public const string Storage = "storage";
+    public const string Journals = "journals";
+    public const string DurableJournals = "durable-journals";
+    public const string Transactions = "transactions";
+    public const string Reminders = "reminders";
+    public const string Directory = "directory";
+    public const string Streams = "streams";
+    public const string Clustering = "clustering";
+
+    /// <summary>The place of a state that is not stored in a group.</summary>
+    public const string Outside = "outside";
+
+    private const string ShardsPrefix = "shards:";
+
+    /// <summary>Returns the name of something of a kind. Kinds with only one instance have an empty name.</summary>
+    public static string Of(string kind, string name) => name.Length == 0 ? kind : $"{kind}/{name}";
+
+    /// <summary>The inverse of <see cref="Of"/>.</summary>
+    public static (string Kind, string Name) Split(string name) =>
+        name.IndexOf('/', StringComparison.Ordinal) is >= 0 and var end ? (name[..end], name[(end + 1)..]) : (name, "");
+
+    public static string KindOf(string name) => Split(name).Kind;
+
+    /// <summary>The place of a shard set.</summary>
+    public static string Shards(int count) => string.Create(CultureInfo.InvariantCulture, $"{ShardsPrefix}{count}");
+
+    /// <summary>The inverse of <see cref="Shards"/>; 0 for every other place.</summary>
+    public static int CountOf(string place) =>
+        place.StartsWith(ShardsPrefix, StringComparison.Ordinal)
+        && int.TryParse(place.AsSpan(ShardsPrefix.Length), NumberStyles.None, CultureInfo.InvariantCulture, out var count)
+            ? count
+            : 0;
+
+    /// <summary>Returns a grain type in UTF-8 without its generic arguments.</summary>
+    public static ReadOnlySpan<byte> WithoutArguments(ReadOnlySpan<byte> grainType) =>
+        grainType.IndexOf((byte)'[') is > 0 and var end && grainType[..end].Contains((byte)'`') ? grainType[..end] : grainType;
+}

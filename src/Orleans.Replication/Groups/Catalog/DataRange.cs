@@ -1,0 +1,113 @@
+using System.Text;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Tables;
+
+namespace Orleans.Replication.Groups.Catalog;
+
+/// <summary>The records of a provider in a group: all of them, or those of one state of a grain type.</summary>
+/// <remarks><see cref="ProviderTable{TCommand}"/> lists the keys of the tables.</remarks>
+internal sealed class DataRange
+{
+    /// <summary>The number of records of a grain type in which <see cref="HasRecords"/> looks for a state name.</summary>
+    private const int MaxSampled = 64;
+
+    private readonly byte[] _prefix;
+    private readonly byte[] _grainType;
+    private readonly byte[] _stateName;
+
+    private DataRange(string table, byte[] prefix, string grainType, string stateName) =>
+        (Table, _prefix, _grainType, _stateName) = (table, prefix, Encoding.UTF8.GetBytes(grainType), Encoding.UTF8.GetBytes(stateName));
+
+    public string Table { get; }
+
+    /// <summary>Returns the range of a provider; null for a provider whose records only describe the running cluster.</summary>
+    /// <param name="provider">The provider's name in the catalog.</param>
+    /// <param name="grainType">Empty for all grains.</param>
+    /// <param name="stateName">Empty for all states of the grain.</param>
+    public static DataRange? Of(string provider, string grainType = "", string stateName = "")
+    {
+        var (kind, name) = DataNames.Split(provider);
+        var prefix = kind is DataNames.States or DataNames.Reminders ? [] : FieldWriter.Key().Text(name).ToArray();
+        return TableOf(provider) is { } table ? new(table, prefix, grainType, stateName) : null;
+    }
+
+    /// <summary>The table of a provider; null if <see cref="Of"/> returns null.</summary>
+    public static string? TableOf(string provider) => DataNames.KindOf(provider) switch
+    {
+        DataNames.States => IStatesTable.TableName,
+        DataNames.Storage => "grain-storage",
+        DataNames.Journals => "journals",
+        DataNames.DurableJournals => "durable-journals",
+        DataNames.Transactions => "transactions",
+        DataNames.Reminders => "reminders",
+        _ => null,
+    };
+
+    /// <summary>True for a provider whose keys continue with a grain.</summary>
+    public static bool HasGrains(string provider) => DataNames.Split(provider)
+        is (DataNames.States or DataNames.Storage or DataNames.Journals or DataNames.Transactions, { Length: > 0 });
+
+    /// <summary>True if a key of the table is in this range. A key that ends too early is not.</summary>
+    public bool Contains(ReadOnlySpan<byte> key)
+    {
+        if (!key.StartsWith(_prefix))
+            return false;
+        if (_grainType.Length == 0)
+            return true;
+        try
+        {
+            var reader = FieldReader.Key(key[_prefix.Length..]);
+            if (reader.IsEnd || !DataNames.WithoutArguments(reader.Span()).SequenceEqual(_grainType))
+                return false;
+            reader.Skip();
+            return _stateName.Length == 0 || reader.Span().SequenceEqual(_stateName);
+        }
+        catch (UnreadableStateException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Looks for a record in this range. The cost does not depend on the number of grains.</summary>
+    /// <returns>Null if the grain type has many records, and the first ones are of other states.</returns>
+    public bool? HasRecords(IStateReader table)
+    {
+        bool? answer = false;
+        foreach (var prefix in _grainType.Length == 0 ? [_prefix] : PrefixesOfType(table))
+        {
+            var seen = 0;
+            if (table.Scan(prefix).Take(MaxSampled).Any(row => ++seen > 0 && Contains(row.Key.Span)))
+                return true;
+            if (seen == MaxSampled)
+                answer = null;
+        }
+
+        return answer;
+    }
+
+    /// <summary>Keys sort by the length of the grain type. So a generic type needs one seek for each type in the table.</summary>
+    private IEnumerable<byte[]> PrefixesOfType(IStateReader table)
+    {
+        if (!_grainType.Contains((byte)'`'))
+        {
+            yield return PrefixOf(_grainType);
+            yield break;
+        }
+
+        for (byte[] first = _prefix; table.ScanRange(first, null).Select(row => row.Key.ToArray()).FirstOrDefault() is { } key;)
+        {
+            if (!key.AsSpan().StartsWith(_prefix))
+                yield break;
+            var type = FieldReader.Key(key.AsSpan(_prefix.Length)).Span().ToArray();
+            if (DataNames.WithoutArguments(type).SequenceEqual(_grainType))
+                yield return PrefixOf(type);
+
+            // The length of the grain's key follows the type. No length starts with three such bytes.
+            first = [.. PrefixOf(type), byte.MaxValue, byte.MaxValue, byte.MaxValue];
+        }
+    }
+
+    private byte[] PrefixOf(byte[] grainType) => FieldWriter.Key().Rest(_prefix).Bytes(grainType).ToArray();
+}

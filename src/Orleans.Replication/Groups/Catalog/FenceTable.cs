@@ -1,0 +1,102 @@
+using System.Buffers;
+using System.Collections.Immutable;
+using Google.Protobuf;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
+
+namespace Orleans.Replication.Groups.Catalog;
+
+/// <summary>
+/// The data that has left a group. The leader refuses its commands, and every replica refuses to read it, whichever release
+/// the caller runs. Once the command that adds a fence has returned, no write of that data is accepted. Each group has this
+/// table, and follows the catalog (<see cref="CatalogRules.Fences"/>).
+/// </summary>
+internal sealed class FenceTable : IVersionedTable, ICommandGuard
+{
+    public const string TableName = "fences";
+
+    private volatile ImmutableList<(Fence Fence, DataRange? Range)> _fences = [];
+
+    public string Name => TableName;
+
+    public int Layout => CatalogTable.SinceVersion;
+
+    public bool IsEmpty => _fences.IsEmpty;
+
+    /// <summary>The fences that this replica has applied.</summary>
+    public IEnumerable<Fence> Current => _fences.Select(known => known.Fence);
+
+    /// <summary>Returns the table of a group; null if it has none.</summary>
+    public static FenceTable? Of(RaftGroup group) => group.Tables.OfType<FenceTable>().FirstOrDefault();
+
+    /// <summary>Creates the command that adds a fence, or replaces its reason.</summary>
+    public static Command Add(Fence fence) => new(TableName, KeyOf(fence), FieldWriter.Record().Rest(fence.ToByteArray()).ToArray());
+
+    public static Command Remove(Fence fence) => new(TableName, KeyOf(fence), default);
+
+    /// <summary>Call this after a read, so that a fence that was applied while the read waited counts.</summary>
+    /// <param name="key">The key of the record, or the first key of a range.</param>
+    /// <exception cref="ReplicationConfigurationException">The data has left this group.</exception>
+    public void RequireHere(string table, ReadOnlySpan<byte> key)
+    {
+        if (!_fences.IsEmpty && FindReason(table, key) is { } reason)
+            throw new ReplicationConfigurationException($"{reason} Nothing was read.");
+    }
+
+    public string? Refuse(IReplicatedTable table, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
+    {
+        if (_fences.IsEmpty)
+            return null;
+        return FindReason(table.Name, key) ?? (table as IKeysInPayload)?.KeysOf(payload)
+            .Select(other => FindReason(table.Name, other.Span)).FirstOrDefault(reason => reason is not null);
+    }
+
+    public CommandOutcome Apply(in CommandContext context, IStateTransaction state)
+    {
+        if (context.Payload.IsEmpty)
+            state.Delete(context.Key);
+        else if (context.Key.SequenceEqual(KeyOf(Decode(context.Payload).Fence)))
+            state.Put(context.Key, context.Payload.Span);
+        else
+            return CommandOutcome.Rejected();
+        return CommandOutcome.Ok();
+    }
+
+    public bool RunsOnFullDisk(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload) => true;
+
+    public void Changed(in RecordChange change)
+    {
+        var key = change.Key.ToArray();
+        var others = _fences.RemoveAll(known => key.AsSpan().SequenceEqual(KeyOf(known.Fence)));
+        _fences = change.Value is { } value ? others.Add(Decode(value.ToArray())) : others;
+    }
+
+    public void Load(IStateReader state) => _fences = [.. state.Scan(default).Select(row => Decode(row.Value.Value))];
+
+    private static byte[] KeyOf(Fence fence) => FieldWriter.Key().Text(fence.Provider).Text(fence.GrainType).Text(fence.StateName).ToKey();
+
+    private static (Fence Fence, DataRange? Range) Decode(ReadOnlyMemory<byte> record)
+    {
+        var fence = Fence.Parser.ParseFrom(FieldReader.Record(record).Rest().Span);
+        return (fence, DataRange.Of(fence.Provider, fence.GrainType, fence.StateName));
+    }
+
+    private string? FindReason(string table, ReadOnlySpan<byte> key)
+    {
+        foreach (var (fence, range) in _fences)
+        {
+            if (range?.Table == table && range.Contains(key))
+                return fence.Reason;
+        }
+
+        return null;
+    }
+}
+
+/// <summary>A table with commands that use other records than the one of their key.</summary>
+internal interface IKeysInPayload
+{
+    /// <summary>Returns the keys of these records. May throw for a malformed command.</summary>
+    IEnumerable<ReadOnlyMemory<byte>> KeysOf(ReadOnlyMemory<byte> payload);
+}

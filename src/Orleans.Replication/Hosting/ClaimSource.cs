@@ -1,0 +1,99 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Metadata;
+using Orleans.Replication.Cluster.Catalog;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Providers;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Hosting;
+
+/// <summary>
+/// Collects the names in this silo's settings and attributes, and publishes them in its grain manifest. Orleans exchanges the
+/// manifests of all active silos, so no claim has to be stored or to expire.
+/// </summary>
+internal sealed class ClaimSource(IServiceProvider services) : IClaimSource, IGrainPropertiesProvider
+{
+    private const string Property = "replication-claims";
+    private const char Separator = '\n';
+
+    private (ClusterManifest? Manifest, List<SiloAddress> Silos, IReadOnlySet<string>? Keys) _all = (null, [], null);
+
+    public IReadOnlyList<CatalogEntry> Own => field ??=
+    [
+        new() { Name = DataNames.Service, Places = { services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId ?? "" } },
+        .. Groups,
+        .. Providers.Select(provider => provider.Read(services)),
+        .. Grains,
+    ];
+
+    private IEnumerable<ProviderClaim> Providers => services.GetServices<ProviderClaim>().DistinctBy(provider => provider.Name);
+
+    private bool HasReplicas => services.GetRequiredService<IServiceProviderIsService>().IsService(typeof(IReplicationHost));
+
+    private IEnumerable<CatalogEntry> Groups
+    {
+        get
+        {
+            var options = services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
+            return options.Groups.Prepend(ReplicationGroups.Default).Where(_ => HasReplicas).Distinct().Select(name => (name, DataNames.Group))
+                .Concat(options.Shards.Select(set => (set.Key, DataNames.Shards(set.Value.Count))))
+                .Select(group => new CatalogEntry { Name = DataNames.Of(DataNames.Group, group.Item1), Places = { group.Item2 } });
+        }
+    }
+
+    private IReadOnlyList<CatalogEntry> Grains => field ??= ReadGrains();
+
+    /// <summary>Adds the catalog to a silo, with or without replicas.</summary>
+    public static void AddCatalog(IServiceCollection services)
+    {
+        services.AddSingleton<ClaimSource>();
+        services.TryAddSingleton<IClaimSource>(provider => provider.GetRequiredService<ClaimSource>());
+        services.AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<ClaimSource>());
+        services.AddSingleton<CatalogCheck>();
+        services.AddSingleton<ICatalogCheck>(provider => provider.GetRequiredService<CatalogCheck>());
+        services.AddSingleton<CatalogWatch>();
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<CatalogWatch>());
+    }
+
+    /// <remarks>Reads no options of providers: their serializers need the manifest that is being built.</remarks>
+    public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
+    {
+        if (!grainClass.IsAssignableTo(typeof(IManagementGrain)))
+            return;
+        var keys = Groups.Where(_ => HasReplicas).Concat(Grains).SelectMany(CatalogRules.KeysOf).Concat(Providers.Select(provider => provider.Name));
+        properties[Property] = string.Join(Separator, keys.Order(StringComparer.Ordinal));
+    }
+
+    public IReadOnlySet<string>? ReadAll()
+    {
+        var oracle = services.GetRequiredService<ISiloStatusOracle>();
+        if (oracle.CurrentStatus != SiloStatus.Active)
+            return null;
+        var manifest = services.GetRequiredService<IClusterManifestProvider>().Current;
+        List<SiloAddress> silos = [.. oracle.GetApproximateSiloStatuses(onlyActive: true).Keys.Order()];
+        if (manifest == _all.Manifest && silos.SequenceEqual(_all.Silos))
+            return _all.Keys;
+        var keys = !silos.All(manifest.Silos.ContainsKey) ? null : silos
+            .SelectMany(silo => manifest.Silos[silo].Grains.Values)
+            .SelectMany(grain => grain.Properties.GetValueOrDefault(Property)?.Split(Separator) ?? []).ToHashSet(StringComparer.Ordinal);
+        _all = (manifest, silos, keys);
+        return keys;
+    }
+
+    private List<CatalogEntry> ReadGrains()
+    {
+        var claims = new GrainClaims(
+            Providers.Select(provider => provider.Name).ToHashSet(), services.GetRequiredService<IServiceProviderIsKeyedService>());
+        var types = services.GetRequiredService<GrainTypeResolver>();
+        return
+        [
+            .. services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes
+                .SelectMany(grainClass => claims.Of(grainClass, types.GetGrainType(grainClass).ToString()!))
+                .OrderBy(claim => claim.Name, StringComparer.Ordinal).DistinctBy(claim => claim.Name),
+        ];
+    }
+}

@@ -1,0 +1,31 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Options;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Providers;
+
+/// <summary>A provider of this silo, for the catalog.</summary>
+/// <param name="Name">The provider's name in the catalog.</param>
+/// <param name="Read">Reads the provider's options. This may create services that need the grain manifest.</param>
+internal sealed record ProviderClaim(string Name, Func<IServiceProvider, CatalogEntry> Read)
+{
+    /// <summary>Makes the silo compare the group of a provider with the catalog.</summary>
+    /// <param name="kind">The kind of provider (<see cref="DataNames"/>).</param>
+    /// <param name="name">The name of the provider and of its options; empty if a silo has only one of this kind.</param>
+    /// <param name="serializer">Returns the format of the records, if the options have no serializer.</param>
+    public static void Add<TOptions>(
+        IServiceCollection services, string kind, string name, Func<TOptions, string> group, Func<IServiceProvider, string>? serializer = null)
+        where TOptions : class
+    {
+        services.TryAddSingleton<DataRoutes>();
+        services.AddSingleton(new ProviderClaim(DataNames.Of(kind, name), provider =>
+        {
+            var options = provider.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name);
+            var format = (options as IStorageProviderSerializerOptions)?.GrainStorageSerializer?.GetType().ToString() ?? serializer?.Invoke(provider);
+            return new() { Name = DataNames.Of(kind, name), Places = { group(options) }, Serializers = { format is null ? [] : new[] { format } } };
+        }));
+    }
+}
