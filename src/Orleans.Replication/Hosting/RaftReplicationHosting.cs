@@ -154,6 +154,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<KnownSilos>();
         services.AddSingleton<StallWatch>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<StallWatch>());
+        SameSettings.AddTo(services);
         services.AddSingleton<ProvenPeers>();
         services.AddSingleton<ReplicationManager>();
         services.AddSingleton<IReplicationManager>(provider => provider.GetRequiredService<ReplicationManager>());

@@ -30,6 +30,12 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
     public IReadOnlyDictionary<string, Type> Types =>
         services.GetRequiredService<IOptions<TypeManifestOptions>>().Value.WellKnownTypeAliases;
 
+    /// <summary>
+    /// The names that one class of this silo has today, and another one had before, each with that other class. A record
+    /// with such a name may mean either of them. Empty until the table was read.
+    /// </summary>
+    public IReadOnlyList<(string Name, Type Former)> Reused { get; private set; } = [];
+
     private IGroupClient Group => services.GetRequiredKeyedService<IGroupClient>(ReplicationGroups.Default);
 
     /// <inheritdoc/>
@@ -58,6 +64,7 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
             {
                 if (await ReadAsync([], stopping).ConfigureAwait(false) is { } recorded)
                 {
+                    FindReused(recorded);
                     await AddAsync(own.Except(recorded), stopping).ConfigureAwait(false);
                     return;
                 }
@@ -69,6 +76,19 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
 
             await Task.Delay(pause, time, stopping).ConfigureAwait(false);
         }
+    }
+
+    private void FindReused(List<TypeAlias> recorded)
+    {
+        var types = Types;
+        var names = types.Values.Select(type => type.FullName).ToHashSet();
+        var declared = services.GetServices<FormerTypeName>().Where(former => former.Name == former.Type.FullName);
+        names.ExceptWith(declared.Select(former => former.Name));
+        Reused =
+        [
+            .. recorded.Where(pair => names.Contains(pair.Name) && types.TryGetValue(pair.Alias, out var type) && type.FullName != pair.Name)
+                .Select(pair => (pair.Name, types[pair.Alias])),
+        ];
     }
 
     private async Task AddAsync(IEnumerable<TypeAlias> pairs, CancellationToken stopping)

@@ -37,7 +37,7 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     /// <summary>Deserializes a record.</summary>
     public delegate ValueTask<T?> Reader<T>(IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, CancellationToken cancellationToken);
 
-    private AliasHistory History => services.GetRequiredService<AliasHistory>();
+    private AliasHistory History => field ??= services.GetRequiredService<AliasHistory>();
 
     private TimeProvider Time => services.GetService<TimeProvider>() ?? TimeProvider.System;
 
@@ -57,11 +57,13 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     /// <param name="read">Calls the serializer; null for <see cref="IGrainStorageSerializer.Deserialize"/>.</param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
     /// <exception cref="ReplicationUnavailableException">A name must be looked up, and the group <c>default</c> did not answer.</exception>
-    /// <exception cref="InvalidDataException">No class was found for a name.</exception>
+    /// <exception cref="InvalidDataException">No class was found for a name, or two.</exception>
     public async ValueTask<T?> ReadAsync<T>(
         IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, Reader<T>? read = null, CancellationToken cancellationToken = default)
     {
         read ??= static (serializer, record, _) => new(serializer.Deserialize<T>(new BinaryData(record)));
+        if (History.Reused.Count > 0)
+            RefuseReused(record.Span);
         if (!HasSeenName(record.Span))
         {
             try
@@ -85,6 +87,17 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
                 $"This silo has no class {string.Join(", ", missing.Select(name => $"'{name}'"))}. If it was renamed, call "
                 + $"AddRaftFormerTypeName(\"{missing[0]}\", typeof(NEW CLASS)) on all silos. If it is new, finish the rollout. {error.Message}",
                 error);
+        }
+    }
+
+    private void RefuseReused(ReadOnlySpan<byte> record)
+    {
+        var stored = StoredNames.ClassesIn(Encoding.UTF8.GetString(record)).Select(name => name.FullName).ToHashSet();
+        if (History.Reused.FirstOrDefault(reused => stored.Contains(reused.Name)) is ({ } name, var former))
+        {
+            throw new InvalidDataException(
+                $"The record names the class '{name}', but {former} had this name before, so it may mean either. Give the new class "
+                + $"another name. If no record of the former class remains, call AddRaftFormerTypeName(\"{name}\", typeof({name})).");
         }
     }
 

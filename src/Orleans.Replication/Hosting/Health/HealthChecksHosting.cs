@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Hosting.Health;
+using Orleans.Replication.Raft.Diagnostics;
 
 namespace Orleans.Hosting;
 
@@ -19,7 +20,8 @@ public static partial class RaftReplicationExtensions
     /// <c>raft-replication-catalog</c>, tagged <c>catalog</c>, fails while this silo contradicts the catalog, and is degraded while it has data that no silo claims.
     /// <c>raft-replication-clocks</c>, tagged <c>clocks</c>, is degraded while the clock of this silo, or the time of a group, differs much from the clocks of a majority.
     /// <c>raft-replication-shards</c>, tagged <c>shards</c>, fails while a shard has no leader, and is degraded while a shard has fewer replicas than it should. It asks all silos, and names the shards.
-    /// <c>raft-replication-settings</c>, tagged <c>settings</c>, is degraded while the process has settings that a new cluster would refuse.
+    /// <c>raft-replication-settings</c>, tagged <c>settings</c>, is degraded while the process has settings that a new cluster would refuse,
+    /// or options that must be the same have differed between the silos for 15 minutes.
     /// <c>raft-replication-tasks</c>, tagged <c>tasks</c>, fails while a background task has failed within about a minute.
     /// </summary>
     /// <remarks>
@@ -42,7 +44,7 @@ public static partial class RaftReplicationExtensions
             .AddReplicaCheck("raft-replication-clocks", HealthStatus.Degraded, "clocks", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Clock))
             .Add(new HealthCheckRegistration(
                 "raft-replication-settings",
-                services => new StallCheck(services.GetService<SettingDoubts>()?.All is [_, ..] all ? string.Join(' ', all) : null),
+                services => new StallCheck(Loops.Join([.. services.GetService<SettingDoubts>()?.All ?? [], services.GetService<SameSettings>()?.Problem])),
                 HealthStatus.Degraded,
                 ["settings"]))
             .AddCheck<FailedTasksCheck>("raft-replication-tasks", failureStatus, ["tasks"])

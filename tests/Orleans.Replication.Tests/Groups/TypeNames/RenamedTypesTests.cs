@@ -67,9 +67,22 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
     [Fact]
     public async Task A_class_with_another_recorded_alias_is_not_read_as_the_declared_one()
     {
-        await RecordAsync("Other.Pot", "Tests.Pot");
+        await RecordAsync("Other.Pot", "Tests.Removed");
 
         await Assert.ThrowsAsync<UnreadableRecordException>(() => WriteAndReadAsync(new Jar { Label = "jam" }, (Here + "Jar", "Other.Pot")));
+    }
+
+    [Fact]
+    public async Task A_name_that_another_class_had_before_is_refused_unless_the_application_confirms_it()
+    {
+        await RecordAsync(Here + "Pot", "Tests.Jar");
+        await RecordAsync(Here + "Mug", "Tests.Jar");
+        await silo.RestartAsync(0);
+        await Wait.UntilAsync("the names are read", () => Task.FromResult(silo.Services(0).GetRequiredService<AliasHistory>().Reused.Count > 0));
+
+        var error = await Assert.ThrowsAsync<UnreadableRecordException>(() => WriteAndReadAsync(new Shelf { Goods = new Pot() }));
+        Assert.Contains($"{Here}Jar had this name before", error.Message, StringComparison.Ordinal);
+        Assert.IsType<Mug>((await WriteAndReadAsync(new Shelf { Goods = new Mug() })).Goods);
     }
 
     [Fact]
@@ -118,10 +131,11 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
     private async Task<T> WriteAndReadAsync<T>(T state, params (string Now, string Then)[] names)
     {
         var storage = silo.Services(0).GetRequiredService<IGrainStorage>();
+        var name = Guid.NewGuid().ToString();
         Release.Names = names;
-        await storage.WriteStateAsync("state", _grain, new GrainState<T>(state));
+        await storage.WriteStateAsync(name, _grain, new GrainState<T>(state));
         var read = new GrainState<T>();
-        await storage.ReadStateAsync("state", _grain, read);
+        await storage.ReadStateAsync(name, _grain, read);
         return read.State!;
     }
 
@@ -129,6 +143,7 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
         .AddRaftLogConsistencyProvider(LedgerGrain.ProviderName)
         .AddRaftTransactionalStateStorageAsDefault()
         .AddRaftFormerTypeName(NamedCan, typeof(Can))
+        .AddRaftFormerTypeName(Here + "Mug", typeof(Mug))
         .Services.AddSingleton<OtherRelease>().AddSingleton<IGrainStorageSerializer>(services => services.GetRequiredService<OtherRelease>()))
     {
         public const string NamedCan = "Named.Outer+Can";
@@ -175,6 +190,12 @@ public sealed class Box<T>
 
 [GenerateSerializer, Alias("Tests.Goods")]
 public class Goods;
+
+[GenerateSerializer, Alias("Tests.Pot")]
+public sealed class Pot : Goods;
+
+[GenerateSerializer, Alias("Tests.Mug")]
+public sealed class Mug : Goods;
 
 [GenerateSerializer, Alias("Tests.Can")]
 public sealed class Can : Goods
