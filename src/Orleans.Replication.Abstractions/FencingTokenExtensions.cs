@@ -15,7 +15,7 @@ public static class FencingTokenExtensions
     {
         ArgumentNullException.ThrowIfNull(grain);
         var context = grain.GrainContext;
-        return (context.ActivationServices.GetService(typeof(IFencingTokens)) as IFencingTokens)?.Find(context.ActivationId)
+        return (context.ActivationServices.GetService(typeof(IFencingTokens)) as IFencingTokens)?.TokenOf(context.ActivationId)
             ?? throw new InvalidOperationException(
                 $"Grain {context.GrainId} has no fencing token. Put [GrainDirectory] with the name of a directory of AddRaftGrainDirectory() "
                 + "on its class, and read the token in OnActivateAsync or later.");
@@ -26,5 +26,5 @@ public static class FencingTokenExtensions
 internal interface IFencingTokens
 {
     /// <summary>Returns null if no Raft grain directory has registered the activation.</summary>
-    long? Find(ActivationId activation);
+    long? TokenOf(ActivationId activation);
 }

@@ -40,6 +40,9 @@ internal sealed class LeaseHolder(SiloAddress self, TimeSpan length)
     /// <summary>The activations under <see cref="Number"/> may work before this time.</summary>
     public TimeSpan ValidUntil { get; private set; } = length > TimeSpan.Zero ? TimeSpan.MinValue : TimeSpan.MaxValue;
 
+    /// <summary>True if this silo gets no further lease, because it was declared dead.</summary>
+    public bool IsBarred => _records.GetValueOrDefault(self) is { IsBarred: true };
+
     /// <summary>The records of the last answer. Can be read on any thread.</summary>
     public IReadOnlyDictionary<SiloAddress, LeaseRecord> Records => _records;
 
@@ -92,7 +95,7 @@ internal sealed class LeaseHolder(SiloAddress self, TimeSpan length)
         }
         else if (request.Wish != LeaseWish.Nothing)
         {
-            _wish = _records.GetValueOrDefault(self) is { IsBarred: true } ? LeaseWish.Nothing : LeaseWish.Acquire;
+            _wish = IsBarred ? LeaseWish.Nothing : LeaseWish.Acquire;
             (Number, ValidUntil) = (Number + 1, TimeSpan.MinValue);
             return TimeSpan.Zero;
         }

@@ -25,7 +25,7 @@ internal static class LeaseHosting
         services.AddSingleton<IFencingTokens>(provider => provider.GetRequiredService<LeasedActivations>());
 
         // The first filter, because the application's filters may answer calls too.
-        services.Insert(0, ServiceDescriptor.Singleton<IIncomingGrainCallFilter>(provider => provider.GetRequiredService<LeasedActivations>()));
+        services.Insert(0, ServiceDescriptor.Singleton<IIncomingGrainCallFilter, LeaseFilter>());
 
         services.AddSingleton<LeaseRouting>();
         services.AddSingleton<DirectoryLeases>();

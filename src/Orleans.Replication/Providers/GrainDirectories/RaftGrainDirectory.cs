@@ -51,20 +51,29 @@ internal sealed class RaftGrainDirectory(
 
         // A previous address without a silo, or of another grain, never matches.
         var previous = previousAddress is { SiloAddress: not null } && previousAddress.GrainId == address.GrainId ? ToEntry(previousAddress) : null;
-        if (leases is null)
-            return ToAddress(address.GrainId, (await RegisterAsync(address.GrainId, ToEntry(address), previous, cancellationToken).ConfigureAwait(false)).Entry);
-
-        leases.Routing.Add(address.GrainId);
-        var caller = leases.Activations.CallerOf(address);
-        if (previous is not null)
-            await leases.Activations.WaitIfGoneAsync(previous.Silo, cancellationToken).ConfigureAwait(false);
-        var entry = ToEntry(address) with { Lease = await leases.Activations.BeginAsync(address, cancellationToken).ConfigureAwait(false) };
-        var (registered, version) = await RegisterAsync(address.GrainId, entry, previous, cancellationToken).ConfigureAwait(false);
-
-        // Versions of one key only grow, even if the record is deleted in between. So the version is a fencing token.
-        if (registered.Activation == entry.Activation)
-            await leases.Activations.AddAsync(address, caller, registered.Lease, version, cancellationToken).ConfigureAwait(false);
+        var registered = leases is null
+            ? (await RegisterAsync(lease: 0).ConfigureAwait(false)).Entry
+            : await leases.RegisterAsync(this, address, previous?.Silo, RegisterAsync, cancellationToken).ConfigureAwait(false);
         return ToAddress(address.GrainId, registered);
+
+        Task<(DirectoryEntry Entry, long Version)> RegisterAsync(long lease) =>
+            TakeAsync(address.GrainId, ToEntry(address) with { Lease = lease }, previous, cancellationToken);
+    }
+
+    /// <summary>Writes the number of a later lease into the entry of an activation, if the entry is unchanged.</summary>
+    /// <returns>The new version of the entry; null if it has changed, or if the group did not answer.</returns>
+    public async Task<long?> TryReclaimAsync(LeasedActivation activation, long lease)
+    {
+        var (grain, entry) = (activation.Address.GrainId, ToEntry(activation.Address) with { Lease = lease });
+        try
+        {
+            var result = await ReplaceAsync(grain, entry, entry, activation.Version, CancellationToken.None).ConfigureAwait(false);
+            return result.Status == CommandStatus.Ok ? result.Version : null;
+        }
+        catch (Exception error) when (error is ReplicationException or TimeoutException)
+        {
+            return null;
+        }
     }
 
     /// <summary>Removes a grain's entry if the entry has the same activation.</summary>
@@ -74,24 +83,15 @@ internal sealed class RaftGrainDirectory(
         // An address without an activation is never registered.
         if (address.ActivationId.IsDefault)
             return;
-        if (leases is not null)
-        {
-            // After the loss of a lease, all activations end at once. Their entries are ignored, and need no writes.
-            var isLost = leases.Activations.IsLost(address.ActivationId);
-            leases.Activations.OnUnregistered(address.ActivationId);
-            if (isLost)
-                return;
-            if (address.SiloAddress is { } silo)
-                await leases.Activations.WaitIfGoneAsync(silo, cancellationToken).ConfigureAwait(false);
-        }
-
+        if (leases is not null && !await leases.BeforeUnregisterAsync(address, cancellationToken).ConfigureAwait(false))
+            return;
         await ChangeAsync(groupOf(address.GrainId), DirectoryStateTable.Entry(name, address.GrainId), new DirectoryCommand.Unregister(address.ActivationId), cancellationToken).ConfigureAwait(false);
     }
 
     /// <inheritdoc/>
     public async Task<GrainAddress?> Lookup(GrainId grainId, CancellationToken cancellationToken)
     {
-        leases?.Routing.Add(grainId);
+        leases?.OnUse(grainId);
         var key = DirectoryStateTable.Entry(name, grainId);
         var record = await groupOf(grainId).FindAsync(DirectoryStateTable.TableName, key, cancellationToken).ConfigureAwait(false);
         return record is { Value: var value } && DirectoryEntry.Decode(value) is var entry && !HasEnded(entry) ? ToAddress(grainId, entry) : null;
@@ -105,7 +105,7 @@ internal sealed class RaftGrainDirectory(
     {
         ArgumentNullException.ThrowIfNull(siloAddresses);
         if (leases is not null)
-            await Task.WhenAll(siloAddresses.Select(silo => leases.Lease.WaitForEndAsync(silo, isDead: true, cancellationToken))).ConfigureAwait(false);
+            await leases.BeforeUnregisterAsync(siloAddresses, cancellationToken).ConfigureAwait(false);
         var directory = DirectoryStateTable.Directory(name);
         await groups().ForEachAsync(
             async (group, stop) =>
@@ -130,29 +130,35 @@ internal sealed class RaftGrainDirectory(
         return [.. distinct.Where((_, i) => snapshot.ScanRange(ranges[i].First, ranges[i].End).Any())];
     }
 
-    private bool HasEnded(DirectoryEntry entry) => leases is not null && leases.Lease.HasEnded(entry.Silo, entry.Lease);
+    private bool HasEnded(DirectoryEntry entry) => leases is not null && leases.HasEnded(entry);
 
+    /// <summary>Registers an entry, also in place of one whose lease has ended.</summary>
     /// <returns>The entry that is registered afterwards, and the version of its record.</returns>
-    private async Task<(DirectoryEntry Entry, long Version)> RegisterAsync(
+    private async Task<(DirectoryEntry Entry, long Version)> TakeAsync(
         GrainId grain, DirectoryEntry entry, DirectoryEntry? previous, CancellationToken cancellationToken)
     {
-        var key = DirectoryStateTable.Entry(name, grain);
         while (true)
         {
-            var result = await ChangeAsync(groupOf(grain), key, new DirectoryCommand.Register(entry, previous), cancellationToken).ConfigureAwait(false);
+            var result = await ReplaceAsync(grain, entry, previous, version: null, cancellationToken).ConfigureAwait(false);
             var registered = DirectoryEntry.Decode(result.Payload);
             if (registered.Activation == entry.Activation || !HasEnded(registered))
                 return (registered, result.Version);
-            previous = registered;
+
+            // The version is the condition, because the same activation may get a later lease meanwhile.
+            result = await ReplaceAsync(grain, entry, registered, result.Version, cancellationToken).ConfigureAwait(false);
+            if (result.Status == CommandStatus.Ok)
+                return (entry, result.Version);
         }
     }
 
-    private async Task<CommandResult> ChangeAsync(IGroupClient group, byte[] key, DirectoryCommand change, CancellationToken cancellationToken)
+    private Task<CommandResult> ReplaceAsync(
+        GrainId grain, DirectoryEntry entry, DirectoryEntry? previous, long? version, CancellationToken cancellationToken) =>
+        ChangeAsync(groupOf(grain), DirectoryStateTable.Entry(name, grain), new DirectoryCommand.Register(entry, previous), cancellationToken, version);
+
+    private async Task<CommandResult> ChangeAsync(
+        IGroupClient group, byte[] key, DirectoryCommand change, CancellationToken cancellationToken, long? version = null)
     {
-        var command = new Command(DirectoryStateTable.TableName, key, change.Encode());
+        var command = new Command(DirectoryStateTable.TableName, key, change.Encode(), version);
         return await shutdown.LimitAsync(group, command, static (access, command, token) => access.ProposeAsync(command, token), cancellationToken).ConfigureAwait(false);
     }
 }
-
-/// <summary>The parts of a silo's activation lease that its directories use.</summary>
-internal sealed record DirectoryLeases(SiloLease Lease, LeasedActivations Activations, LeaseRouting Routing);

@@ -26,6 +26,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     private readonly LeaseHolder _holder;
     private readonly bool _isOn;
     private readonly long _origin;
+    private readonly TimeSpan _responseTimeout;
     private readonly Meter _meter = new("Orleans.Replication");
     private readonly Counter<long> _losses;
     private readonly CancellationTokenSource _stopping = new();
@@ -44,19 +45,19 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     private long _validUntil;
 
     public SiloLease(
-        ILeaseClient client, IOptions<RaftReplicationOptions> options, ILocalSiloDetails self, LifecycleLoops loops, TimeProvider time,
-        ILoggerFactory loggers)
+        ILeaseClient client, IOptions<RaftReplicationOptions> options, IOptions<SiloMessagingOptions> messaging, ILocalSiloDetails self,
+        LifecycleLoops loops, TimeProvider time, ILoggerFactory loggers)
     {
         (_client, _loops, _clock, _logger) = (client, loops, LeaseClock.Of(time), loggers.CreateLogger(LogCategories.SiloLease));
-        _holder = new(self.SiloAddress, options.Value.ActivationLease);
+        (_holder, _responseTimeout) = (new(self.SiloAddress, options.Value.ActivationLease), messaging.Value.ResponseTimeout);
         (_isOn, _origin, _validUntil) = (options.Value.ActivationLease > TimeSpan.Zero, _clock.GetTimestamp(), _holder.ValidUntil.Ticks);
         _losses = _meter.CreateCounter<long>("orleans.replication.lease.lost", "{lease}", "How often this silo has lost its activation lease.");
         _meter.CreateObservableGauge(
             "orleans.replication.lease.lapsed", () => IsValid ? 0 : 1, description: "1 while the grains of the directory on this silo wait for its lease.");
     }
 
-    /// <summary>Raised after an answer: when the lease is lost, before the next one is valid. The argument is the new number.</summary>
-    public event Action<long>? Lost;
+    /// <summary>Raised when the lease is lost, before the next one is valid.</summary>
+    public event Action? Lost;
 
     /// <summary>Raised after each answer.</summary>
     public event Action? Answered;
@@ -89,35 +90,35 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
             return _holder.Number == number && IsValid;
     }
 
-    /// <summary>Waits until this silo has a valid lease.</summary>
-    /// <returns>Its number.</returns>
-    /// <exception cref="OperationCanceledException">The token was cancelled, or the silo stops.</exception>
-    public async ValueTask<long> WaitForAnyAsync(CancellationToken cancellationToken)
+    /// <summary>Waits until this silo has a valid lease, for at most Orleans' response timeout.</summary>
+    /// <returns>Its number; null if the time has passed, or if this silo stops or was declared dead.</returns>
+    public async ValueTask<long?> WaitForAnyAsync(CancellationToken cancellationToken)
     {
         // The cluster version may have risen since the last request.
         if (_isOn && Volatile.Read(ref _validUntil) == long.MaxValue)
             _wake.Writer.TryWrite(true);
-        await WaitUntilAsync(() => IsValid, cancellationToken).ConfigureAwait(false);
-        return Number;
+        long? number = null;
+        await WaitUntilAsync(() => (number = IsValid ? _holder.Number : null) is not null || _holder.IsBarred, limit: null, cancellationToken)
+            .ConfigureAwait(false);
+        return number;
     }
 
     /// <summary>Waits until a lease is valid or lost.</summary>
-    /// <exception cref="OperationCanceledException">The token was cancelled, or the silo stops.</exception>
-    public Task WaitForVerdictAsync(long number, CancellationToken cancellationToken) =>
-        WaitUntilAsync(() => _holder.Number != number || IsValid, cancellationToken);
+    /// <inheritdoc cref="WaitUntilAsync"/>
+    public Task<bool> WaitForVerdictAsync(long number, TimeSpan? limit, CancellationToken cancellationToken) =>
+        WaitUntilAsync(() => _holder.Number != number || IsValid, limit, cancellationToken);
 
     /// <summary>Waits until another silo's activations do nothing any more, as far as leases can tell.</summary>
     /// <param name="silo">The silo.</param>
     /// <param name="isDead">True if Orleans has declared it dead. Then it gets no more time, even if it still runs.</param>
-    /// <param name="cancellationToken">Cancels the waiting.</param>
-    /// <exception cref="OperationCanceledException">The token was cancelled, or the silo stops.</exception>
-    public async Task WaitForEndAsync(SiloAddress silo, bool isDead, CancellationToken cancellationToken)
+    /// <inheritdoc cref="WaitUntilAsync"/>
+    public async Task<bool> WaitForEndAsync(SiloAddress silo, bool isDead, TimeSpan? limit, CancellationToken cancellationToken)
     {
         long round;
         lock (_lock)
         {
             if (_holder.Records.GetValueOrDefault(silo) is { IsBarred: true, HasEnded: true })
-                return;
+                return true;
             round = _begunRound;
             _awaited.Add((silo, isDead));
         }
@@ -125,7 +126,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
         try
         {
             _wake.Writer.TryWrite(true);
-            await WaitUntilAsync(() => _answeredRound > round && (!_isOffered || IsOver()), cancellationToken).ConfigureAwait(false);
+            return await WaitUntilAsync(() => _answeredRound > round && (!_isOffered || IsOver()), limit, cancellationToken).ConfigureAwait(false);
         }
         finally
         {
@@ -155,21 +156,25 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     }
 
     /// <param name="condition">Runs under the lock, after each round.</param>
+    /// <param name="limit">The maximum time; null for Orleans' response timeout.</param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
-    private async Task WaitUntilAsync(Func<bool> condition, CancellationToken cancellationToken)
+    /// <returns>False if the time has passed, or if this silo stops.</returns>
+    private async Task<bool> WaitUntilAsync(Func<bool> condition, TimeSpan? limit, CancellationToken cancellationToken)
     {
-        while (true)
-        {
-            Task changed;
-            lock (_lock)
-            {
-                if (condition())
-                    return;
-                changed = _changed.Task;
-            }
+        if (NextChange() is not { } changed)
+            return true;
+        var time = limit ?? _responseTimeout;
+        using var timeout = new CancellationTokenSource(time.TotalMilliseconds < int.MaxValue ? time : Timeout.InfiniteTimeSpan, _clock);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, _stopping.Token, cancellationToken);
+        for (; changed is not null && !either.IsCancellationRequested; changed = NextChange())
+            await changed.WaitAsync(either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        cancellationToken.ThrowIfCancellationRequested();
+        return changed is null;
 
-            using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping.Token);
-            await changed.WaitAsync(either.Token).ConfigureAwait(false);
+        Task? NextChange()
+        {
+            lock (_lock)
+                return condition() ? null : _changed.Task;
         }
     }
 
@@ -227,7 +232,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
         {
             _losses.Add(1);
             LogLost();
-            Lost?.Invoke(Number);
+            Lost?.Invoke();
         }
         else if (_hasLoggedLapse && IsValid)
         {

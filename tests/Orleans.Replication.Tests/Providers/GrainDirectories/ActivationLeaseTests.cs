@@ -1,7 +1,9 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.GrainDirectory;
 using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
+using Orleans.Runtime.GrainDirectory;
 using Orleans.Runtime.Placement;
 
 namespace Orleans.Replication.Tests.Providers.GrainDirectories;
@@ -60,7 +62,7 @@ public sealed class ActivationLeaseTests(LeasedSilos silos) : IClassFixture<Leas
         Cut(true, 0);
         await _links[0].WaitInLapseAsync();
         var waiting = first.WhoAsync();
-        await UntilAsync("the cache is cleaned", () => !silos.Services(1).GetRequiredService<Orleans.Runtime.GrainDirectory.IGrainDirectoryCache>()
+        await UntilAsync("the cache is cleaned", () => !silos.Services(1).GetRequiredService<IGrainDirectoryCache>()
             .KeyValues.Any(entry => grains.Any(one => one.Grain.GetGrainId() == entry.ActivationAddress.GrainId)));
         await UntilAsync("the third silo knows it too", () => _links[2].Lease.HasEnded(silos.Address(0), lease));
         foreach (var (grain, token) in grains)
@@ -85,6 +87,28 @@ public sealed class ActivationLeaseTests(LeasedSilos silos) : IClassFixture<Leas
     }
 
     [Fact]
+    public async Task After_the_end_of_a_lease_a_grain_that_no_other_silo_has_activated_finishes_its_calls()
+    {
+        var (grain, token) = await LeaseLink.ActivateAsync(silos.Services(0));
+        var (trace, lease) = (GrainTrace.Of(grain), _links[0].Lease.Number);
+        var running = grain.RunAsync();
+        await UntilAsync("the call runs", () => trace.Count("run", token) > 0);
+        Cut(true, 0);
+        await UntilAsync("the lease has ended", () => _links[1].Lease.HasEnded(silos.Address(0), lease));
+        var waiting = grain.WhoAsync();
+        await _links[0].WaitInLapseAsync();
+
+        Cut(false, 0);
+
+        Assert.Equal((silos.Address(0), token), await waiting);
+        Assert.Equal(silos.Address(0), (await DirectoryOf(0).Lookup(grain.GetGrainId()))?.SiloAddress);
+        trace.Finish.SetResult();
+        await running;
+        await UntilAsync("the activation has ended", () => trace.Count("end", token) == 1);
+        Assert.True((await grain.WhoAsync()).Token > token);
+    }
+
+    [Fact]
     public async Task The_fencing_token_grows_after_a_deactivation_and_after_a_migration()
     {
         var (grain, first) = await LeaseLink.ActivateAsync(silos.Services(0));
@@ -105,6 +129,8 @@ public sealed class ActivationLeaseTests(LeasedSilos silos) : IClassFixture<Leas
     private static Task UntilAsync(string what, Func<bool> condition) => Wait.UntilAsync(what, () => Task.FromResult(condition()));
 
     private ILeasedGrain Through(int silo, ILeasedGrain grain) => silos.Grains(silo).GetGrain<ILeasedGrain>(grain.GetPrimaryKey());
+
+    private IGrainDirectory DirectoryOf(int silo) => silos.Services(silo).GetRequiredKeyedService<IGrainDirectory>(PreciousGrain.DirectoryName);
 
     private void Cut(bool isCut, params int[] cut) => Array.ForEach(cut, silo => _links[silo].IsCut = isCut);
 }

@@ -160,6 +160,8 @@ internal sealed class LeaseModel
     {
         if (silo.Activation is not { } activation || silo.Clock.Read(_now) >= silo.Holder.ValidUntil)
             return false;
+        if (activation.Lease != silo.Holder.Number && _break != LeaseBreak.ActivationResumesAfterLoss)
+            return false;
         Violations += activation.Token < _highestToken ? 1 : 0;
         _highestToken = Math.Max(_highestToken, activation.Token);
         return true;
@@ -172,8 +174,6 @@ internal sealed class LeaseModel
         {
             var askedAt = _break == LeaseBreak.HolderCountsFromTheAnswer ? now : asked.AskedAt;
             (silo.Asked, silo.AsksAt) = (null, now + silo.Holder.OnAnswer(asked.Request, answer, askedAt, now));
-            if (silo.Activation?.Lease != silo.Holder.Number && _break != LeaseBreak.ActivationResumesAfterLoss)
-                silo.Activation = null;
         }
         else if (silo.Asked is not null && now - silo.Asked.AskedAt > RequestTimeout)
         {
@@ -195,7 +195,11 @@ internal sealed class LeaseModel
             _entry = null;
         }
 
-        if (!silo.IsDead && silo.Clock.Read(_now) < silo.Holder.ValidUntil && (_entry is null || silo.Holder.HasEnded(_entry.Silo, _entry.Lease)))
+        if (silo.Clock.Read(_now) >= silo.Holder.ValidUntil)
+            return;
+        if (_entry is not null && _entry == silo.Activation)
+            silo.Activation = _entry = _entry with { Lease = silo.Holder.Number };
+        else if (!silo.IsDead && (_entry is null || silo.Holder.HasEnded(_entry.Silo, _entry.Lease)))
             silo.Activation = _entry = new(silo.Address, silo.Holder.Number, ++_index);
     }
 
