@@ -2,7 +2,9 @@ using System.Net;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Orleans.Hosting;
+using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Lifecycle;
 using Orleans.Runtime;
@@ -18,6 +20,9 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
     private Running? _running;
     private SimProcess? _stopping;
 
+    /// <summary>The last process whose start has ended. Only then does Orleans pass calls to it.</summary>
+    private (SimProcess Process, IServiceProvider Services)? _serving;
+
     public Machine Machine => machine;
 
     public IPAddress Address => address;
@@ -27,6 +32,9 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
 
     /// <summary>True if the name server knows this silo. It learns of a silo when that starts for the first time.</summary>
     public bool IsListed { get; set; }
+
+    /// <summary>The settings of the next start.</summary>
+    public SiloSettings Settings { get; set; } = SiloSettings.Right;
 
     public bool IsStopping => _stopping is { IsDead: false };
 
@@ -44,6 +52,28 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
         Read(group, replica => group == ReplicationGroups.Default ? replica : _running!.Shards.FindServing(group)) is { } serving
             ? new Client(Sim, _running!.Process, serving, cluster.Histories[group])
             : null;
+
+    /// <summary>Reads through the provider in the settings. Requires that a silo with changed settings gives no answer.</summary>
+    /// <returns>False if the silo is down, or the read has failed.</returns>
+    public async Task<bool> TryReadByProviderAsync()
+    {
+        if (_serving is not ({ IsDead: false } process, var services))
+            return false;
+        var claims = (SimulatedClaims)services.GetRequiredService<IClaimSource>();
+        var isAnswered = false;
+        try
+        {
+            await process.RunAsync(async () => isAnswered = await claims.TryReadAsync(services.GetRequiredService<DataRoutes>()));
+        }
+        catch (ProcessKilledException)
+        {
+            return false;
+        }
+
+        if (isAnswered && claims.Settings != SiloSettings.Right)
+            Sim.Fail(SimulatedClaims.RightData, $"{this} has answered with {claims.Settings}.");
+        return isAnswered;
+    }
 
     /// <summary>Does what <c>shards --leave</c> does.</summary>
     /// <returns>False if the command has failed.</returns>
@@ -65,16 +95,23 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
 
     public async Task StartAsync()
     {
-        var process = machine.Boot();
+        var (process, settings) = (machine.Boot(), Settings);
         IsListed = true;
         Sim.Count("starts");
         try
         {
-            await process.RunAsync(() => StartServicesAsync(process));
+            await process.RunAsync(() => StartServicesAsync(process, settings));
         }
         catch (ProcessKilledException)
         {
             // The next process is started by the code that has killed this one.
+        }
+        catch (ReplicationConfigurationException e) when (settings != SiloSettings.Right)
+        {
+            Sim.Note($"{this} is refused: {e.Message}");
+            Sim.Count("refused settings");
+            if (machine.Process == process)
+                machine.Kill();
         }
         catch (Exception e) when (_stopping == process || (e is ReplicationException or RaftException && machine.Disk.HasEverFailed))
         {
@@ -116,7 +153,7 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
         return Libp2p.PeerId.Parse(SimpleBase.Base58.Bitcoin.Encode(id)).ToString();
     }
 
-    private Task StartServicesAsync(SimProcess process)
+    private async Task StartServicesAsync(SimProcess process, SiloSettings settings)
     {
         var services = new ServiceCollection()
             .AddSingleton(process.Time)
@@ -124,6 +161,7 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
             .AddSingleton(typeof(ILogger<>), typeof(Logger<>))
             .AddSingleton<ISiloTransport>(new SimulatedTransport(cluster, this, process))
             .AddSingleton<ISiloEnvironment>(new SimulatedEnvironment(cluster.Names, process))
+            .AddSingleton<IClaimSource>(new SimulatedClaims(settings, cluster.Layout))
             .AddSingleton(new Serialization.Serializer(null!)) // Only operations on states use it.
             .AddRaftReplication(options => cluster.Configure(options, machine));
         foreach (var (name, history) in cluster.Histories)
@@ -133,7 +171,9 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
         _running = new(process, host, provider.GetRequiredService<ShardReplicas>(), provider.GetRequiredService<ShardBalancer>());
         var lifecycle = new SiloLifecycleSubject(Microsoft.Extensions.Logging.Abstractions.NullLogger<SiloLifecycleSubject>.Instance);
         host.Participate(lifecycle);
-        return lifecycle.OnStart();
+        provider.GetRequiredService<CatalogWatch>().Participate(lifecycle);
+        await lifecycle.OnStart();
+        _serving = (process, provider);
     }
 
     private sealed record Running(SimProcess Process, ReplicationHost Host, ShardReplicas Shards, ShardBalancer Balancer);

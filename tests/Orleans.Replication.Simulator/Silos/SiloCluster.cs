@@ -27,8 +27,7 @@ internal sealed class SiloCluster
 {
     public const int Port = 4001;
     public const string OneGroup = "SAFETY 12: the cluster and each shard are founded once";
-
-    private const string Set = "s";
+    public const string Set = "s";
 
     private readonly List<string> _protocols = [];
     private readonly Dictionary<string, string> _incarnations = [];

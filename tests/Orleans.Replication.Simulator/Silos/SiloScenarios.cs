@@ -11,6 +11,24 @@ internal static class SiloScenarios
     }
 
     [Scenario]
+    public static async Task A_silo_with_a_changed_setting_that_starts_without_a_leader_never_answers(Simulation sim)
+    {
+        var cluster = new SiloCluster(sim, new() { Shards = 1 });
+        await StartAsync(cluster, cluster.Silos);
+        await sim.Delay(Seconds(5));
+        await Task.WhenAll(cluster.Silos.Select(silo => silo.StopAsync()));
+        var changed = cluster.Silos[0];
+        changed.Settings = new(Group: SiloCluster.Set);
+        await changed.StartAsync();
+
+        await StartAsync(cluster, cluster.Silos.Skip(1).ToList(), all: cluster.Silos);
+
+        await changed.TryReadByProviderAsync();
+        while (!await cluster.Silos[1].TryReadByProviderAsync())
+            await sim.Delay(Seconds(1));
+    }
+
+    [Scenario]
     public static async Task A_silo_that_was_replaced_just_before_the_founding_is_not_a_founder(Simulation sim)
     {
         var cluster = CreateInOrder(sim, new() { Names = 3 });

@@ -1,3 +1,5 @@
+using Orleans.Replication.Groups.Catalog;
+
 namespace Orleans.Replication.Simulator.Silos;
 
 /// <summary>
@@ -64,7 +66,10 @@ internal sealed class SilosWorld
         for (var series = _sim.Pick(1, 2); series > 0; series--)
         {
             var leaving = await ChangeSilosAsync();
+            var mistaken = _sim.Chance(0.4) ? await ChangeSettingAsync() : null;
             await DisturbAsync(events: _sim.Pick(3, 8, 15));
+            if (mistaken is not null)
+                await RestartAsync(mistaken, SiloSettings.Right);
             await HealAsync(leaving);
             while (leaving is not null && !await _sim.Pick(_silos).SetLeavingAsync(leaving, leaves: false))
                 await _sim.Delay(Seconds(1));
@@ -94,6 +99,24 @@ internal sealed class SilosWorld
         }
 
         return null;
+    }
+
+    /// <summary>Restarts a silo with another service id or group, once the cluster has its catalog.</summary>
+    private async Task<Silo?> ChangeSettingAsync()
+    {
+        var silo = _sim.Pick(_silos);
+        if (!_silos.Exists(any => any.Read(ReplicationGroups.Default, group => CatalogTable.Read(group.GetReader(CatalogTable.TableName)).Version) > 0))
+            return null;
+        await RestartAsync(silo, _sim.Pick<SiloSettings>(new(Service: "other"), new(Group: SiloCluster.Set)));
+        return silo;
+    }
+
+    private async Task RestartAsync(Silo silo, SiloSettings settings)
+    {
+        _sim.Note($"{silo} gets {settings}");
+        silo.Settings = settings;
+        await silo.StopAsync();
+        _cluster.Start([silo]);
     }
 
     /// <param name="silo">Null for any silo.</param>
@@ -128,6 +151,7 @@ internal sealed class SilosWorld
 
     private void Call()
     {
+        _sim.Spawn((_silos.Find(silo => silo.Settings != SiloSettings.Right) ?? _sim.Pick(_silos)).TryReadByProviderAsync);
         if (_sim.Pick(_silos).Client(_sim.Pick([.. _cluster.Histories.Keys])) is { } client)
             _sim.Spawn(_sim.Pick<Func<Task>>(
                 () => client.WriteAsync(), () => client.WriteAsync(2000), () => client.ReadAsync(), client.ReadByLeaseAsync));
