@@ -124,6 +124,10 @@ internal sealed partial class CatalogCheck(
             _writableSince ??= time.GetTimestamp();
         var looks = !_hasAgreed || (_writableSince is { } since && time.GetElapsedTime(since) < Precedence);
         var silo = looks && Data is { } data ? Silo with { FindElsewhere = claim => data.FindElsewhere(claim, claims.Own) } : Silo;
+
+        // The first catalog also gets the providers that only other silos have, or none. Then their data is checked too.
+        if (catalog.Version == 0 && CanWrite(catalog) && Data is { } stored)
+            silo = silo with { Claims = [.. silo.Claims.UnionBy(stored.FindProviders(), claim => claim.Name)] };
         var (conflicts, writes) = CatalogRules.Compare(catalog, silo);
 
         // Data in another place may have been left there long ago. So it never stops a silo that serves already.

@@ -45,6 +45,26 @@ internal sealed class LocalData(ILocalReplicas host, ShardReplicas shards, RaftR
             DataRange.Of(provider, claim.GrainType, claim.StateName)!));
     }
 
+    /// <summary>Returns the providers that have records in exactly one place. Empty if this silo lacks a shard.</summary>
+    public IReadOnlyList<CatalogEntry> FindProviders()
+    {
+        try
+        {
+            return !options.Shards.Keys.All(IsAllHere) ? [] :
+            [
+                .. from replica in host.Groups
+                   from provider in DataRange.ProvidersIn(replica)
+                   group ShardSets.SetOf(options, replica.Name) ?? replica.Name by provider into places
+                   where places.Distinct().Count() == 1
+                   select new CatalogEntry { Name = places.Key, Places = { places.First() } },
+            ];
+        }
+        catch (Exception error) when (error is RaftException or ObjectDisposedException)
+        {
+            return [];
+        }
+    }
+
     private static IEnumerable<string> NamesOf(IEnumerable<CatalogEntry> claims, string kind) =>
         claims.Select(claim => claim.Name).Where(name => DataNames.KindOf(name) == kind);
 

@@ -49,6 +49,13 @@ internal sealed class DataRange
     public static bool HasGrains(string provider) => DataNames.Split(provider)
         is (DataNames.States or DataNames.Storage or DataNames.Journals or DataNames.Transactions, { Length: > 0 });
 
+    /// <summary>Returns the names in the catalog of all named providers that have records in a group.</summary>
+    public static IEnumerable<string> ProvidersIn(RaftGroup replica) =>
+        from kind in (string[])[DataNames.Storage, DataNames.Journals, DataNames.DurableJournals, DataNames.Transactions]
+        where replica.Tables.Any(table => table.Name == TableOf(kind))
+        from name in FieldsAfter([], replica.GetReader(TableOf(kind)!))
+        select DataNames.Of(kind, Encoding.UTF8.GetString(name));
+
     /// <summary>True if a key of the table is in this range. A key that ends too early is not.</summary>
     public bool Contains(ReadOnlySpan<byte> key)
     {
@@ -96,16 +103,22 @@ internal sealed class DataRange
             yield break;
         }
 
-        for (byte[] first = _prefix; table.ScanRange(first, null).Select(row => row.Key.ToArray()).FirstOrDefault() is { } key;)
-        {
-            if (!key.AsSpan().StartsWith(_prefix))
-                yield break;
-            var type = FieldReader.Key(key.AsSpan(_prefix.Length)).Span().ToArray();
-            if (DataNames.WithoutArguments(type).SequenceEqual(_grainType))
-                yield return PrefixOf(type);
+        foreach (var type in FieldsAfter(_prefix, table).Where(type => DataNames.WithoutArguments(type).SequenceEqual(_grainType)))
+            yield return PrefixOf(type);
+    }
 
-            // The length of the grain's key follows the type. No length starts with three such bytes.
-            first = [.. PrefixOf(type), byte.MaxValue, byte.MaxValue, byte.MaxValue];
+    /// <summary>Returns the different values of the field after a prefix, with one seek for each.</summary>
+    private static IEnumerable<byte[]> FieldsAfter(byte[] prefix, IStateReader table)
+    {
+        for (var first = prefix; table.ScanRange(first, null).Select(row => row.Key.ToArray()).FirstOrDefault() is { } key;)
+        {
+            if (!key.AsSpan().StartsWith(prefix))
+                yield break;
+            var field = FieldReader.Key(key.AsSpan(prefix.Length)).Span().ToArray();
+            yield return field;
+
+            // A length or a kind follows. Neither starts with three such bytes.
+            first = FieldWriter.Key().Rest(prefix).Bytes(field).Rest([byte.MaxValue, byte.MaxValue, byte.MaxValue]).ToArray();
         }
     }
 

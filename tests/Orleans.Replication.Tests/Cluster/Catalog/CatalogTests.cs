@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Providers.Storage;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tests.Grains;
 using Orleans.Replication.Tests.Silos;
@@ -195,6 +196,8 @@ public sealed class CatalogTests
         await using var silos = new CatalogSilos { Speaks = 2 };
         await silos.RestartAsync();
         await WriteAsync(silos.Services, 100);
+        var removed = new Command(GrainStorageTable.TableName, GrainStorageTable.Key("removed", Account, "s"), GrainRecord.Encode([1]));
+        await silos.Replica("a").ProposeAsync(removed, Cancelled);
         (silos.Speaks, silos.Group) = (3, "a");
 
         Assert.Contains("is in 'default', but this silo looks for it in 'a', which has none", await silos.RefusalAsync(), StringComparison.Ordinal);
@@ -203,7 +206,8 @@ public sealed class CatalogTests
         await silos.RestartAsync();
         Assert.Empty((await silos.AskAsync(new())).Entries);
         await RaiseAsync(silos);
-        await Wait.UntilAsync("the catalog exists", async () => (await silos.AskAsync(new())).Entries.Any(entry => entry.Name == "storage/accounts"));
+        await Wait.UntilAsync("the catalog has the provider that was removed earlier", async () =>
+            (await HealthAsync(silos.Services)).Description?.Contains("'storage/removed' in 'a'", StringComparison.Ordinal) == true);
     }
 
     [Fact]
