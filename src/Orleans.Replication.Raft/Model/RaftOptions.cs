@@ -15,6 +15,9 @@ public abstract record RaftOptions
     /// <summary>The maximum of <see cref="MaxBatchBytes"/>.</summary>
     internal const int LargestBatchBytes = 16 << 20;
 
+    /// <summary>The longest time that a timer of .NET accepts, in whole days.</summary>
+    internal const int LongestTimerDays = 49;
+
     private const int DefaultQueuedProposals = 16_384;
     private const long DefaultQueuedBytes = 64 << 20;
 
@@ -228,6 +231,11 @@ public abstract record RaftOptions
         Require(ProposalTimeout, ProposalTimeout > TimeSpan.Zero, "more than 0");
         Require(EvaluationTimeout, EvaluationTimeout >= TimeSpan.FromMilliseconds(100) && EvaluationTimeout <= TimeSpan.FromHours(1), "100 ms to 1 hour");
         Require(ReadTimeout, ReadTimeout > TimeSpan.Zero, "more than 0");
+        RequireTimer(AppendTimeout);
+        RequireTimer(ProposalTimeout);
+        RequireTimer(ReadTimeout);
+        RequireTimer(SnapshotInterval);
+        RequireTimer(LeaderPriorityCheckInterval);
 
         Require(MaxBatchBytes, MaxBatchBytes is >= 4096 and <= LargestBatchBytes, "4 KiB to 16 MiB");
         Require(MaxQueuedProposals, MaxQueuedProposals is >= 1 and <= 1 << 20, "1 to 1,048,576");
@@ -270,6 +278,9 @@ public abstract record RaftOptions
 
     /// <summary>Replaces these options by the group's settings, as soon as the group has settings and whenever they change.</summary>
     private protected void Use(SettingsTable group) => _group = group;
+
+    private static void RequireTimer(TimeSpan time, [CallerArgumentExpression(nameof(time))] string option = "") =>
+        Require(time, time.TotalDays <= LongestTimerDays, $"at most {LongestTimerDays} days", option);
 
     /// <summary>Returns an option of this member, or the minimum that the group's settings require. The option was only checked against this member's own settings.</summary>
     private TimeSpan InGroup(TimeSpan own, TimeSpan atLeast) => _group is null || own >= atLeast ? own : atLeast;

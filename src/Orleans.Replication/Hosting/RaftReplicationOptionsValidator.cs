@@ -44,6 +44,10 @@ internal sealed class RaftReplicationOptionsValidator(IOptions<RaftReplicationOp
             $"is {value.DiskStallTimeout}. Write 1 second to 1 day.");
         Require(value.CatchUpTimeout >= TimeSpan.Zero, nameof(value.CatchUpTimeout), "is negative. Write zero to start without waiting.");
         Require(
+            value.CatchUpTimeout.TotalDays <= RaftOptions.LongestTimerDays,
+            nameof(value.CatchUpTimeout),
+            $"is {value.CatchUpTimeout}. Write at most {RaftOptions.LongestTimerDays} days.");
+        Require(
             value.ShutdownTimeout >= MinShutdownTimeout && value.ShutdownTimeout <= MaxShutdownTimeout,
             nameof(value.ShutdownTimeout),
             $"is {value.ShutdownTimeout}. Write {MinShutdownTimeout} to {MaxShutdownTimeout}.");

@@ -16,13 +16,13 @@ internal static partial class Placeholders
 
     /// <summary>
     /// True if a secret is a placeholder, or contains one. A random secret may contain '$' and '%', so the forms without
-    /// brackets count only when they are the whole secret.
+    /// brackets count only when they are the whole secret. After an empty variable, a command line passes the next name instead.
     /// </summary>
     public static bool IsInSecret(string secret) => InSecret().IsMatch(SettingText.Clean(secret));
 
     [GeneratedRegex(Bracketed + @"|\$[A-Za-z_]\w*|%[A-Za-z_]\w*%|<[A-Za-z][^<>]*>|^__\w+__$")]
     private static partial Regex Anywhere();
 
-    [GeneratedRegex(Bracketed + @"|^(\$env:\w+|\$[A-Z_][A-Z0-9_]*|\$[A-Za-z]+_[A-Za-z_]*|%[A-Za-z_]\w*%|<[^<>]+>|__\w+__|)$")]
+    [GeneratedRegex(Bracketed + @"|^(\$env:\w+|\$[A-Z_][A-Z0-9_]*|\$[A-Za-z]+_[A-Za-z_]*|%[A-Za-z_]\w*%|<[^<>]+>|__\w+__|--\w+:[A-Z].*|)$")]
     private static partial Regex InSecret();
 }

@@ -53,6 +53,10 @@ internal static partial class TypedPath
             throw new FormatException("Write a path.");
         if (path.Any(char.IsControl))
             throw new FormatException(@"It contains a control character. In JSON, write a backslash as \\.");
+        if (Comment().IsMatch(path))
+            throw new FormatException("It ends with a comment. Write the comment on a line of its own.");
+        if (path is ['-', '-', ..])
+            throw new FormatException("It is the next argument of the command line. Write a path before it.");
         if (path.Contains("://", StringComparison.Ordinal) || (!OperatingSystem.IsWindows() && WindowsRoot().IsMatch(path)))
             throw new FormatException("Write a path of this machine, such as /var/lib/silo.");
         if (!OperatingSystem.IsWindows())
@@ -70,6 +74,9 @@ internal static partial class TypedPath
                 : throw new FormatException($"The environment variable {name} is not set. Set it, or write the path in full.");
         });
     }
+
+    [GeneratedRegex(@"\s[#;]\s")]
+    private static partial Regex Comment();
 
     [GeneratedRegex(@"^([A-Za-z]:[\\/]|\\\\)")]
     private static partial Regex WindowsRoot();

@@ -24,6 +24,7 @@ public sealed class SettingDoubtsTests : IDisposable
     [InlineData("Discovery is empty, although Voters is 3", "Discovery=", "Voters=3")]
     [InlineData("Discovery is empty, although ClusterSecret is set", "ClusterSecret=" + Secret)]
     [InlineData("AdminToken is a placeholder", "AdminToken=$(openssl rand -hex 32)\n")]
+    [InlineData("JoinToken is a placeholder", "JoinToken=--Orleans:Replication:Peers")]
     [InlineData(@"The ClusterId is 'shop\r'", "ClusterId=shop\r")]
     [InlineData("has Seeds", "Seeds=/ip4/127.0.0.1/tcp/1", "Peers=")]
     [InlineData("'ORLEANS_REPLICATION_DISCOVERY', which is not read", "ORLEANS_REPLICATION_DISCOVERY=localhost:1")]
@@ -34,6 +35,12 @@ public sealed class SettingDoubtsTests : IDisposable
 
         Assert.False(File.Exists(Path.Combine(_folder.Sub("silo0"), "identity.key")));
     }
+
+    [Theory]
+    [InlineData("CatchUpTimeout")]
+    [InlineData("ReadTimeout")]
+    [InlineData("SnapshotInterval")]
+    public Task A_time_that_no_timer_accepts_is_refused(string option) => AssertRefusedAsync("at most 49 days", Create(0, $"{option}=365d"));
 
     [Theory]
     [InlineData("$k9Qx%ab%Z{w}7$HvT2")]

@@ -21,6 +21,8 @@ public sealed class TypedPathTests : IDisposable
     [InlineData("${UNSET}/silo", "UNSET is not set")]
     [InlineData("${NAME:-silo}", "placeholder")]
     [InlineData("/data/{{ name }}", "placeholder")]
+    [InlineData("data  # checked", "comment")]
+    [InlineData("--Orleans:Replication:Voters", "next argument")]
     [InlineData("~bob/silo", "in full")]
     [InlineData("file:///data", "of this machine")]
     [InlineData("data\temp", "control character")]
