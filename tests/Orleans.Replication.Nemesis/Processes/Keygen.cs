@@ -9,7 +9,14 @@ internal static class Keygen
     /// <returns>The peer id it printed.</returns>
     public static async Task<string> RunAsync(string dataFolder, CancellationToken cancellationToken)
     {
-        var start = new ProcessStartInfo("dotnet", [Path.Combine(AppContext.BaseDirectory, "orleans-replication.dll"), "keygen", "--data", dataFolder])
+        // The copy of the tool beside this program lacks the assemblies that this program gets from its frameworks.
+        var own = Path.ChangeExtension(typeof(Keygen).Assembly.Location, null);
+        string[] arguments =
+        [
+            "exec", "--runtimeconfig", $"{own}.runtimeconfig.json", "--depsfile", $"{own}.deps.json",
+            Path.Combine(AppContext.BaseDirectory, "orleans-replication.dll"), "keygen", "--data", dataFolder,
+        ];
+        var start = new ProcessStartInfo("dotnet", arguments)
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,
