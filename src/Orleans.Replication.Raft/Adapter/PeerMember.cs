@@ -148,7 +148,7 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
             append.Padding = Padding;
         foreach (var entry in entries)
             append.Entries.Add(new Entry { Term = entry.Term, Payload = UnsafeByteOperations.UnsafeWrap(entry.Payload) });
-        var timeout = _options.AppendTimeout + Contact.Measure(pace => pace.DiskAllowance);
+        var timeout = Contact.Measure(pace => pace.AppendLimit);
         return AppendAsync(_channels.Replication!, append, timeout, CancellationToken.None);
     }
 

@@ -22,6 +22,13 @@ internal sealed class PeerPace(RaftGroupOptions options)
     /// <summary>The time for a request that waits for the flush under way, and for up to three flushes of its own.</summary>
     public TimeSpan DiskAllowance => (4 * Flush) + (2 * RoundTrip);
 
+    /// <summary>
+    /// The longest time without progress for a message with entries. The disk adds little: a peer reports that it still flushes,
+    /// and one long flush in the past must not hide a link that loses entries now.
+    /// </summary>
+    public TimeSpan AppendLimit =>
+        options.AppendTimeout + TimeSpan.FromTicks(Math.Min(4 * Flush.Ticks, options.AppendTimeout.Ticks)) + (2 * RoundTrip);
+
     /// <summary>How long an election waits for a peer that has not answered in this election.</summary>
     public TimeSpan Expected => TimeSpan.FromTicks(Math.Max(options.VoteTimeout.Ticks, options.MinElectionTimeout.Ticks * 2 / 3))
         + (2 * RoundTrip);

@@ -77,6 +77,24 @@ internal static class SlowWorlds
         await cluster.RequireWriteAsync([cluster.Followers[0]], Seconds(40), bytes: 1500);
     }
 
+    /// <summary>A follower reports the time of its last flush until it gets new entries.</summary>
+    [Scenario]
+    public static async Task A_leader_that_sends_only_small_messages_gives_way_although_a_voter_had_a_long_flush(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var (leader, slow) = (cluster.Leader, cluster.Followers[0]);
+        await cluster.RequireWriteAsync([leader], Seconds(10));
+        await sim.Delay(Seconds(2));
+        slow.Machine.Disk.Fault = DiskFault.Hangs;
+        await cluster.RequireWriteAsync([leader], Seconds(10));
+        await sim.Delay(Seconds(15));
+        slow.Machine.Disk.Fault = DiskFault.None;
+        await sim.Delay(Seconds(1));
+        foreach (var link in sim.Network.LinksOf(leader.Machine))
+            link.Fault = LinkFault.DropsLarge;
+        await cluster.RequireWriteAsync([cluster.Followers[1]], Seconds(40), bytes: 1500);
+    }
+
     [Scenario]
     public static async Task A_leader_that_sends_only_small_messages_gives_way_although_a_voter_waits_for_its_snapshot(Simulation sim)
     {
