@@ -29,6 +29,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new CallsCommand(),
     new LeasesCommand(),
     new WriteCostCommand(),
+    new OverloadCommand(),
     new GroupsCommand(),
     new ServePartitionsCommand(),
 }.Parse(args).InvokeAsync();
