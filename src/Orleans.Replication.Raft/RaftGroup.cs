@@ -161,6 +161,9 @@ public sealed partial class RaftGroup
     /// <inheritdoc cref="Proposer.OpenSessionAsync"/>
     internal Task<ulong> OpenSessionAsync(CancellationToken cancellationToken) => Serving.Proposer.OpenSessionAsync(cancellationToken);
 
+    /// <inheritdoc cref="Proposer.RefuseIfFull"/>
+    internal ValueTask<T>? RefuseIfFull<T>(Func<string, Exception> toError) => Started?.Proposer.RefuseIfFull<T>(toError);
+
     /// <summary>Proposes a command in the session of a caller that is not a member; without a caller, in this member's session.</summary>
     /// <exception cref="CallerSessionEndedException">The group has ended the caller's session.</exception>
     internal ValueTask<CommandResult> ProposeAsync(Command command, CallerNumber? caller, CancellationToken cancellationToken)

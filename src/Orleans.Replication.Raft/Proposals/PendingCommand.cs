@@ -194,6 +194,9 @@ internal sealed class QueueSpace(long maxCommands, long maxBytes, HeapBudget.Sha
     /// </summary>
     private const int MinHeapBytes = 8 << 10;
 
+    private const int ReservedCommands = 256;
+    private const int MaxReservedCommandBytes = 16 << 10;
+
     private long _commands;
     private long _bytes;
 
@@ -202,6 +205,9 @@ internal sealed class QueueSpace(long maxCommands, long maxBytes, HeapBudget.Sha
 
     /// <summary>The size of the waiting commands, in bytes.</summary>
     public long Bytes => Volatile.Read(ref _bytes);
+
+    /// <summary>True if <see cref="TryTake"/> would refuse a command of any size.</summary>
+    public bool IsFull => Commands > 0 && (Commands >= maxCommands || Bytes > maxBytes || heap?.HasRoomFor(MinHeapBytes) == false);
 
     /// <summary>Adds a command. Returns false if a limit is reached.</summary>
     public bool TryTake(long bytes)
@@ -212,6 +218,17 @@ internal sealed class QueueSpace(long maxCommands, long maxBytes, HeapBudget.Sha
 
         // The first command always fits, because the group may allow larger commands than this member's options.
         if (commandsAfter == 1 || (commandsAfter <= maxCommands && bytesAfter <= maxBytes && fitsHeap))
+            return true;
+        Free(bytes);
+        return false;
+    }
+
+    /// <summary>Adds a small command of an <see cref="IUrgentTable"/> above the limits. Returns false if the reserve is used up.</summary>
+    public bool TryTakeReserve(long bytes)
+    {
+        heap?.Add(Math.Max(bytes, MinHeapBytes));
+        Interlocked.Add(ref _bytes, bytes);
+        if (Interlocked.Increment(ref _commands) <= maxCommands + ReservedCommands && bytes <= MaxReservedCommandBytes)
             return true;
         Free(bytes);
         return false;

@@ -4,6 +4,7 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Raft.Time;
@@ -86,12 +87,29 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         var bytes = PendingCommand.BytesOf(command);
         if (_space.Commands < _pace.MaxCommands && _space.TryTake(bytes))
             return RunAsync(command, caller, cancellationToken);
+        if (IsUrgent(command.Table) && _space.TryTakeReserve(bytes))
+            return RunAsync(command, caller, cancellationToken);
 
-        var busy = Busy();
         using (var activity = Tracing.StartProposal(_options.Name, command))
-            Tracing.Fail(activity, busy);
+        {
+            if (activity is not null)
+                Tracing.Fail(activity, Busy());
+        }
+
+        return RefuseAsync<CommandResult>(static message => new GroupBusyException(message), bytes);
+    }
+
+    /// <summary>Refuses a write before its caller has encoded it, if the queue has no room for any command.</summary>
+    /// <param name="toError">Creates the exception from its message.</param>
+    /// <returns>A task that fails; null if the caller should propose.</returns>
+    public ValueTask<T>? RefuseIfFull<T>(Func<string, Exception> toError) =>
+        _space.Commands < _pace.MaxCommands && !_space.IsFull ? null : RefuseAsync<T>(toError, commandBytes: 0);
+
+    private ValueTask<T> RefuseAsync<T>(Func<string, Exception> toError, int commandBytes)
+    {
         _metrics?.Proposed(ProposalOutcome.Busy, TimeSpan.Zero);
-        return _refusals.RefuseAsync<CommandResult>(busy, bytes);
+        var (commands, bytes) = (_space.Commands, _space.Bytes);
+        return _refusals.RefuseAsync<T>(() => toError(DescribeBusy(commands, bytes)), commandBytes);
     }
 
     /// <summary>Runs a command that has its space in the queue.</summary>
@@ -236,6 +254,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         return true;
     }
 
+    private bool IsUrgent(string table) => _options.Tables.Any(one => one is IUrgentTable && one.Name == table);
+
     private long NewDeadline() => _time.GetTimestamp() + (long)(_options.ProposalTimeout.TotalSeconds * _time.TimestampFrequency);
 
     private PendingCommand? TryFind(ulong session, ulong sequence) =>
@@ -243,10 +263,12 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
             ? pending
             : _ofCallers.GetValueOrDefault((session, sequence));
 
-    private GroupBusyException Busy() => new(
-        $"Group '{_options.Name}' is busy: {_space.Commands} proposals with {_space.Bytes} bytes are waiting on this member. "
+    private GroupBusyException Busy() => new(DescribeBusy(_space.Commands, _space.Bytes));
+
+    private string DescribeBusy(long commands, long bytes) =>
+        $"Group '{_options.Name}' is busy: {commands} proposals with {bytes} bytes are waiting on this member. "
         + $"The limits are {_options.MaxQueuedProposals} proposals and {_options.MaxQueuedBytes} bytes, or less if the heap is small or "
-        + "the group is slow. Nothing was written. Retry with an increasing delay.");
+        + "the group is slow. Nothing was written. Retry with an increasing delay.";
 
     private void RefuseLate(PendingCommand pending)
     {

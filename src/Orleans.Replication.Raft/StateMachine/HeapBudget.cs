@@ -51,6 +51,9 @@ internal sealed class HeapBudget
             _total - Volatile.Read(ref _budget._used) + Volatile.Read(ref _bytes),
             _total / Math.Max(Volatile.Read(ref _budget._shares), 1));
 
+        /// <summary>True if this user may keep this many more bytes at present.</summary>
+        public bool HasRoomFor(long bytes) => Volatile.Read(ref _bytes) + bytes <= Limit;
+
         /// <summary>Adds bytes, or removes them if the number is negative.</summary>
         /// <returns>The number of bytes that this user keeps.</returns>
         public long Add(long bytes)

@@ -1,3 +1,5 @@
+using System.Threading.Tasks.Sources;
+
 namespace Orleans.Replication.Raft.Time;
 
 /// <summary>
@@ -16,7 +18,7 @@ internal sealed class RefusalPace(TimeProvider time, int refusalsPerSecond)
     /// <summary>A larger command is never delayed, because it would keep its memory.</summary>
     private const int MaxDelayedBytes = 16 << 10;
 
-    private static readonly TimeSpan MaxDelay = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan MaxDelay = TimeSpan.FromSeconds(2);
 
     private readonly Lock _gate = new();
 
@@ -25,9 +27,9 @@ internal sealed class RefusalPace(TimeProvider time, int refusalsPerSecond)
     private long _last;
 
     /// <summary>Returns a task that fails with the exception, without throwing it: a throw is most of a refusal's cost.</summary>
-    /// <param name="refusal">The exception.</param>
+    /// <param name="refusal">Creates the exception. It is called after the delay, so that a waiting caller needs little memory.</param>
     /// <param name="bytes">The size of the refused command.</param>
-    public ValueTask<T> RefuseAsync<T>(Exception refusal, int bytes)
+    public ValueTask<T> RefuseAsync<T>(Func<Exception> refusal, int bytes)
     {
         double excess;
         lock (_gate)
@@ -39,13 +41,39 @@ internal sealed class RefusalPace(TimeProvider time, int refusalsPerSecond)
         }
 
         if (excess <= Synchronous)
-            return ValueTask.FromException<T>(refusal);
-        var refused = new TaskCompletionSource<T>();
-        var wait = excess <= Burst || bytes > MaxDelayedBytes
-            ? Task.CompletedTask
-            : Task.Delay(TimeSpan.FromSeconds((excess - Burst) / refusalsPerSecond), time);
-        _ = wait.ContinueWith(
-            _ => refused.SetException(refusal), CancellationToken.None, TaskContinuationOptions.PreferFairness, TaskScheduler.Default);
-        return new(refused.Task);
+            return ValueTask.FromException<T>(refusal());
+        var refused = new LateRefusal<T>(refusal);
+        if (excess <= Burst || bytes > MaxDelayedBytes)
+            ThreadPool.UnsafeQueueUserWorkItem(refused, preferLocal: false);
+        else
+            refused.EndAfter(TimeSpan.FromSeconds((excess - Burst) / refusalsPerSecond), time);
+        return new(refused, token: 0);
+    }
+
+    /// <summary>
+    /// A task that creates its exception only when the caller takes the result. A task that has waited is in an old generation of
+    /// the heap. If it stored the exception, the garbage collector would copy thousands of them for nothing.
+    /// </summary>
+    private sealed class LateRefusal<T>(Func<Exception> refusal) : IValueTaskSource<T>, IThreadPoolWorkItem
+    {
+        private ManualResetValueTaskSourceCore<bool> _waiting;
+        private ITimer? _timer;
+
+        public void EndAfter(TimeSpan delay, TimeProvider time) =>
+            _timer = time.CreateTimer(static late => ((LateRefusal<T>)late!).Execute(), this, delay, Timeout.InfiniteTimeSpan);
+
+        public void Execute()
+        {
+            _timer?.Dispose();
+            _waiting.SetResult(true);
+        }
+
+        public ValueTaskSourceStatus GetStatus(short token) =>
+            _waiting.GetStatus(token) == ValueTaskSourceStatus.Pending ? ValueTaskSourceStatus.Pending : ValueTaskSourceStatus.Faulted;
+
+        public void OnCompleted(Action<object?> continuation, object? state, short token, ValueTaskSourceOnCompletedFlags flags) =>
+            _waiting.OnCompleted(continuation, state, token, flags);
+
+        public T GetResult(short token) => throw refusal();
     }
 }

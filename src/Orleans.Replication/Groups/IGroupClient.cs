@@ -42,6 +42,13 @@ internal interface IGroupClient
     /// <exception cref="ArgumentException">The command is too large, or it is for a table that this process may not use. Nothing was written.</exception>
     ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken);
 
+    /// <summary>
+    /// Refuses a write as busy before the caller has encoded it. Under overload, this saves most of the time and the memory of a
+    /// refusal. Return the task without awaiting it, because each await throws again.
+    /// </summary>
+    /// <returns>A task that fails with a <see cref="ReplicationBusyException"/>; null if the caller should propose.</returns>
+    ValueTask<T>? RefuseIfBusy<T>() => null;
+
     /// <summary>Reads a record of a provider's table, linearizably.</summary>
     /// <returns>The record; null when it does not exist.</returns>
     ValueTask<StateRecord?> FindAsync(string table, ReadOnlyMemory<byte> key, CancellationToken cancellationToken);

@@ -56,6 +56,9 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     }
 
     /// <inheritdoc/>
+    public ValueTask<T>? RefuseIfBusy<T>() => group.RefuseIfFull<T>(static message => new ReplicationBusyException(message));
+
+    /// <inheritdoc/>
     public ValueTask<StateRecord?> FindAsync(string table, ReadOnlyMemory<byte> key, CancellationToken cancellationToken) => ReadAsync(
         group, ReadConsistency.Linearizable, maxStaleness: null, (client: this, table, key), static at => at.client.Get(at.table, at.key.Span) is { Version: > 0 } record ? record : default(StateRecord?), cancellationToken);
 

@@ -46,20 +46,32 @@ public sealed class PaceTests
         Assert.Equal([100, 25, 25, 25], queues.Select(queue => Enumerable.Range(0, 1_000).Count(_ => queue.TryTake(10))).ToList());
     }
 
+    [Theory]
+    [InlineData(10, 1 << 20)]
+    [InlineData(1_000, 80 << 10)]
+    public void A_queue_is_full_exactly_when_it_takes_no_command(int maxCommands, int heapBytes)
+    {
+        var queue = new QueueSpace(maxCommands, long.MaxValue, new HeapBudget(() => heapBytes).Join());
+        for (var i = 0; i < 20; i++)
+            Assert.Equal(queue.IsFull, !queue.TryTake(0));
+        Assert.Equal(10, queue.Commands);
+    }
+
     [Fact]
-    public async Task A_burst_is_refused_at_once_and_a_lasting_flood_within_a_second()
+    public async Task A_burst_is_refused_at_once_and_a_lasting_flood_within_two_seconds()
     {
         var pace = new RefusalPace(_time, refusalsPerSecond: 100);
         var busy = new GroupBusyException("busy");
-        var refusals = Enumerable.Range(0, RefusalPace.Burst + 1_000).Select(_ => pace.RefuseAsync<int>(busy, bytes: 10).AsTask()).ToList();
+        var refusals = Enumerable.Range(0, RefusalPace.Burst + 1_000).Select(_ => pace.RefuseAsync<int>(() => busy, bytes: 10).AsTask())
+            .ToList();
         Assert.All(refusals.Take(RefusalPace.Synchronous), refusal => Assert.True(refusal.IsFaulted));
         await EndAsync(refusals.Take(RefusalPace.Burst));
         Assert.DoesNotContain(refusals.Skip(RefusalPace.Burst), refusal => refusal.IsCompleted);
-        _time.Advance(TimeSpan.FromSeconds(1));
+        _time.Advance(TimeSpan.FromSeconds(2));
         await EndAsync(refusals);
 
         _time.Advance(TimeSpan.FromMinutes(10));
-        Assert.Same(busy, pace.RefuseAsync<int>(busy, bytes: 10).AsTask().Exception?.InnerException);
+        Assert.Same(busy, pace.RefuseAsync<int>(() => busy, bytes: 10).AsTask().Exception?.InnerException);
 
         static Task EndAsync(IEnumerable<Task<int>> tasks) =>
             Assert.ThrowsAsync<GroupBusyException>(() => Task.WhenAll(tasks).WaitAsync(TimeSpan.FromSeconds(60)));

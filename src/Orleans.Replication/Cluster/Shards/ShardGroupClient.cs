@@ -71,6 +71,9 @@ internal sealed class ShardGroupClient(
         UseAsync((Own, command), static (group, what, stop) => ProposeAsync(group, what.command, what.Own, stop), cancellationToken);
 
     /// <inheritdoc/>
+    public ValueTask<T>? RefuseIfBusy<T>() => FindLocal()?.RefuseIfBusy<T>();
+
+    /// <inheritdoc/>
     public ValueTask<StateRecord?> FindAsync(string table, ReadOnlyMemory<byte> key, CancellationToken cancellationToken) =>
         UseAsync((table, key), static (group, what, stop) => group.FindAsync(what.table, what.key, stop), cancellationToken);
 

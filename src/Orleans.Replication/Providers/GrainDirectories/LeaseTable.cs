@@ -8,7 +8,8 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.GrainDirectories;
 
 /// <summary>Stores a <see cref="LeaseRecord"/> for each silo, and runs the <see cref="LeaseKeeper"/> on the leader.</summary>
-internal sealed class LeaseTable(TimeProvider time) : ProviderTable<LeaseRequest>(TableName), IRemoteTable, IVersionedTable
+internal sealed class LeaseTable(TimeProvider time)
+    : ProviderTable<LeaseRequest>(TableName), IRemoteTable, IVersionedTable, IUrgentTable
 {
     public const string TableName = "activation-leases";
 

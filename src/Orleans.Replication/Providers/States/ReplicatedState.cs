@@ -48,7 +48,15 @@ internal sealed class ReplicatedState<TState>(
     private Serializer<object> Operations => field ??= _serializer.GetSerializer<object>();
 
     /// <inheritdoc/>
-    public async ValueTask<TResult> ApplyAsync<TResult>(IReplicatedOperation<TState, TResult> operation, CancellationToken cancellationToken)
+    public ValueTask<TResult> ApplyAsync<TResult>(IReplicatedOperation<TState, TResult> operation, CancellationToken cancellationToken) =>
+        group.RefuseIfBusy<TResult>() ?? ProposeOperationAsync(operation, cancellationToken);
+
+    /// <inheritdoc/>
+    public ValueTask<long> WriteAsync(TState state, long? expectedVersion, CancellationToken cancellationToken) =>
+        group.RefuseIfBusy<long>() ?? ProposeStateAsync(state, expectedVersion, cancellationToken);
+
+    private async ValueTask<TResult> ProposeOperationAsync<TResult>(
+        IReplicatedOperation<TState, TResult> operation, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(operation);
         var payload = StateCommand.Begin(StateCommandKind.Apply, _origin);
@@ -68,8 +76,7 @@ internal sealed class ReplicatedState<TState>(
         return _serializer.Deserialize<TResult>(result.Payload)!;
     }
 
-    /// <inheritdoc/>
-    public async ValueTask<long> WriteAsync(TState state, long? expectedVersion, CancellationToken cancellationToken)
+    private async ValueTask<long> ProposeStateAsync(TState state, long? expectedVersion, CancellationToken cancellationToken)
     {
         var payload = StateCommand.Begin(StateCommandKind.Write, _origin);
         var start = payload.WrittenMemory.Length;

@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 
@@ -11,7 +12,7 @@ namespace Orleans.Replication.Providers.Clustering.Membership;
 /// The membership tables of all clusters that use a group. Each has the version of the table, and for each silo a row, a heartbeat and the peer id of its replicas. Each change, with all its
 /// conditions, is one command.
 /// </summary>
-internal sealed class MembershipStateTable() : ProviderTable<MembershipCommand>(TableName), IRemoteTable
+internal sealed class MembershipStateTable() : ProviderTable<MembershipCommand>(TableName), IRemoteTable, IUrgentTable
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "membership";
