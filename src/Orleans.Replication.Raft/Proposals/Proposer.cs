@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
+using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using System.Text;
 using Microsoft.Extensions.Logging;
@@ -102,6 +103,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     /// <summary>Refuses a write before its caller has encoded it, if the queue has no room for any command.</summary>
     /// <param name="toError">Creates the exception from its message.</param>
     /// <returns>A task that fails; null if the caller should propose.</returns>
+    [SuppressMessage("Reliability", "CA2012", Justification = "The task is returned, and the caller uses it once.")]
     public ValueTask<T>? RefuseIfFull<T>(Func<string, Exception> toError) =>
         _space.Commands < _pace.MaxCommands && !_space.IsFull ? null : RefuseAsync<T>(toError, commandBytes: 0);
 
