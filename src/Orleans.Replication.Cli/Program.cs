@@ -5,7 +5,7 @@ var root = new RootCommand(
     """
     Manages the replication groups of Orleans.Replication.
 
-    Commands for a running silo, over the network (--at): status, catalog, members, shards, settings, raise-version, transfer, snapshot, backup.
+    Commands for a running silo, over the network (--at): status, catalog, members, shards, incarnations, settings, raise-version, transfer, snapshot, backup.
     Commands for local files, while the silo is stopped: keygen, verify, restore, migrate, log dump, recover, quarantine undo.
 
     Exit codes: 0 done; 1 not done, see the message; 2 wrong arguments; 3 damage found; 4 the silo cannot be reached or is not ready: retry.
@@ -16,6 +16,7 @@ var root = new RootCommand(
     new CatalogCommand(),
     new MembersCommand(),
     new ShardsCommand(),
+    new IncarnationsCommand(),
     new SettingsCommand(),
     new RaiseVersionCommand(),
     new TransferCommand(),

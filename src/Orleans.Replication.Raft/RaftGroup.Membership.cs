@@ -97,7 +97,8 @@ public sealed partial class RaftGroup
 
     /// <summary>
     /// Removes a member, even if it cannot be reached. A leader transfers leadership first. The removed member learns of its removal when it asks the group. It then stops taking
-    /// part, and keeps its folder.
+    /// part, and keeps its folder. On the group <c>default</c> of a silo, this removes the whole silo: the call first waits until its shards have moved away, and removes it
+    /// from the further groups.
     /// </summary>
     /// <exception cref="MembershipChangeException">
     /// The change was refused, and nothing was changed: another change is pending, or too few of the remaining voters can be reached for a majority. A change takes effect as soon
@@ -106,7 +107,12 @@ public sealed partial class RaftGroup
     /// <exception cref="GroupUnavailableException">No leader accepted the change within <see cref="RaftOptions.ProposalTimeout"/>. Nothing was changed.</exception>
     /// <exception cref="OutcomeUnknownException">No leader confirmed the change in time. The change may have been made, or may still be made.</exception>
     /// <exception cref="OperationCanceledException">The caller cancelled. The change may have been made.</exception>
-    public Task RemoveAsync(string peerId, CancellationToken cancellationToken = default) => ChangeAsync(MemberChange.Remove, peerId, string.Empty, cancellationToken);
+    public Task RemoveAsync(string peerId, CancellationToken cancellationToken = default) =>
+        _options.Removal is { } removal ? removal(peerId, cancellationToken) : RemoveAtOnceAsync(peerId, cancellationToken);
+
+    /// <summary>Removes a member from this group only, without the <see cref="RaftGroupOptions.Removal"/>.</summary>
+    internal Task RemoveAtOnceAsync(string peerId, CancellationToken cancellationToken) =>
+        ChangeAsync(MemberChange.Remove, peerId, string.Empty, cancellationToken);
 
     /// <summary>Changes the address of a member. Its id, role and folder stay the same.</summary>
     /// <inheritdoc cref="RemoveAsync"/>
@@ -145,7 +151,7 @@ public sealed partial class RaftGroup
     internal RaftRole Role => _replica?.Engine.Role ?? RaftRole.Stopped;
 
     /// <summary>True if this replica can serve calls: it is a member with all the data that it needs to take part, and it is in service.</summary>
-    internal bool IsServing => Started is { Health.Fault: null, Engine: { IsAdmitted: true, Role: not RaftRole.Removed } };
+    internal bool IsServing => Started is { Health.Fault: null, Engine: { IsAdmitted: true, Role: not RaftRole.Removed } } && Refusal is null;
 
     /// <summary>
     /// True if the group does not need this replica: the removal of this member is committed, or the replica has never taken part. Then its data can be deleted (<see

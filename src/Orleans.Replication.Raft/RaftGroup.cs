@@ -79,7 +79,14 @@ public sealed partial class RaftGroup
     /// <summary>The replica, if it has started and can answer; otherwise null.</summary>
     internal GroupReplica? Started => _replica is { IsStarted: true } replica ? replica : null;
 
-    private GroupReplica Serving
+    /// <inheritdoc cref="RaftGroupOptions.Gate"/>
+    private string? Refusal => _options.Gate?.Invoke(this);
+
+    private GroupReplica Serving =>
+        InService is var replica && Refusal is { } reason ? throw new GroupUnavailableException($"{reason} Nothing was written.") : replica;
+
+    /// <summary>The replica, also while it refuses calls. An operator may need a backup of it then.</summary>
+    private GroupReplica InService
     {
         get
         {
@@ -111,7 +118,7 @@ public sealed partial class RaftGroup
             Waiting = _waiting.Except(members),
             Fault = replica?.Health.Fault ?? _fault,
             IsRecovering = replica?.Health.Fault is null ? _fault is not null : CanRecover(replica),
-            WaitsFor = replica?.WaitsFor,
+            WaitsFor = replica?.WaitsFor ?? Refusal,
             UnknownVoters = replica?.FindUnknownVoters() ?? [],
             Quarantine = replica?.QuarantineReason,
             Divergence = replica?.Divergence,
@@ -296,7 +303,7 @@ public sealed partial class RaftGroup
     public Task<RaftBackupInfo> BackupAsync(Stream destination, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(destination);
-        return Serving.BackupAsync(destination, cancellationToken);
+        return InService.BackupAsync(destination, cancellationToken);
     }
 
     /// <summary>Like <see cref="BackupAsync(Stream, CancellationToken)"/>, but writes a new file on this machine. The file gets its name only after all its data is on disk.</summary>
@@ -305,7 +312,7 @@ public sealed partial class RaftGroup
     public Task<RaftBackupInfo> BackupAsync(string path, CancellationToken cancellationToken = default)
     {
         ArgumentException.ThrowIfNullOrEmpty(path);
-        var replica = Serving;
+        var replica = InService;
         return BackupFile.WriteAsync(path, file => replica.BackupAsync(file, cancellationToken));
     }
 

@@ -1,6 +1,7 @@
 using System.Collections.Frozen;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Adapter;
+using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Model;
@@ -156,7 +157,17 @@ public sealed class RaftNode : IAsyncDisposable
     /// </summary>
     /// <exception cref="InvalidOperationException">The node has not started, or has stopped.</exception>
     /// <exception cref="IOException">The folder cannot be deleted. The group is removed. The next start deletes the rest of the folder.</exception>
-    public async Task RemoveGroupAsync(string name, CancellationToken cancellationToken = default)
+    public Task RemoveGroupAsync(string name, CancellationToken cancellationToken = default) =>
+        CloseGroupAsync(name, () => GroupFolder.Remove(_options.DataDirectory, name), cancellationToken);
+
+    /// <summary>Removes a group from this node, and renames its folder as a restore does. Nothing is deleted.</summary>
+    /// <param name="name">The group's name.</param>
+    /// <param name="successor">The incarnation that has replaced the one in the folder.</param>
+    /// <param name="cancellationToken">Stops waiting for other changes of the groups.</param>
+    internal Task SetGroupAsideAsync(string name, string successor, CancellationToken cancellationToken) => CloseGroupAsync(
+        name, () => GroupRestore.MakeRoom(GroupFolder.PathOf(_options.DataDirectory, name), successor, replace: true), cancellationToken);
+
+    private async Task CloseGroupAsync(string name, Action clearFolder, CancellationToken cancellationToken)
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
         await _changing.EnterWriteLockAsync(cancellationToken).ConfigureAwait(false);
@@ -167,7 +178,7 @@ public sealed class RaftNode : IAsyncDisposable
                 return;
             Withdraw(name);
             await group.StopAsync().ConfigureAwait(false);
-            GroupFolder.Remove(_options.DataDirectory, name);
+            clearFolder();
             _logs.DropRemoved();
         }
         finally

@@ -49,8 +49,8 @@ internal static class AdminEndpoints
 
     private static Task<IResult> RemoveMemberAsync(string peerId, IReplicationHost host, HttpContext context) => GuardAsync(context, async () =>
     {
-        foreach (var group in host.Groups)
-            await group.RemoveAsync(peerId, context.RequestAborted);
+        // This also moves the silo's shards away, and removes it from the other groups.
+        await host.GetGroup(ReplicationGroups.Default).RemoveAsync(peerId, context.RequestAborted);
         return TypedResults.Ok(new { PeerId = peerId });
     });
 

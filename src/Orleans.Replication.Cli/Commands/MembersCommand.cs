@@ -33,6 +33,7 @@ internal sealed class MemberChangeCommand : RemoteCommand
     private readonly MemberChange _change;
     private readonly Argument<string> _member;
     private readonly Option<bool> _learner = new("--learner") { Description = "Adds the silo as a learner, which has a replica but no vote. Default: the silo becomes a voter when it has caught up." };
+    private readonly Option<bool> _consent = new("--i-accept-data-loss") { Description = "Removes a silo that is lost for good, even if shards have no majority without it. They stay unavailable until they are restored." };
 
     private MemberChangeCommand(string name, MemberChange change, string description) : base(name, description)
     {
@@ -53,6 +54,8 @@ internal sealed class MemberChangeCommand : RemoteCommand
         Arguments.Add(_member);
         if (change == MemberChange.AddVoter)
             Options.Add(_learner);
+        if (change == MemberChange.Remove)
+            Options.Add(_consent);
     }
 
     /// <summary>The commands for all changes.</summary>
@@ -75,7 +78,8 @@ internal sealed class MemberChangeCommand : RemoteCommand
             """
             Removes a member, even when it is down. A leader first transfers its leadership. Refused if the remaining voters have no majority that is running now. In that case, start one of them first.
 
-            The removed silo keeps its data folder, but no longer answers calls. Stop it.
+            Without --group, removes the whole silo. The command first waits until the silo's shards have moved to other silos, and removes it from the further groups. It is refused if
+            the shards cannot move. If you interrupt it, they continue to move: repeat the command, or undo it with 'shards --stay'. The removed silo stops, and keeps its data folder.
             """),
         new("move", MemberChange.Move, "Changes the address of a member. Its identity and data folder stay the same. Run this command before or after the silo has moved."),
     ];
@@ -87,12 +91,15 @@ internal sealed class MemberChangeCommand : RemoteCommand
 
         // The silo must stop waiting before this command does, so that it can report its progress.
         var request = new AdminRequest { Member = new MemberRequest { Change = change, Member = member, PatienceMilliseconds = (uint)(client.Timeout.TotalMilliseconds * 3 / 4) } };
+        request.Member.AcceptsDataLoss = change == MemberChange.Remove && arguments.GetValue(_consent);
         await client.AskAsync(request, cancellationToken).ConfigureAwait(false);
         var peerId = Multiaddr.TryParse(member, null, out var address) && address.PeerId is { } id ? id.ToString() : member;
         report.Write(new { client.Group, PeerId = peerId, Change = change }, people => people.Line(change switch
         {
             MemberChange.AddLearner => $"{peerId} is a learner of group '{client.Group}'. 'members promote' makes it a voter when it has caught up.",
-            MemberChange.Demote => $"{peerId} is a learner of group '{client.Group}'.",
+            MemberChange.Demote => $"{peerId} is a learner of group '{client.Group}'. It keeps its votes in other groups and shards: run 'members remove' before you stop it for good.",
+            MemberChange.Remove when client.Group != ReplicationGroups.Default =>
+                $"{peerId} is no longer a member of group '{client.Group}'. It is still a silo of the cluster: 'members remove' without --group removes it.",
             MemberChange.Remove => $"{peerId} is no longer a member of group '{client.Group}'. Its silo can be stopped.",
             MemberChange.Move => $"The members of group '{client.Group}' use the new address of {peerId}.",
             _ => $"{peerId} is a voter of group '{client.Group}'.",

@@ -10,7 +10,7 @@ internal sealed class ShardsCommand : RemoteCommand
 {
     private readonly Option<string?> _leave = new("--leave")
     {
-        Description = "Moves all replicas away from the silo with this peer id, so that it can be removed from the cluster. Wait until it has no replicas, stop it, then run 'members remove'.",
+        Description = "Moves all replicas away from the silo with this peer id. It stays a member; 'members remove' does this too, and then removes the silo.",
     };
 
     private readonly Option<string?> _stay = new("--stay") { Description = "Undoes --leave: the silo with this peer id gets replicas again." };

@@ -40,6 +40,7 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                 Shards = shards.Select(shard => new { shard.Name, shard.State }),
                 ShardsError = shardsError,
                 reply.CatalogProblems,
+                IdentityAlarms = reply.IdentityAlarms.ToArray(),
             },
             people =>
             {
@@ -54,8 +55,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                     people.Line($"Group '{faulty.Name}' is out of service on this silo: {faulty.Fault}");
                 foreach (var damaged in reply.Groups.Where(group => group.Quarantine.Length > 0))
                     people.Line($"Group '{damaged.Name}' on this silo waits to be repaired by its peers: {damaged.Quarantine}");
-                foreach (var waiting in reply.Groups.Where(group => group.WaitsFor.Length > 0))
-                    people.Line(waiting.WaitsFor);
+                foreach (var reason in reply.Groups.Select(group => group.WaitsFor).Where(text => text.Length > 0).Union(reply.IdentityAlarms))
+                    people.Line(reason);
                 foreach (var low in reply.Groups.Where(group => group.DiskAlarm.Length > 0))
                     people.Line($"Group '{low.Name}': {low.DiskAlarm}");
                 foreach (var apart in reply.Groups.Where(group => group.Divergence.Length > 0))

@@ -73,6 +73,7 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
             FirstTerm = info.Term + 1,
             Incarnation = incarnation,
             Base = info.Index,
+            Origin = FolderOrigin.Create(options.DataDirectory, info.Incarnation),
         }.Write(Path.Combine(making, "members"));
         DurableFile.SyncFolder(making);
     }

@@ -26,6 +26,8 @@ internal sealed class HeldFolder : IDisposable
 
     public string Group { get; }
 
+    public string DataDirectory => _dataDirectory;
+
     public string State => System.IO.Path.Combine(Path, "state");
 
     public string Snapshots => System.IO.Path.Combine(Path, "snapshots");
@@ -104,6 +106,7 @@ internal static class GroupRecovery
         var incarnation = Incarnation.New();
         File.Copy(folder.Members, $"{folder.Members}.before-{incarnation}", overwrite: false);
         DurableFile.SyncFile($"{folder.Members}.before-{incarnation}");
+        members = members with { Origin = FolderOrigin.Create(folder.DataDirectory, members.Incarnation ?? string.Empty), HasServed = false };
         (members with { Voters = [members.Member], Addresses = null, Admitted = true, Genesis = null, Incarnation = incarnation, RecoveredAt = last, FirstTerm = term }).Write(folder.Members);
         return new RaftRecovery(members.Member, incarnation, voters, last, term, Math.Max(0, last - Math.Max(log.Committed, folder.NewestSnapshot)));
     }

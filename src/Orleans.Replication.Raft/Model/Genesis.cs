@@ -22,7 +22,7 @@ internal sealed record Genesis(IReadOnlyList<Founder> Founders, string Restored 
 
     /// <summary>The id of the group's history. It is the same on every founder, and different for every other agreement.</summary>
     [JsonIgnore]
-    public string Incarnation => Restored.Length > 0
+    public string Incarnation => field ??= Restored.Length > 0
         ? Restored
         : Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', Founders.Select(founder => $"{founder.Member} {founder.Folder}")))).AsSpan(0, IncarnationBytes));
 

@@ -40,4 +40,7 @@ public enum MembershipChangeRefusal
 
     /// <summary>Too few of the remaining voters can be reached for a majority. After the change, the group could not write until some of them are back.</summary>
     NoMajority = 7,
+
+    /// <summary>The silo has replicas of shards that cannot move to other silos. The message says what is missing.</summary>
+    ReplicasNeeded = 8,
 }

@@ -350,6 +350,15 @@ public sealed partial record RaftGroupOptions : RaftOptions
     /// <summary>Returns processes without a replica that must also speak a cluster version before it rises.</summary>
     internal Func<IEnumerable<VersionReport>>? OtherProcesses { get; init; }
 
+    /// <summary>
+    /// Returns why the replica must not serve calls now; null if it may. Runs for every call. The replica still takes
+    /// part in its group.
+    /// </summary>
+    internal Func<RaftGroup, string?>? Gate { get; init; }
+
+    /// <summary>Takes the place of <see cref="RaftGroup.RemoveAsync"/>, if other groups depend on the members of this one.</summary>
+    internal Func<string, CancellationToken, Task>? Removal { get; init; }
+
     /// <summary>True if a group can have this name. The name must be a valid folder name on every operating system.</summary>
     public static bool IsName(string? name) => PathNames.IsGroup(name);
 

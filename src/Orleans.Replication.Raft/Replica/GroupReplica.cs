@@ -145,6 +145,12 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     /// <summary>The id of the group's history (<see cref="RaftGroupStatus.Incarnation"/>). Null while this replica has no history and no peer has reported one.</summary>
     public string? Incarnation => _folder.Incarnation;
 
+    /// <inheritdoc cref="GroupFolder.Members"/>
+    public MembersFile Members => _folder.Members;
+
+    /// <inheritdoc cref="GroupFolder.MarkServed"/>
+    public void MarkServed() => _folder.MarkServed();
+
     /// <summary>The status that this member reports to others while the group is founded.</summary>
     public FoundingStatus FoundingStatus => FoundingReports.Of(_folder.Members, _folder.MayFound);
 
@@ -219,7 +225,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     /// <exception cref="RaftStorageException">The group's folder cannot be used.</exception>
     public static GroupReplica Open(RaftNodeOptions node, RaftGroupOptions options, LogHolder logs, PeerConnections connections, SharedHeartbeats heartbeats, WaitingPeers waiting, ILoggerFactory loggers, TimeProvider time)
     {
-        var folder = GroupFolder.Open(node, options);
+        var folder = GroupFolder.Open(node, options, time);
         StateStore? state = null;
         try
         {

@@ -10,10 +10,12 @@ internal sealed class GroupFolder : IDisposable
     private readonly FileStream _lock;
     private readonly System.Threading.Lock _changing = new();
     private readonly string _membersPath;
+    private readonly TimeProvider _time;
     private volatile MembersFile _members;
 
-    private GroupFolder(string path, FileStream @lock, MembersFile members)
+    private GroupFolder(string path, FileStream @lock, MembersFile members, TimeProvider time)
     {
+        _time = time;
         Path = path;
         _lock = @lock;
         _members = members;
@@ -60,8 +62,9 @@ internal sealed class GroupFolder : IDisposable
     public required LoggedConfiguration Bootstrap { get; init; }
 
     /// <exception cref="RaftStorageException">The folder is in use, or belongs to another cluster, group or member.</exception>
-    public static GroupFolder Open(RaftNodeOptions node, RaftGroupOptions group)
+    public static GroupFolder Open(RaftNodeOptions node, RaftGroupOptions group, TimeProvider? time = null)
     {
+        time ??= TimeProvider.System;
         var path = PathOf(node.DataDirectory, group.Name);
         PrivateFile.CreateFolder(path);
         var @lock = TakeLock(path);
@@ -85,6 +88,7 @@ internal sealed class GroupFolder : IDisposable
                     Folder = self.Folder,
                     Genesis = genesis,
                     Incarnation = genesis?.Incarnation,
+                    FoundedAt = genesis is null ? null : time.GetUtcNow(),
                     Replaced = isReplaced,
                 };
                 members.Write(MembersPath(path));
@@ -98,6 +102,7 @@ internal sealed class GroupFolder : IDisposable
                 && voters.SequenceEqual(decided.Founders.Select(founder => founder.Member)))
             {
                 members = members with { Voters = voters, Addresses = addresses, Genesis = decided, Incarnation = decided.Incarnation, Admitted = true };
+                members = members with { FoundedAt = time.GetUtcNow() };
             }
 
             // If the settings only let this member join, an agreement to found the group remains valid: the other first voters may have founded the group with it.
@@ -116,7 +121,7 @@ internal sealed class GroupFolder : IDisposable
                 members.Write(MembersPath(path));
             }
 
-            var folder = new GroupFolder(path, @lock, members)
+            var folder = new GroupFolder(path, @lock, members, time)
             {
                 Bootstrap = new LoggedConfiguration(members.RecoveredAt, GroupConfiguration.Of(PeersIn(members, group, node))),
             };
@@ -222,6 +227,7 @@ internal sealed class GroupFolder : IDisposable
     {
         Genesis = genesis,
         Incarnation = genesis.Incarnation,
+        FoundedAt = _time.GetUtcNow(),
         Admitted = true,
         Epoch = members.Epoch?.Next() ?? Epoch.First(),
     });
@@ -237,6 +243,20 @@ internal sealed class GroupFolder : IDisposable
     {
         if (Incarnation is null)
             Change(members => members with { Incarnation = incarnation });
+    }
+
+    /// <summary>Saves that a cluster uses this folder, if it was restored or recovered.</summary>
+    public void MarkServed()
+    {
+        try
+        {
+            if (_members is { HasServed: false } and ({ Base: > 0 } or { RecoveredAt: > 0 }))
+                Change(members => members with { HasServed = true });
+        }
+        catch (IOException)
+        {
+            // The disk is full. The next call saves it.
+        }
     }
 
     /// <summary>Saves that the group's files need software that speaks a cluster version.</summary>

@@ -68,6 +68,18 @@ internal sealed partial record MembersFile(
     /// </summary>
     public long RecoveredAt { get; init; }
 
+    /// <summary>When this member has founded the group; null if it has joined, or an older release has founded it.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public DateTimeOffset? FoundedAt { get; init; }
+
+    /// <summary>The restore or the recovery that has created this folder; null if there was none, or an older release ran it.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public FolderOrigin? Origin { get; init; }
+
+    /// <summary>True if a cluster has used this folder since its restore or recovery.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool HasServed { get; init; }
+
     /// <summary>The XxHash3 of the file's text, calculated with 0 as the checksum. So it also covers fields that newer software has added.</summary>
     [JsonPropertyOrder(-1)]
     public ulong Checksum { get; init; }

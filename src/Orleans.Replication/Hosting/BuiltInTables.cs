@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
@@ -36,5 +37,6 @@ internal static class BuiltInTables
         ShardTable.Register(services);
         GroupTables.Register(services, (_, _) => new FenceTable());
         services.AddKeyedSingleton<IReplicatedTable, CatalogTable>(ReplicationGroups.Default);
+        IncarnationTable.Register(services);
     }
 }

@@ -3,6 +3,8 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Hosting.Health;
@@ -27,6 +29,7 @@ internal sealed partial class ReplicationHost(
     IOptions<ClusterOptions> cluster,
     GroupTables tables,
     KnownSilos silos,
+    GroupIdentities identities,
     ISiloEnvironment environment,
     SettingDoubts doubts,
     IServiceProvider services,
@@ -37,6 +40,7 @@ internal sealed partial class ReplicationHost(
     private SiloNetwork? _network;
     private RaftNode? _node;
     private ShardReplicas? _shards;
+    private IdentityGuards? _guards;
 
     /// <inheritdoc/>
     public string PeerId => Started().PeerId;
@@ -80,6 +84,7 @@ internal sealed partial class ReplicationHost(
                 Voters = voters,
                 Tables = tables.Create(name),
                 FollowedVersion = ReadClusterVersion,
+                Gate = identities.RefuseShard,
                 AutoAdmit = false,
                 ReplaceDeadVoters = false,
                 LeaderPriority = 0,
@@ -94,6 +99,14 @@ internal sealed partial class ReplicationHost(
     {
         var running = Started();
         await running.Node.RemoveGroupAsync(name, cancellationToken).ConfigureAwait(false);
+        running.Follow();
+    }
+
+    /// <inheritdoc/>
+    public async Task SetShardAsideAsync(string name, string successor, CancellationToken cancellationToken)
+    {
+        var running = Started();
+        await running.Node.SetGroupAsideAsync(name, successor, cancellationToken).ConfigureAwait(false);
         running.Follow();
     }
 
@@ -129,6 +142,8 @@ internal sealed partial class ReplicationHost(
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
     {
+        if (Interlocked.Exchange(ref _guards, null) is { } guards)
+            await guards.DisposeAsync().ConfigureAwait(false);
         if (Interlocked.Exchange(ref _shards, null) is { } shards)
             await shards.DisposeAsync().ConfigureAwait(false);
         if (Interlocked.Exchange(ref _node, null) is { } node)
@@ -154,6 +169,7 @@ internal sealed partial class ReplicationHost(
             var endpoints = await _network.StartAsync(cancellationToken).ConfigureAwait(false);
             var node = CreateNode(folder, endpoints);
             _node = node;
+            identities.Default = node.Groups[ReplicationGroups.Default];
             foreach (var group in node.Groups.Values)
             {
                 group.MemberRemoved += (_, removed) => silos.Disconnect(removed);
@@ -164,6 +180,8 @@ internal sealed partial class ReplicationHost(
             _running = new Running(endpoints.Local.Id, node, Follow);
             LogStarted(endpoints.Local.Id, folder, endpoints.Voters.Count, node.Groups.Keys);
             await doubts.RequireExistingClusterAsync(cancellationToken).ConfigureAwait(false);
+            _guards = ActivatorUtilities.CreateInstance<IdentityGuards>(services);
+            _guards.Start();
 
             // A shard may have no other members. Any other group without peers has not started yet.
             void Follow() => silos.Follow(
@@ -186,6 +204,9 @@ internal sealed partial class ReplicationHost(
 
     /// <summary>The group <c>default</c> decides the cluster version for all groups.</summary>
     private int ReadClusterVersion() => Find(ReplicationGroups.Default)?.ClusterVersion ?? ClusterVersions.Unstated;
+
+    private Task RemoveSiloAsync(string silo, CancellationToken cancellationToken) =>
+        services.GetRequiredService<SiloRemoval>().RemoveAsync(silo, acceptsLoss: false, cancellationToken);
 
     private RaftNode CreateNode(string folder, ReplicationEndpoints endpoints)
     {
@@ -214,6 +235,8 @@ internal sealed partial class ReplicationHost(
                 FollowedVersion = name == ReplicationGroups.Default ? null : ReadClusterVersion,
                 ObjectToFounding = name == ReplicationGroups.Default ? doubts.ObjectToFounding : null,
                 OtherProcesses = environment.ReadSiloVersions,
+                Gate = identities.RefuseGroup,
+                Removal = name == ReplicationGroups.Default ? RemoveSiloAsync : null,
             });
         try
         {
@@ -242,6 +265,8 @@ internal sealed partial class ReplicationHost(
     {
         if (_node is not { } node)
             return;
+        if (_guards is { } guards)
+            await guards.DisposeAsync().ConfigureAwait(false);
         if (_shards is { } shards)
             await shards.DisposeAsync().ConfigureAwait(false);
         await node.StopAsync(cancellationToken).ConfigureAwait(false);
@@ -262,6 +287,7 @@ internal sealed partial class ReplicationHost(
                 + string.Join("; ", unknown.Select(address => $"orleans-replication members add {address}{(group.Name == ReplicationGroups.Default ? "" : $" --group {group.Name}")}")));
         }
 
+        await _guards!.RecordAsync(cancellationToken).ConfigureAwait(false);
         if (options.Value.Shards.Count == 0)
             return;
         await ShardMaps.OpenAsync(GetGroup(ReplicationGroups.Default), options.Value, cancellationToken).ConfigureAwait(false);

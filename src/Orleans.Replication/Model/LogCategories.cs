@@ -20,6 +20,7 @@ internal static class LogCategories
     public const string SiloLease = "Orleans.Replication.GrainDirectories.SiloLease";
     public const string LifecycleLoops = "Orleans.Replication.Groups.LifecycleLoops";
     public const string ReplicationHost = "Orleans.Replication.Groups.ReplicationHost";
+    public const string GroupIdentities = "Orleans.Replication.Identity.GroupIdentities";
     public const string StallWatch = "Orleans.Replication.Health.StallWatch";
     public const string JoinClient = "Orleans.Replication.Joining.JoinClient";
     public const string JoinService = "Orleans.Replication.Joining.JoinService";

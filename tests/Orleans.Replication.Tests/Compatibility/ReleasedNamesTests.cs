@@ -25,7 +25,7 @@ public sealed class ReleasedNamesTests
     public void Internal_types_that_Orleans_serializes_have_an_alias()
     {
         var serialized = Package.GetTypes()
-            .Where(type => !type.IsVisible)
+            .Where(type => !type.IsVisible && !type.IsAssignableTo(typeof(Orleans.Runtime.GrainReference)))
             .Where(type => type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) || type.IsAssignableTo(typeof(IAddressable)))
             .ToList();
 

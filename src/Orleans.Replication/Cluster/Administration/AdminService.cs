@@ -20,7 +20,7 @@ namespace Orleans.Replication.Cluster.Administration;
 /// </summary>
 internal sealed partial class AdminService(
     IReplicationHost host, ReplicationManager manager, IOptions<RaftReplicationOptions> options, ILoggerFactory loggers, ShardBalancer? shards = null,
-    CatalogCommands? catalog = null)
+    CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null)
     : RpcService<AdminRequest, AdminResponse>
 {
     private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
@@ -47,6 +47,8 @@ internal sealed partial class AdminService(
                 : throw new ReplicationUnavailableException($"This silo has no {nameof(RaftReplicationOptions.Shards)} in its options. Write the same on every silo.");
         }
 
+        if (request.KindCase == AdminRequest.KindOneofCase.Folders && incarnations is not null)
+            return new AdminResponse { Folders = incarnations.DescribeFolders() };
         LogRequest(request.KindCase, group, call.Peer);
         call.MayHaveChanged = true;
         switch (request.KindCase)
@@ -65,6 +67,11 @@ internal sealed partial class AdminService(
                 var destination = new ChunkStream(call.SendAsync);
                 await using (destination.ConfigureAwait(false))
                     return Done((await manager.BackupAsync(group, destination, request.Backup.Stale, cancellationToken).ConfigureAwait(false)).Index);
+            case AdminRequest.KindOneofCase.Incarnations when incarnations is not null:
+                return new AdminResponse { Incarnations = await incarnations.AnswerAsync(request.Incarnations, cancellationToken).ConfigureAwait(false) };
+            case AdminRequest.KindOneofCase.Member when request.Member.Change == MemberChange.Remove:
+                await RemoveAsync(call, request.Member, cancellationToken).ConfigureAwait(false);
+                return Done();
             case AdminRequest.KindOneofCase.Member:
                 await ChangeMemberAsync(group, request.Member, cancellationToken).ConfigureAwait(false);
                 return Done();
@@ -93,10 +100,27 @@ internal sealed partial class AdminService(
         MemberChange.AddLearner => manager.AddLearnerAsync(group, request.Member, cancellationToken),
         MemberChange.Promote => manager.PromoteMemberAsync(group, request.Member, cancellationToken),
         MemberChange.Demote => manager.DemoteMemberAsync(group, request.Member, cancellationToken),
-        MemberChange.Remove => manager.RemoveMemberAsync(group, request.Member, cancellationToken),
         MemberChange.Move => manager.MoveMemberAsync(group, request.Member, cancellationToken),
         _ => throw Unknown(),
     };
+
+    /// <summary>Removes a member. Its shards may need hours to move, so the caller receives empty responses meanwhile.</summary>
+    private async Task RemoveAsync(RpcCall<AdminResponse> call, MemberRequest request, CancellationToken cancellationToken)
+    {
+        var removing = request.AcceptsDataLoss && call.GroupName == ReplicationGroups.Default && removal is not null
+            ? removal.RemoveAsync(request.Member, acceptsLoss: true, cancellationToken)
+            : manager.RemoveMemberAsync(call.GroupName, request.Member, cancellationToken);
+        while (request.PatienceMilliseconds > 1)
+        {
+            await removing.WaitAsync(TimeSpan.FromMilliseconds(request.PatienceMilliseconds / 2), CancellationToken.None)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (removing.IsCompleted)
+                break;
+            await call.SendAsync(new AdminResponse { Chunk = ByteString.Empty }).ConfigureAwait(false);
+        }
+
+        await removing.ConfigureAwait(false);
+    }
 
     /// <summary>Adds a voter. Stops waiting before the caller does, so that the caller receives an answer.</summary>
     private async Task AddVoterAsync(string group, MemberRequest request, CancellationToken cancellationToken)
@@ -148,6 +172,7 @@ internal sealed partial class AdminService(
             Groups = { statuses.Select(Describe) },
             Version = DescribeVersion(),
             CatalogProblems = { catalog?.Problems ?? [] },
+            IdentityAlarms = { incarnations?.Alarms ?? [] },
         };
     }
 

@@ -46,7 +46,10 @@ public interface IReplicationManager
     /// <summary>Makes a voter a learner. Idempotent.</summary>
     Task DemoteMemberAsync(string group, string peerId, CancellationToken cancellationToken = default);
 
-    /// <summary>Removes a member, even when it is down. Idempotent.</summary>
+    /// <summary>
+    /// Removes a member, even when it is down. For the group <c>default</c>, first waits until the silo's shards have moved
+    /// away, and removes it from the further groups. Idempotent.
+    /// </summary>
     Task RemoveMemberAsync(string group, string peerId, CancellationToken cancellationToken = default);
 
     /// <summary>Changes the address of a member. Idempotent.</summary>

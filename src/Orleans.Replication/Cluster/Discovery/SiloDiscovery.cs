@@ -66,7 +66,13 @@ internal sealed partial class SiloDiscovery(
     private volatile string _disk = string.Empty;
 
     /// <summary>The report of this silo, which other silos receive.</summary>
-    public Offer Offer => new() { Founders = _own, Disk = _disk, Addresses = { SiloEndPoint.Announce(transport) } };
+    public Offer Offer => new() { Founders = _own, Disk = _disk, Addresses = { SiloEndPoint.Announce(transport) }, Cluster = DescribeCluster?.Invoke() };
+
+    /// <summary>Returns the cluster of this silo, for its reports; null while it is not a member.</summary>
+    public Func<ClusterReport?>? DescribeCluster { get; set; }
+
+    /// <summary>Receives the cluster of each other silo that reports one, and whether the settings of this silo name that silo.</summary>
+    public Action<string, ClusterReport, bool>? Met { get; set; }
 
     /// <summary>The reason why this silo may only join a cluster that exists; null if it may also found one.</summary>
     public string? Objection { get; set; }
@@ -154,6 +160,9 @@ internal sealed partial class SiloDiscovery(
     /// <param name="missing">Returns the number of these members.</param>
     public void Follow(Func<int> missing) => _following = loops.Run("discovery", stop => FollowAsync(missing, stop), _stopping.Token);
 
+    /// <summary>Exchanges reports with the other silos in the settings, for <see cref="Met"/>.</summary>
+    public Task AskOthersAsync(CancellationToken cancellationToken) => LookAroundAsync(skipsSelf: true, cancellationToken);
+
     /// <summary>Creates the proof for another silo that this silo knows the secret that the other one has proven.</summary>
     public string ProveTo(string peer, string proof) => _secret.Answer(proof, peer, transport.PeerId);
 
@@ -164,6 +173,8 @@ internal sealed partial class SiloDiscovery(
     /// <returns>The report of this silo; null while it is not certain.</returns>
     public Offer? Exchange(string peer, Offer offer)
     {
+        if (offer.Cluster is { } other)
+            Met?.Invoke(peer, other, false);
         lock (_deciding)
         {
             if (!_isReady)
@@ -236,13 +247,19 @@ internal sealed partial class SiloDiscovery(
         }
     }
 
+    private Task<IReadOnlyList<string>> LookAroundAsync(CancellationToken cancellationToken) => LookAroundAsync(skipsSelf: false, cancellationToken);
+
     /// <summary>Sends a request to every silo in the settings.</summary>
+    /// <param name="skipsSelf">True leaves out the addresses that have led to this silo. Each dial of them counts as a failed handshake.</param>
+    /// <param name="cancellationToken">Cancels the waiting.</param>
     /// <returns>The silos that did not answer, each with the reason.</returns>
-    private async Task<IReadOnlyList<string>> LookAroundAsync(CancellationToken cancellationToken)
+    private async Task<IReadOnlyList<string>> LookAroundAsync(bool skipsSelf, CancellationToken cancellationToken)
     {
         var found = await Task.WhenAll(options.Value.Discovery.Select(name => ResolveAsync(name, RequestTimeout, cancellationToken)))
             .ConfigureAwait(false);
-        var asked = await Task.WhenAll(found.SelectMany(one => one.EndPoints).Distinct().Select(endPoint => AskAsync(endPoint, cancellationToken))).ConfigureAwait(false);
+        var endPoints = found.SelectMany(one => one.EndPoints).Distinct()
+            .Where(endPoint => !skipsSelf || _peers.GetValueOrDefault(endPoint) != transport.PeerId);
+        var asked = await Task.WhenAll(endPoints.Select(endPoint => AskAsync(endPoint, cancellationToken))).ConfigureAwait(false);
         return [.. found.Select(one => one.Error).Concat(asked).OfType<string>()];
     }
 
@@ -293,6 +310,8 @@ internal sealed partial class SiloDiscovery(
             if (!_secret.IsProof(reply.Token, peer, transport.PeerId))
                 return $"{endPoint} (it does not know the {nameof(RaftReplicationOptions.ClusterSecret)})";
             Learn(peer, reply.Offer ?? new Offer());
+            if (reply.Offer?.Cluster is { } other)
+                Met?.Invoke(peer, other, true);
             return null;
         }
     }

@@ -26,4 +26,7 @@ internal interface ILocalReplicas : IReplicationHost
 
     /// <summary>Closes the replica of a shard on this silo, and deletes its data.</summary>
     Task DeleteShardAsync(string name, CancellationToken cancellationToken);
+
+    /// <summary>Closes the replica of a shard on this silo, and renames its folder, because another incarnation has replaced it.</summary>
+    Task SetShardAsideAsync(string name, string successor, CancellationToken cancellationToken);
 }

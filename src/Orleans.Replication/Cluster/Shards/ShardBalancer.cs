@@ -3,6 +3,7 @@ using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
@@ -19,7 +20,8 @@ namespace Orleans.Replication.Cluster.Shards;
 /// lost after <see cref="RaftOptions.DeadVoterGracePeriod"/>. The group measures this time, across changes of its leader.
 /// </summary>
 internal sealed partial class ShardBalancer(
-    ILocalReplicas host, ISiloTransport transport, IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers)
+    ILocalReplicas host, ISiloTransport transport, GroupIdentities identities, FolderSurvey survey,
+    IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers)
 {
     /// <summary>The maximum number of shards that receive a replica at the same time. It limits the network and disk load of the moves.</summary>
     private const int MaxMoves = 4;
@@ -33,7 +35,6 @@ internal sealed partial class ShardBalancer(
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.ShardBalancer);
     private readonly RequestTimeouts<string> _timeouts = new(RequestTimeout, time);
     private readonly Dictionary<string, long> _answeredAt = [];
-    private readonly ConcurrentDictionary<(string Shard, string Incarnation), bool> _loggedIgnored = [];
     private long _term;
 
     /// <summary>Set if the last round has found all shards in order: its time, and the last entry of the group <c>default</c> that it has seen.</summary>
@@ -51,7 +52,7 @@ internal sealed partial class ShardBalancer(
             try
             {
                 var group = host.GetGroup(ReplicationGroups.Default);
-                if (group.LedMembers is { } members)
+                if (group is { IsServing: true, LedMembers: { } members })
                     await BalanceAsync(group, members, cancellationToken).ConfigureAwait(false);
             }
             catch (Exception error) when (!cancellationToken.IsCancellationRequested)
@@ -78,7 +79,8 @@ internal sealed partial class ShardBalancer(
     };
 
     /// <summary>Returns the shards that this silo leads, with their members. <see cref="GroupStatus.WaitsFor"/> is set while a change of the members is not committed.</summary>
-    private IEnumerable<GroupStatus> DescribeLed() => host.Groups.Where(group => group.Role == RaftRole.Leader && ShardSets.IsShard(options.Value, group.Name)).Select(group =>
+    private IEnumerable<GroupStatus> DescribeLed() => host.Groups
+        .Where(group => group is { Role: RaftRole.Leader, IsServing: true } && ShardSets.IsShard(options.Value, group.Name)).Select(group =>
     {
         var status = group.GetStatus();
         var members = group.LedMembers;
@@ -95,13 +97,19 @@ internal sealed partial class ShardBalancer(
 
     /// <summary>Describes all shards, for operators. Asks every silo.</summary>
     /// <exception cref="RaftException">The replica of the group <c>default</c> is out of service.</exception>
-    public async Task<ShardsReply> DescribeAsync(CancellationToken cancellationToken)
+    public Task<ShardsReply> DescribeAsync(CancellationToken cancellationToken) => DescribeAsync(isPatient: false, cancellationToken);
+
+    /// <inheritdoc cref="DescribeAsync(CancellationToken)"/>
+    /// <param name="isPatient">Whether slow silos get more time.</param>
+    /// <param name="cancellationToken">Cancels the waiting.</param>
+    public async Task<ShardsReply> DescribeAsync(bool isPatient, CancellationToken cancellationToken)
     {
         if (options.Value.Shards.Count == 0)
             return new ShardsReply { Silos = { host.PeerId } };
         var group = host.GetGroup(ReplicationGroups.Default);
         var silos = group.GetStatus().Members;
-        var (answered, led, _) = await CollectAsync(silos, isPatient: false, cancellationToken).ConfigureAwait(false);
+        var (answered, leaders, _) = await CollectAsync(silos, isPatient, cancellationToken).ConfigureAwait(false);
+        var (led, _) = await ChooseAsync(leaders, prepared: null, cancellationToken).ConfigureAwait(false);
         var reply = new ShardsReply { Silos = { answered } };
         foreach (var set in options.Value.Shards.Keys.Order(StringComparer.Ordinal))
         {
@@ -150,34 +158,35 @@ internal sealed partial class ShardBalancer(
         }
     }
 
-    /// <summary>
-    /// Chooses the report of a shard's current leader; null if there is none. Terms count only within one incarnation. The map keeps a restored group while it has a leader. The group that the map has founded
-    /// is older than any other.
-    /// </summary>
-    internal static GroupStatus? ChooseLeader(Shard shard, IEnumerable<GroupStatus> reports) => reports
-        .Where(report => !shard.Replaced.Contains(report.Incarnation))
-        .MaxBy(report => (report.Incarnation == shard.Genesis?.Restored, report.Incarnation != shard.Genesis?.Incarnation, report.Incarnation, report.Term));
-
-    private Dictionary<string, GroupStatus> ChooseLeaders(ILookup<string, GroupStatus> reports)
+    /// <summary>Chooses the leader that the map follows for each shard, and the reports that it founds a new shard with.</summary>
+    /// <param name="leaders">The reports of the silos that lead a shard.</param>
+    /// <param name="prepared">The reports about new shards; null to only describe the shards that the map has.</param>
+    /// <param name="cancellationToken">Cancels the waiting.</param>
+    private async Task<(Dictionary<string, GroupStatus> Led, Dictionary<string, IEnumerable<FounderReport>> Prepared)> ChooseAsync(
+        ILookup<string, GroupStatus> leaders, ILookup<string, FounderReport>? prepared, CancellationToken cancellationToken)
     {
-        var led = new Dictionary<string, GroupStatus>();
+        var (led, kept) = (new Dictionary<string, GroupStatus>(), new Dictionary<string, IEnumerable<FounderReport>>());
+        ClusterFolders? folders = null;
         foreach (var set in options.Value.Shards.Keys)
         {
             foreach (var (i, shard) in (ShardMaps.Find(host.GetGroup(ReplicationGroups.Default), set)?.Map.Shards ?? []).Index())
             {
                 var name = ShardSets.GroupOf(set, i);
-                var chosen = ChooseLeader(shard, reports[name]);
-                if (chosen is not null)
+                var isContested = prepared is not null && ShardSuccession.IsContested(shard, leaders[name], prepared[name]);
+                if (isContested)
+                    folders ??= await survey.AskAllAsync(cancellationToken).ConfigureAwait(false);
+                if (ShardSuccession.ChooseLeader(name, shard, leaders[name], folders, identities.Find(name)) is { } chosen)
                     led[name] = chosen;
-                foreach (var other in reports[name].Where(report => report.Incarnation != chosen?.Incarnation))
-                {
-                    if (_loggedIgnored.TryAdd((name, other.Incarnation), true))
-                        LogIgnored(other.Leader, name, other.Incarnation);
-                }
+                if (prepared is null)
+                    continue;
+                kept[name] = ShardSuccession.KeepLatest(name, prepared[name], folders);
+                identities.SetAlarm($"new {name}", !isContested || shard.Genesis is not null || kept[name].Any() ? null
+                    : $"The silos have several incarnations of shard '{name}': {string.Join(", ", ShardSuccession.IncarnationsIn(prepared[name]))}. "
+                        + $"The shard is not available until you choose one: 'orleans-replication incarnations adopt {name} INCARNATION'.");
             }
         }
 
-        return led;
+        return (led, kept);
     }
 
     private static string StateOf(Shard shard, GroupStatus? led, int replicas, HashSet<string> running)
@@ -194,14 +203,14 @@ internal sealed partial class ShardBalancer(
         group.ProposeAsync(new Command(ShardTable.TableName, ShardTable.Key(set), ShardTable.Encode(map), version), cancellationToken);
 
     /// <summary>Asks all silos for the shards that they lead or can found.</summary>
-    /// <returns>The silos that have answered, the shards with a leader by their names, and the folders for shards that are not founded yet by the names of the shards.</returns>
-    private async Task<(HashSet<string> Answered, Dictionary<string, GroupStatus> Led, ILookup<string, FounderReport> Prepared)> CollectAsync(
+    /// <returns>The silos that have answered, the reports of the leaders, and the folders for shards that are not founded yet by the names of the shards.</returns>
+    private async Task<(HashSet<string> Answered, ILookup<string, GroupStatus> Leaders, ILookup<string, FounderReport> Prepared)> CollectAsync(
         IReadOnlyList<RaftMember> silos, bool isPatient, CancellationToken cancellationToken)
     {
         var answers = await Task.WhenAll(silos.Select(silo => AskAsync(silo.Id, isPatient, cancellationToken))).ConfigureAwait(false);
         return (
             silos.Zip(answers).Where(answer => answer.Second is not null).Select(answer => answer.First.Id).ToHashSet(),
-            ChooseLeaders(answers.SelectMany(answer => answer?.Groups ?? []).ToLookup(led => led.Name)),
+            answers.SelectMany(answer => answer?.Groups ?? []).ToLookup(led => led.Name),
             silos.Zip(answers).SelectMany(answer => answer.Second?.Prepared ?? [], (answer, shard) => (Silo: answer.First.Id, Shard: shard)).ToLookup(
                 folder => folder.Shard.Name, folder => new FounderReport(folder.Silo, folder.Shard.Member ? FounderState.Member : FounderState.Ready) { Folder = folder.Shard.Folder, Restored = folder.Shard.Restored }));
     }
@@ -224,7 +233,10 @@ internal sealed partial class ShardBalancer(
             return;
         }
 
-        var (answered, led, prepared) = await CollectAsync(members, isPatient: true, cancellationToken).ConfigureAwait(false);
+        // A map that has changed since is not written: the reports may be about the incarnation that it has replaced.
+        var maps = options.Value.Shards.Keys.ToDictionary(name => name, name => ShardMaps.Find(group, name));
+        var (answered, leaders, reports) = await CollectAsync(members, isPatient: true, cancellationToken).ConfigureAwait(false);
+        var (led, prepared) = await ChooseAsync(leaders, reports, cancellationToken).ConfigureAwait(false);
         foreach (var silo in answered)
             _answeredAt[silo] = time.GetTimestamp();
 
@@ -232,7 +244,7 @@ internal sealed partial class ShardBalancer(
         var silos = members.ToDictionary(member => member.Id, member => PresenceOf(group, member.Id));
         foreach (var (name, set) in options.Value.Shards)
         {
-            if (ShardMaps.Find(group, name) is not var (map, version))
+            if (maps[name] is not var (map, version))
                 continue;
             if (map.Shards.Where((shard, i) => StateOf(shard, led.GetValueOrDefault(ShardSets.GroupOf(name, i)), shard.Silos.Length, answered) != ShardStates.Ok).Any())
                 _settled = null;
@@ -319,9 +331,6 @@ internal sealed partial class ShardBalancer(
 
     [LoggerMessage(Level = LogLevel.Information, Message = "A replica of shard '{Shard}' moves from {From} to {To}.")]
     private partial void LogMoved(string shard, string from, string to);
-
-    [LoggerMessage(Level = LogLevel.Error, Message = "Silo {Silo} leads shard '{Shard}' with the incarnation {Incarnation}, which the map ignores. Stop the silos that were not restored, and move their shard folders away.")]
-    private partial void LogIgnored(string silo, string shard, string incarnation);
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "Silo {Silo} did not report its shards.")]
     private partial void LogSilent(Exception exception, string silo);

@@ -94,7 +94,7 @@ internal sealed class ShardGroupClient(
     public bool TryReadReplica(byte[] state, out StateRecord record)
     {
         record = default;
-        return host.Find(name) is { } replica && shards.FindPlacement(name)?.HasReplaced(replica) != true && FindUpToDate(replica) is { } local
+        return host.Find(name) is { } replica && shards.FindPlacement(name)?.IsOther(replica) != true && FindUpToDate(replica) is { } local
             && HasOwnChanges(local) && local.TryReadReplica(state, out record);
     }
 

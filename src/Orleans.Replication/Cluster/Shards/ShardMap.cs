@@ -35,8 +35,11 @@ internal sealed record Shard(ImmutableArray<string> Silos, string Leader, Genesi
     /// <summary>The former incarnations of the shard, which a restore or a recovery has replaced. The map never returns to them, and their replicas serve no calls.</summary>
     public ImmutableArray<string> Replaced { get; init; } = [];
 
-    /// <summary>True if <see cref="Replaced"/> has the incarnation of a replica.</summary>
-    public bool HasReplaced(RaftGroup replica) => !Replaced.IsEmpty && replica.Started?.Incarnation is { } incarnation && Replaced.Contains(incarnation);
+    /// <summary>
+    /// True if a replica has another incarnation than the map: a former one, or a restored one that the map has not taken
+    /// over. It serves no calls, and the map does not change its members or delete it.
+    /// </summary>
+    public bool IsOther(RaftGroup replica) => replica.Replica?.Incarnation is { } incarnation && incarnation != Genesis?.Incarnation;
 
     /// <summary>True if the members of the shard's group are exactly <see cref="Silos"/>, and all of them vote.</summary>
     public bool IsPlacedOn(IReadOnlyList<RaftMember> members) => members.Count == Silos.Length && members.All(member => member.Role == RaftMemberRole.Voter && Silos.Contains(member.Id));

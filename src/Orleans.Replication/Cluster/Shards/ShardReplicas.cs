@@ -4,6 +4,7 @@ using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Model;
@@ -30,12 +31,13 @@ namespace Orleans.Replication.Cluster.Shards;
 internal sealed partial class ShardReplicas(
     ILocalReplicas host,
     ShardBalancer balancer,
+    GroupIdentities identities,
     ISiloTransport transport,
     IOptions<RaftReplicationOptions> options,
     IOptions<ClusterOptions> cluster,
     TimeProvider time,
     ILoggerFactory loggers)
-    : IServedShards, IAsyncDisposable
+    : IServedShards, IShardIncarnations, IAsyncDisposable
 {
     private const int MaxAddressesPerSilo = 2;
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
@@ -112,10 +114,13 @@ internal sealed partial class ShardReplicas(
     /// Returns the replica of a shard on this silo, if it can serve calls now. A replica that will be removed serves only while it leads. So its calls have ended when it is removed.
     /// </summary>
     public RaftGroup? FindServing(string name) =>
-        host.Find(name) is { IsServing: true } group && _shards.TryGetValue(name, out var shard) && !shard.HasReplaced(group) && (shard.Silos.Contains(host.PeerId) || group.Role == RaftRole.Leader) ? group : null;
+        host.Find(name) is { IsServing: true } group && _shards.TryGetValue(name, out var shard) && !shard.IsOther(group) && (shard.Silos.Contains(host.PeerId) || group.Role == RaftRole.Leader) ? group : null;
 
     /// <summary>The placement of a shard, as this silo knows it; null for a group that is not a shard.</summary>
     public Shard? FindPlacement(string name) => _shards.GetValueOrDefault(name);
+
+    /// <inheritdoc/>
+    public string? IncarnationOf(string shard) => FindPlacement(shard)?.Genesis?.Incarnation is { } used and not Incarnation.Unknown ? used : null;
 
     /// <inheritdoc/>
     public void RequireServing(RaftGroup group)
@@ -181,6 +186,8 @@ internal sealed partial class ShardReplicas(
     /// <returns>False if there was a problem with a shard. It does not stop the others.</returns>
     private async Task<bool> FollowMapsAsync()
     {
+        if (identities.Suspension is not null)
+            return true;
         ReadMaps();
         if (_settledAt is { } settledAt && time.GetElapsedTime(settledAt) < SettledInterval)
             return true;
@@ -228,10 +235,14 @@ internal sealed partial class ShardReplicas(
         (_shards, _settledAt) = (changed.UnionBy(_shards, shard => shard.Key).ToFrozenDictionary(), null);
         foreach (var name in changed.Keys.Where(name => before.GetValueOrDefault(name)?.Silos.SequenceEqual(changed[name].Silos) != true))
             Access.Follow(name, FindOthers(name));
+
+        // A silo with an older map may still serve another incarnation. It refuses requests for this one.
+        foreach (var name in changed.Keys)
+            Access.Expect(name, IncarnationOf(name));
     }
 
     private bool IsSettled(string name, Shard shard) => shard.Genesis is not null && (shard.Silos.Contains(host.PeerId)
-        ? host.Find(name)?.Started is { } replica && shard.IsPlacedOn(replica.Engine.Configuration.Configuration.Members)
+        ? host.Find(name) is { Started: { } replica } group && !shard.IsOther(group) && shard.IsPlacedOn(replica.Engine.Configuration.Configuration.Members)
         : host.Find(name) is null);
 
     private async Task FollowAsync(string name, Shard shard, IReadOnlyList<RaftMember> silos)
@@ -247,7 +258,12 @@ internal sealed partial class ShardReplicas(
         if (host.Find(name) is not { } group)
             return;
         group.LeaderPriority = shard.Leader == host.PeerId ? LeaderPreference.HighestPriority : 0;
-        if (!isHere && group.HasLeft && !IsOtherIncarnation(group, shard) && GroupFolder.FindRestored(options.Value.DataDirectory, name) is not { Admitted: false })
+        if (IsFormer(group, shard))
+        {
+            await host.SetShardAsideAsync(name, IncarnationOf(name)!, _stopping.Token).ConfigureAwait(false);
+            LogSetAside(name, IncarnationOf(name)!);
+        }
+        else if (!isHere && group.HasLeft && !shard.IsOther(group) && GroupFolder.FindRestored(options.Value.DataDirectory, name) is not { Admitted: false })
         {
             await host.DeleteShardAsync(name, _stopping.Token).ConfigureAwait(false);
             LogDeleted(name);
@@ -258,8 +274,10 @@ internal sealed partial class ShardReplicas(
         }
     }
 
-    /// <summary>True if the map does not describe this group, for example directly after a restore. Then the map must not change its members or delete its replicas.</summary>
-    private static bool IsOtherIncarnation(RaftGroup group, Shard shard) => group.GetStatus().Incarnation is { Length: > 0 } incarnation && incarnation != shard.Genesis!.Incarnation;
+    /// <summary>True if the incarnation in the map has replaced that of a replica, or descends from it.</summary>
+    private bool IsFormer(RaftGroup group, Shard shard) =>
+        group.Started?.Incarnation is { } own && IncarnationOf(group.Name) is { } used && own != used
+        && (shard.Replaced.Contains(own) || (identities.Find(group.Name) is { } recorded && recorded.Incarnation == used && recorded.Former.Contains(own)));
 
     /// <summary>
     /// Reports this silo's folder for a new shard to the <see cref="ShardBalancer"/>. A silo that is not in the map reports too: it may have data of the shard that the map does not know. After a failure, tries
@@ -348,7 +366,7 @@ internal sealed partial class ShardReplicas(
     /// <summary>Makes the next change of the members, if there is one. <see cref="RaftGroup"/> refuses a change that is not possible now. Then the next round tries again.</summary>
     private async Task ChangeAsync(RaftGroup group, Shard shard, IReadOnlyList<RaftMember> members, IReadOnlyList<RaftMember> silos)
     {
-        if (shard.NextChange(members.ToDictionary(member => member.Id, member => member.Role), silo => silo == host.PeerId || transport.IsConnected(silo)) is not var (kind, id) || IsOtherIncarnation(group, shard))
+        if (shard.NextChange(members.ToDictionary(member => member.Id, member => member.Role), silo => silo == host.PeerId || transport.IsConnected(silo)) is not var (kind, id) || shard.IsOther(group))
             return;
         try
         {
@@ -380,6 +398,9 @@ internal sealed partial class ShardReplicas(
 
     [LoggerMessage(Level = LogLevel.Information, Message = "The replica of shard '{Shard}' on this silo was deleted, because other silos have replaced it.")]
     private partial void LogDeleted(string shard);
+
+    [LoggerMessage(Level = LogLevel.Warning, Message = "This silo had shard '{Shard}' from before a restore. The cluster uses the incarnation {Incarnation}, so the folder now has '.before-' in its name.")]
+    private partial void LogSetAside(string shard, string incarnation);
 
     [LoggerMessage(Level = LogLevel.Error, Message = "The replica of shard '{Shard}' on this silo cannot be opened. The next attempt is in {Delay}.")]
     private partial void LogNotOpened(Exception exception, string shard, TimeSpan delay);

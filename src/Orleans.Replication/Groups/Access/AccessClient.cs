@@ -259,6 +259,13 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <summary>The incarnation of a group, as reported by the first silo that answered; null before the first answer.</summary>
     public string? IncarnationOf(string group) => _incarnations.GetValueOrDefault(group);
 
+    /// <summary>Accepts answers only from this incarnation of a group from now on. Null changes nothing.</summary>
+    public void Expect(string group, string? incarnation)
+    {
+        if (incarnation is not null)
+            _incarnations[group] = incarnation;
+    }
+
     /// <summary>Stores the incarnation of the group and the operations version, if the response contains them.</summary>
     public void Learn(string group, AccessResponse response)
     {

@@ -24,6 +24,7 @@ namespace Orleans.Replication.Groups.Tables;
 /// shards            shard set
 /// catalog           name, without its length
 /// fences            provider | grain type | state name
+/// incarnations      group
 /// </code>
 /// </remarks>
 /// <typeparam name="TCommand">The type of a decoded command.</typeparam>

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Raft.Diagnostics;
 
@@ -22,6 +23,7 @@ public static partial class RaftReplicationExtensions
     /// <c>raft-replication-shards</c>, tagged <c>shards</c>, fails while a shard has no leader, and is degraded while a shard has fewer replicas than it should. It asks all silos, and names the shards.
     /// <c>raft-replication-settings</c>, tagged <c>settings</c>, is degraded while the process has settings that a new cluster would refuse,
     /// or options that must be the same have differed between the silos for 15 minutes.
+    /// <c>raft-replication-identity</c>, tagged <c>identity</c>, fails while this silo has a folder that the cluster does not use, or meets another cluster with the same name.
     /// <c>raft-replication-tasks</c>, tagged <c>tasks</c>, fails while a background task has failed within about a minute.
     /// </summary>
     /// <remarks>
@@ -47,6 +49,8 @@ public static partial class RaftReplicationExtensions
                 services => new StallCheck(Loops.Join([.. services.GetService<SettingDoubts>()?.All ?? [], services.GetService<SameSettings>()?.Problem])),
                 HealthStatus.Degraded,
                 ["settings"]))
+            .AddReplicaCheck("raft-replication-identity", failureStatus, "identity", (_, services) =>
+                new StallCheck(Loops.Join(services.GetService<GroupIdentities>()?.Alarms ?? [])))
             .AddCheck<FailedTasksCheck>("raft-replication-tasks", failureStatus, ["tasks"])
             .AddReplicaCheck("raft-replication-shards", failureStatus, "shards", (_, services) => ActivatorUtilities.CreateInstance<ShardsCheck>(services));
     }

@@ -1,5 +1,4 @@
 using CsCheck;
-using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
@@ -202,34 +201,8 @@ public sealed class ShardPlanTests
         var next = ShardPlan.Next(new ShardMap(3, [new(["a", "b", "c"], "a", new([new("a", "a1"), new("b", "b1"), new("c", "c1")]))]), facts);
         Assert.Equal(["d", "e", "f"], next.Shards[0].Silos.Order());
         Assert.Equal("backup", next.Shards[0].Genesis!.Incarnation);
+        Assert.Single(next.Shards[0].Replaced);
         Assert.Same(next, ShardPlan.Next(next, facts));
-    }
-
-    [Fact]
-    public void The_map_never_returns_to_a_replaced_incarnation()
-    {
-        var shard = new Shard(["a"], "a", new([new("a", "a1")]));
-        GroupStatus former = new() { Incarnation = shard.Genesis!.Incarnation, Term = 9 }, restored = new() { Incarnation = "backup", Term = 2 };
-        var next = ShardPlan.Next(new ShardMap(1, [shard]), new()
-        {
-            Silos = "ab".ToDictionary(silo => silo.ToString(), _ => SiloPresence.Active),
-            Groups = [new Dictionary<string, RaftMemberRole> { ["b"] = RaftMemberRole.Voter }],
-            Incarnations = ["backup"],
-            Prepared = [[]],
-            MaxMoves = 1,
-        });
-        var stored = ShardTable.Decode(ShardTable.Encode(next)).Shards[0];
-        Assert.Null(ShardBalancer.ChooseLeader(stored, [former]));
-        Assert.Same(restored, ShardBalancer.ChooseLeader(stored, [former, restored]));
-    }
-
-    [Fact]
-    public void A_higher_term_of_another_incarnation_does_not_hide_a_restored_shard()
-    {
-        var founded = new Genesis([new("a", "a1")]);
-        GroupStatus[] reports = [new() { Incarnation = founded.Incarnation, Term = 9 }, new() { Incarnation = "backup", Term = 1 }, new() { Incarnation = "backup", Term = 2 }];
-        foreach (var genesis in new[] { founded, new([new("a", "")], "backup") })
-            Assert.Same(reports[2], ShardBalancer.ChooseLeader(new(["a"], "a", genesis), reports));
     }
 
     /// <summary>Silos start, stop, return, leave and are lost at random, while replicas move. A failure reports the seed of the cluster.</summary>

@@ -1,5 +1,6 @@
 using System.Net;
 using System.Text;
+using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Replication.Providers.GrainDirectories;
@@ -26,7 +27,7 @@ internal static class CommandSamples
     public static readonly SiloAddress Silo = SiloAddress.New(IPAddress.Loopback, 11111, 7);
 
     /// <summary>All of them.</summary>
-    public static IReadOnlyList<Command> All { get; } = [.. Membership(), .. Storage(), .. Reminders(), .. Directory(), .. Transactions(), .. Journals(), .. Positions(), .. Shards()];
+    public static IReadOnlyList<Command> All { get; } = [.. Membership(), .. Storage(), .. Reminders(), .. Directory(), .. Transactions(), .. Journals(), .. Positions(), .. Shards(), Identity()];
 
     /// <summary>The names of the tables.</summary>
     public static TheoryData<string> Tables => new(All.Select(command => command.Table).Distinct());
@@ -43,8 +44,12 @@ internal static class CommandSamples
         JournalTable.TableName => new JournalTable(new()),
         StreamPositionTable.TableName => new StreamPositionTable(),
         ShardTable.TableName => new ShardTable(),
+        IncarnationTable.TableName => new IncarnationTable(null),
         _ => throw new ArgumentOutOfRangeException(nameof(name), name, "There is no such sample."),
     };
+
+    private static Command Identity() =>
+        IncarnationTable.Write("orders.0", new("restored", OriginKind.Restored) { Former = ["founded"], Voters = ["a"] }, version: 0);
 
     private static IEnumerable<Command> Membership()
     {

@@ -1,0 +1,162 @@
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Model;
+using Orleans.Replication.Raft;
+
+namespace Orleans.Replication.Cluster.Administration;
+
+/// <summary>
+/// Removes a silo from the cluster (SAFETY 19): it moves the silo's shards away, removes the silo from the further groups,
+/// and last from the group <c>default</c>. Every <see cref="RaftGroup.RemoveAsync"/> on that group comes here. Each step
+/// can be repeated, so another call continues an interrupted one.
+/// </summary>
+internal sealed partial class SiloRemoval(
+    IReplicationHost host, ShardBalancer balancer, FolderSurvey survey, ISiloTransport transport,
+    IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers)
+{
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
+
+    private readonly ILogger _logger = loggers.CreateLogger(LogCategories.AdminService);
+
+    /// <summary>The time for an election, after which a shard without a majority is an obstacle.</summary>
+    private TimeSpan Patience => options.Value.ProposalTimeout + (4 * options.Value.MaxElectionTimeout);
+
+    /// <param name="silo">The peer id of the silo.</param>
+    /// <param name="acceptsLoss">True removes a silo that is down, even if shards have no majority without it.</param>
+    /// <param name="cancellationToken">Stops waiting. The shards continue to move.</param>
+    /// <inheritdoc cref="RaftGroup.RemoveAsync" path="/exception"/>
+    public async Task RemoveAsync(string silo, bool acceptsLoss, CancellationToken cancellationToken)
+    {
+        var cluster = host.GetGroup(ReplicationGroups.Default);
+        var further = host.Groups.Where(group => group != cluster && !ShardSets.IsShard(options.Value, group.Name)).ToList();
+        if (further.Count > 0 || options.Value.Shards.Count > 0)
+        {
+            await cluster.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
+            further.RemoveAll(group => group.Role == RaftRole.Removed);
+            foreach (var group in further.Prepend(cluster))
+                RequireMajorityWithout(silo, group.GetStatus());
+            if (options.Value.Shards.Count > 0 && cluster.IsMember(silo))
+                await DrainAsync(silo, acceptsLoss, cancellationToken).ConfigureAwait(false);
+            foreach (var group in further)
+                await group.RemoveAsync(silo, cancellationToken).ConfigureAwait(false);
+        }
+
+        await cluster.RemoveAtOnceAsync(silo, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>True if a shard has a leader, and most of its voters have answered, not counting this silo.</summary>
+    internal static bool CanSpare(string silo, ShardStatus shard, IList<string> answered)
+    {
+        var voters = shard.Members.Where(member => member.Role == nameof(RaftMemberRole.Voter)).Select(member => member.PeerId).ToList();
+        return voters.Count(voter => voter != silo && answered.Contains(voter)) > voters.Count / 2;
+    }
+
+    private bool IsConnected(string silo) => silo == host.PeerId || transport.IsConnected(silo);
+
+    /// <summary>Each group checks this again. Checking first avoids a silo that is removed from only some groups.</summary>
+    private void RequireMajorityWithout(string silo, RaftGroupStatus group)
+    {
+        var voters = group.Members.Where(member => member.Role == RaftMemberRole.Voter).Select(member => member.Id).ToList();
+        if (!voters.Remove(silo) || voters.Count(IsConnected) > voters.Count / 2)
+            return;
+        throw voters.Count == 0
+            ? new MembershipChangeException(
+                MembershipChangeRefusal.LastVoter, $"Group '{group.Name}' would have no voters any more. Add another voter first.")
+            : new MembershipChangeException(
+                MembershipChangeRefusal.NoMajority,
+                $"Of the {voters.Count} voters that group '{group.Name}' would have, "
+                + $"{string.Join(", ", voters.Where(voter => !IsConnected(voter)))} cannot be reached. The others are not a majority.");
+    }
+
+    private async Task DrainAsync(string silo, bool acceptsLoss, CancellationToken cancellationToken)
+    {
+        var hasMarked = false;
+        try
+        {
+            for (var goodAt = time.GetTimestamp(); ; await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false))
+            {
+                var cluster = await balancer.DescribeAsync(isPatient: true, cancellationToken).ConfigureAwait(false);
+                var isRunning = cluster.Silos.Contains(silo) || IsConnected(silo);
+                var shards = await FindShardsAsync(silo, cluster, cancellationToken).ConfigureAwait(false);
+
+                // A silo that is down cannot pass its data on. Its replicas are replaced after its removal.
+                if (isRunning ? shards.Count == 0 && cluster.Leaving.Contains(silo)
+                    : acceptsLoss || shards.TrueForAll(shard => shard.State == ShardStates.New || CanSpare(silo, shard, cluster.Silos)))
+                {
+                    return;
+                }
+
+                var obstacle = isRunning ? FindObstacle(silo, shards, cluster) : DescribeLoss(silo, shards, cluster);
+                if (obstacle is null)
+                    goodAt = time.GetTimestamp();
+                else if (time.GetElapsedTime(goodAt) > Patience || (isRunning && LacksSilos(silo, shards, cluster)))
+                    throw new MembershipChangeException(MembershipChangeRefusal.ReplicasNeeded, $"Silo {silo} was not removed. {obstacle}");
+                if (obstacle is not null || cluster.Leaving.Contains(silo))
+                    continue;
+                hasMarked = true;
+                LogDraining(silo, shards.Count);
+                await balancer.SetLeavingAsync(silo, leaves: true, cancellationToken).ConfigureAwait(false);
+            }
+        }
+        catch (MembershipChangeException) when (hasMarked)
+        {
+            await balancer.SetLeavingAsync(silo, leaves: false, cancellationToken).ConfigureAwait(false);
+            throw;
+        }
+        catch (ArgumentException) when (!host.GetGroup(ReplicationGroups.Default).IsMember(silo))
+        {
+            // Another call has removed the silo meanwhile.
+        }
+    }
+
+    /// <summary>Finds the shards that may count on a silo. Only a leader knows the members, so the silo's folders count too.</summary>
+    private async Task<List<ShardStatus>> FindShardsAsync(string silo, ShardsReply cluster, CancellationToken cancellationToken)
+    {
+        var folders = cluster.Shards.Any(IsUncertain) ? await survey.AskAsync(silo, cancellationToken).ConfigureAwait(false) : null;
+        return
+        [
+            .. cluster.Shards.Where(shard => shard.Silos.Contains(silo) || shard.Members.Any(member => member.PeerId == silo)
+                || (IsUncertain(shard) && folders?.Folders.Any(folder => folder.Group == shard.Name) == true)),
+        ];
+
+        static bool IsUncertain(ShardStatus shard) => shard.State is ShardStates.WithoutLeader or ShardStates.Moving or ShardStates.New;
+    }
+
+    /// <summary>The highest number of replicas among the sets of these shards.</summary>
+    private int ReplicasOf(List<ShardStatus> shards) =>
+        shards.Select(shard => options.Value.Shards[ShardSets.SetOf(options.Value, shard.Name)!].Replicas).DefaultIfEmpty().Max();
+
+    /// <summary>True if the cluster is too small, even if all silos that are down return.</summary>
+    private bool LacksSilos(string silo, List<ShardStatus> shards, ShardsReply cluster) => ReplicasOf(shards) > host
+        .GetGroup(ReplicationGroups.Default).GetStatus().Members.Count(member => member.Id != silo && !cluster.Leaving.Contains(member.Id));
+
+    /// <summary>Returns why the replicas of a running silo cannot move; null if they can.</summary>
+    private string? FindObstacle(string silo, List<ShardStatus> shards, ShardsReply cluster)
+    {
+        var others = cluster.Silos.Count(other => other != silo && !cluster.Leaving.Contains(other));
+        if (others < ReplicasOf(shards))
+        {
+            return $"It has replicas of shards, which need {ReplicasOf(shards)} silos, and only {others} would remain. "
+                + $"Add a silo first, or restart all silos with fewer {nameof(RaftShardSetOptions.Replicas)}.";
+        }
+
+        return NamesOf(shards.Where(shard => shard.Leader.Length == 0)) is { Length: > 0 } stopped
+            ? $"Its replicas of {stopped} cannot move, because these shards have no leader. Start their other silos first."
+            : null;
+    }
+
+    private static string DescribeLoss(string silo, List<ShardStatus> shards, ShardsReply cluster) =>
+        $"It does not answer, and {NamesOf(shards.Where(shard => !CanSpare(silo, shard, cluster.Silos)))} would have no majority without it. "
+        + "Start the silos of these shards. If they are lost for good, recover or restore the shards first, or give up their data with "
+        + $"'orleans-replication members remove {silo} --i-accept-data-loss'.";
+
+    private static string NamesOf(IEnumerable<ShardStatus> shards) => string.Join(", ", shards.Select(shard => $"'{shard.Name}'"));
+
+    [LoggerMessage(Level = LogLevel.Information, Message = "Silo {Silo} will be removed. First its {Count} replicas of shards move to other silos.")]
+    private partial void LogDraining(string silo, int count);
+}

@@ -1,0 +1,46 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Discovery;
+using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Lifecycle;
+
+namespace Orleans.Replication.Hosting;
+
+/// <summary>Runs the loops that check which cluster and which groups this silo belongs to, while its groups are open.</summary>
+internal sealed class IdentityGuards(
+    IdentityKeeper keeper, RivalWatch rivals, RemovalWatch removal, LifecycleLoops loops, IOptions<RaftReplicationOptions> options)
+    : IAsyncDisposable
+{
+    private readonly CancellationTokenSource _stopping = new();
+    private Task _running = Task.CompletedTask;
+
+    public static void AddTo(IServiceCollection services)
+    {
+        services.AddSingleton<GroupIdentities>();
+        services.AddSingleton<FolderSurvey>();
+        services.AddSingleton<IShardIncarnations>(provider => provider.GetRequiredService<ShardReplicas>());
+        services.AddSingleton<IdentityKeeper>();
+        services.AddSingleton<IncarnationRequests>();
+        services.AddSingleton<RivalWatch>();
+        services.AddSingleton<SiloRemoval>();
+        services.AddSingleton<RemovalWatch>();
+        SeparateGroups.AddTo(services);
+    }
+
+    public void Start() => _running = Task.WhenAll(
+        loops.Run("incarnations", keeper.RunAsync, _stopping.Token),
+        loops.Run("removal of this silo", removal.RunAsync, _stopping.Token),
+        options.Value.Discovery.Count > 0 ? loops.Run("search for other clusters", rivals.RunAsync, _stopping.Token) : Task.CompletedTask);
+
+    /// <inheritdoc cref="IdentityKeeper.RecordAsync(CancellationToken)"/>
+    public Task RecordAsync(CancellationToken cancellationToken) => keeper.RecordAsync(cancellationToken);
+
+    public async ValueTask DisposeAsync()
+    {
+        await _stopping.CancelAsync().ConfigureAwait(false);
+        await _running.ConfigureAwait(false);
+    }
+}
