@@ -1,5 +1,7 @@
 using HarmonyLib;
+using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Discovery;
+using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Raft.Adapter;
 using Orleans.Replication.Raft.Engine;
@@ -54,6 +56,11 @@ internal static class Breaks
         new("no snapshot is taken", typeof(SnapshotTaker), nameof(SnapshotTaker.OnApplied), nameof(Nothing)) { Rule = Rules.Bounded },
         new("a lost founder is awaited", typeof(WitnessRules), nameof(WitnessRules.FindList), nameof(Nothing), World: "silos"),
         new("a lost silo keeps its shards", typeof(ShardBalancer), "PresenceOf", nameof(Away), World: "silos"),
+        new("any incarnation replaces a group", typeof(ClusterFolders), nameof(ClusterFolders.MayReplace), nameof(True), World: "mistakes"),
+        new("a former shard serves", typeof(Shard), nameof(Shard.IsOther), nameof(False), World: "mistakes"),
+        new("a former group serves", typeof(GroupIdentities), nameof(GroupIdentities.RefuseGroup), nameof(Nothing), World: "mistakes"),
+        new("an older copy serves", typeof(GroupIdentities), "RefuseOlderCopy", nameof(Nothing), World: "mistakes"),
+        new("a removal moves no shards", typeof(SiloRemoval), "DrainAsync", nameof(Done), World: "mistakes"),
     ];
 
     // Harmony finds its arguments by these names. A replacement that returns false skips the product's method.
@@ -66,6 +73,8 @@ internal static class Breaks
     private static bool Zero(out int __result) => Return(0, out __result);
 
     private static bool Completed(out ValueTask __result) => Return(default, out __result);
+
+    private static bool Done(out Task __result) => Return(Task.CompletedTask, out __result);
 
     private static bool TenSeconds(out TimeSpan __result) => Return(Seconds(10), out __result);
 

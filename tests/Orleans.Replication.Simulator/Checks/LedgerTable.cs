@@ -7,7 +7,8 @@ namespace Orleans.Replication.Simulator;
 /// The table that all clients use. Each command gets the next number, and is stored under it. So every answer names
 /// one place in one history, and checking it needs no search.
 /// </summary>
-internal sealed class LedgerTable(History history, Machine machine) : IReplicatedTable
+/// <param name="isOther">Whether the replica that opens has another history, which no client may see.</param>
+internal sealed class LedgerTable(History history, Machine machine, Func<bool>? isOther = null) : IReplicatedTable
 {
     public const string TableName = "ledger";
 
@@ -23,6 +24,7 @@ internal sealed class LedgerTable(History history, Machine machine) : IReplicate
 
     /// <summary>The last number that this replica has reported.</summary>
     private long _last;
+    private bool _isOther;
 
     /// <summary>The key of the record with the last number.</summary>
     public static ReadOnlySpan<byte> Head => "head"u8;
@@ -55,11 +57,11 @@ internal sealed class LedgerTable(History history, Machine machine) : IReplicate
         return CommandOutcome.Ok(BitConverter.GetBytes(mark.Number));
     }
 
-    public void Load(IStateReader state) => _last = ReadHead(state);
+    public void Load(IStateReader state) => (_last, _isOther) = (ReadHead(state), isOther?.Invoke() == true);
 
     public void Changed(in RecordChange change)
     {
-        if (change.Key[0] != Entry || change.Value is not { } value)
+        if (_isOther || change.Key[0] != Entry || change.Value is not { } value)
             return;
         var mark = Mark.Decode(value.ToArray());
         history.OnApplied(machine, mark, change.Version, previous: _last);

@@ -28,6 +28,9 @@ internal sealed class Machine
     /// <summary>False after a power loss: the machine does not even refuse connections.</summary>
     public bool HasPower { get; private set; } = true;
 
+    /// <summary>True if the data folder was replaced by an older copy. The product reports that as damage.</summary>
+    public bool HasOlderCopy { get; set; }
+
     /// <summary>Starts a new process. Kills the old one, if there is one.</summary>
     public SimProcess Boot()
     {
@@ -96,7 +99,7 @@ internal sealed class Machine
             var text = formatter(state, exception);
             sim.Note($"{process.Machine} {logLevel}: {text} {exception?.Message}");
             var isOfDisk = exception is IOException || text.Contains("(Disk)", StringComparison.Ordinal);
-            if (logLevel == LogLevel.Critical && !(isOfDisk && process.Machine!.Disk.HasEverFailed))
+            if (logLevel == LogLevel.Critical && !(isOfDisk && process.Machine!.Disk.HasEverFailed) && !process.Machine!.HasOlderCopy)
                 sim.Fail(Rules.Intact, $"{process.Machine}: {text} {exception}");
         }
     }

@@ -1,8 +1,10 @@
 using System.Net;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 using Orleans.Hosting;
 using Orleans.Replication.Cluster.Catalog;
+using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Hosting;
@@ -19,6 +21,7 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
 
     private Running? _running;
     private SimProcess? _stopping;
+    private bool _isRetired;
 
     /// <summary>The last process whose start has ended. Only then does Orleans pass calls to it.</summary>
     private (SimProcess Process, IServiceProvider Services)? _serving;
@@ -38,6 +41,9 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
 
     public bool IsStopping => _stopping is { IsDead: false };
 
+    /// <summary>What the last process knows about the identities of the groups; nothing before the first one.</summary>
+    public GroupIdentities Identities { get; private set; } = new(TimeProvider.System, NullLoggerFactory.Instance);
+
     private Simulation Sim => cluster.Sim;
 
     /// <summary>The replica of a group; null if the silo is down or has none.</summary>
@@ -49,7 +55,7 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
 
     /// <summary>The calls of an application on the replica of a group; null if the silo would send them to another one.</summary>
     public Client? Client(string group) =>
-        Read(group, replica => group == ReplicationGroups.Default ? replica : _running!.Shards.FindServing(group)) is { } serving
+        Read(group, replica => SiloCluster.IsShard(group) ? _running!.Shards.FindServing(group) : replica) is { } serving
             ? new Client(Sim, _running!.Process, serving, cluster.Histories[group])
             : null;
 
@@ -93,8 +99,35 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
         }
     }
 
+    /// <summary>Does what <c>members remove</c> does.</summary>
+    /// <returns>False if the command was refused, or has failed.</returns>
+    public async Task<bool> RemoveAsync(Silo silo)
+    {
+        if (Find(ReplicationGroups.Default) is not { } group)
+            return false;
+        try
+        {
+            await _running!.Process.RunAsync(() => group.RemoveAsync(silo.PeerId));
+            return true;
+        }
+        catch (Exception e) when (e is RaftException or ProcessKilledException || (e is IOException && machine.Disk.HasEverFailed))
+        {
+            Sim.Note($"{silo} is not removed: {e.Message}");
+            return false;
+        }
+    }
+
+    /// <summary>Empties the disk. The silo never starts again.</summary>
+    public void Retire()
+    {
+        _isRetired = true;
+        Wipe(keepsKey: true);
+    }
+
     public async Task StartAsync()
     {
+        if (_isRetired)
+            return;
         var (process, settings) = (machine.Boot(), Settings);
         IsListed = true;
         Sim.Count("starts");
@@ -113,7 +146,8 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
             if (machine.Process == process)
                 machine.Kill();
         }
-        catch (Exception e) when (_stopping == process || (e is ReplicationException or RaftException && machine.Disk.HasEverFailed))
+        catch (Exception e) when (_stopping == process
+            || (e is ReplicationException or RaftException && (machine.Disk.HasEverFailed || machine.HasOlderCopy)))
         {
             Sim.Note($"{this} cannot start: {e.Message}");
             await Sim.Delay(RestartDelay);
@@ -165,11 +199,12 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
             .AddSingleton(new Serialization.Serializer(null!)) // Only operations on states use it.
             .AddRaftReplication(options => cluster.Configure(options, machine));
         foreach (var (name, history) in cluster.Histories)
-            services.AddReplicatedTable(name, (_, _) => new LedgerTable(history, machine));
+            services.AddReplicatedTable(name, (_, _) => new LedgerTable(history, machine, () => cluster.HasOther(this, name)));
         var provider = services.BuildServiceProvider();
         var host = provider.GetRequiredService<ReplicationHost>();
+        Identities = provider.GetRequiredService<GroupIdentities>();
         _running = new(process, host, provider.GetRequiredService<ShardReplicas>(), provider.GetRequiredService<ShardBalancer>());
-        var lifecycle = new SiloLifecycleSubject(Microsoft.Extensions.Logging.Abstractions.NullLogger<SiloLifecycleSubject>.Instance);
+        var lifecycle = new SiloLifecycleSubject(NullLogger<SiloLifecycleSubject>.Instance);
         host.Participate(lifecycle);
         provider.GetRequiredService<CatalogWatch>().Participate(lifecycle);
         await lifecycle.OnStart();

@@ -2,6 +2,8 @@ using System.Diagnostics.Metrics;
 using System.Net;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Simulator.Silos;
 
@@ -16,6 +18,9 @@ internal sealed record SiloLayout
 
     public int Replicas { get; init; } = 3;
 
+    /// <summary>True if all silos have the group <see cref="SiloCluster.FurtherGroup"/>.</summary>
+    public bool HasFurtherGroup { get; init; }
+
     /// <summary>The number of silos with a name of their own in the settings; 0 for one name for all.</summary>
     public int Names { get; init; }
 
@@ -28,10 +33,14 @@ internal sealed class SiloCluster
     public const int Port = 4001;
     public const string OneGroup = "SAFETY 12: the cluster and each shard are founded once";
     public const string Set = "s";
+    public const string FurtherGroup = "g";
 
     private readonly List<string> _protocols = [];
     private readonly Dictionary<string, string> _incarnations = [];
     private readonly Dictionary<(string Group, long Term), string> _leaders = [];
+
+    /// <summary>The incarnations and the silos that are not part of the <see cref="Histories"/>.</summary>
+    private readonly HashSet<string> _others = [];
 
     /// <summary>Creates the machines. Starts nothing.</summary>
     public SiloCluster(Simulation sim, SiloLayout layout)
@@ -44,7 +53,7 @@ internal sealed class SiloCluster
                 this, sim.AddMachine($"{(char)('A' + i)}", Conditions.DrawClockRate(sim)), new IPAddress([10, 0, 0, (byte)(i + 1)]))),
         ];
         Histories = Enumerable.Range(0, layout.Shards).Select(i => ShardSets.GroupOf(Set, i)).Prepend(ReplicationGroups.Default)
-            .ToDictionary(name => name, name => new History(sim, name));
+            .Concat(layout.HasFurtherGroup ? [FurtherGroup] : []).ToDictionary(name => name, name => new History(sim, name));
         sim.Reporters.Add(Describe);
         sim.Spawn(CheckAsync);
     }
@@ -64,6 +73,26 @@ internal sealed class SiloCluster
     public TimeSpan Bound => (2 * Layout.GracePeriod) + (20 * Names.Delay)
         + ((2 + Layout.Shards) * Conditions.Bound(Sim, Seconds(1), Histories.Values.Sum(history => history.WrittenBytes)));
 
+    public static bool IsShard(string group) => group is not (ReplicationGroups.Default or FurtherGroup);
+
+    /// <summary>Goes back to a backup of a group. Its present incarnation becomes a former one. All processes must have ended.</summary>
+    public void GoBack(string group, long commands)
+    {
+        Histories[group].Restore(commands);
+        _others.UnionWith(Silos.Select(silo => IncarnationIn(silo, group)).OfType<string>());
+        _incarnations.Remove(group);
+        _leaders.Clear();
+    }
+
+    /// <summary>Expects replicas of an incarnation that the cluster must not use.</summary>
+    public void Ignore(string incarnation) => _others.Add(incarnation);
+
+    /// <summary>Expects that these silos have another cluster.</summary>
+    public void IgnoreGroupsOf(IEnumerable<Silo> silos) => _others.UnionWith(silos.Select(silo => silo.PeerId));
+
+    /// <summary>True if a silo's folder of a group is not part of its history.</summary>
+    public bool HasOther(Silo silo, string group) => _others.Count > 0 && IsOther(silo, IncarnationIn(silo, group));
+
     public int PortOf(string protocol)
     {
         if (!_protocols.Contains(protocol))
@@ -77,6 +106,8 @@ internal sealed class SiloCluster
         options.Discovery = [.. names.Select(name => $"{name}:{Port}")];
         (options.ClusterId, options.ClusterSecret, options.DataDirectory) = ("simulated", "the secret of all silos", machine.Folder);
         (options.Voters, options.DeadVoterGracePeriod, options.LogSegmentBytes) = (Layout.Voters, Layout.GracePeriod, 64 << 10);
+        if (Layout.HasFurtherGroup)
+            options.Groups.Add(FurtherGroup);
         if (Layout.Shards > 0)
             options.Shards[Set] = new() { Count = Layout.Shards, Replicas = Layout.Replicas };
     }
@@ -104,6 +135,21 @@ internal sealed class SiloCluster
         await Task.WhenAll(Histories.Keys.SelectMany(group => silos.Select(silo => RequireServingAsync(silo, group))));
     }
 
+    /// <summary>Requires that each group accepts a write and a read on one of these silos.</summary>
+    public async Task RequireServedAsync(IReadOnlyList<Silo> silos)
+    {
+        foreach (var group in Histories.Keys)
+        {
+            var end = Sim.Now + Bound;
+            while (!(Sim.Pick(silos).Client(group) is { } client && await client.WriteAsync() && await client.ReadAsync()))
+            {
+                if (Sim.Now > end)
+                    Sim.Fail(Rules.Progress, $"{group}: no silo serves a write and a read.");
+                await Sim.Delay(Ms(250));
+            }
+        }
+    }
+
     /// <summary>A meter stays in a list of the runtime, with its whole silo, until it is disposed of.</summary>
     private static void DisposeMetersOfKilledSilos()
     {
@@ -113,7 +159,12 @@ internal sealed class SiloCluster
         meters.FindAll(meter => meter.Name == "Orleans.Replication").ForEach(meter => meter.Dispose());
     }
 
-    private static RaftGroupStatus? StatusOf(Silo silo, string group) => silo.Read(group, replica => replica.GetStatus());
+    private static string? IncarnationIn(Silo silo, string group) => GroupRestore.ReadIncarnation(GroupFolder.PathOf(silo.Machine.Folder, group));
+
+    private bool IsOther(Silo silo, string? incarnation) => _others.Contains(silo.PeerId) || _others.Contains(incarnation ?? string.Empty);
+
+    private RaftGroupStatus? StatusOf(Silo silo, string group) =>
+        silo.Read(group, replica => replica.GetStatus()) is { } status && !IsOther(silo, status.Incarnation) ? status : null;
 
     private async Task RequireServingAsync(Silo silo, string group)
     {
@@ -134,7 +185,7 @@ internal sealed class SiloCluster
         {
             if (LeaderOf(group)?.Read(group, replica => replica.LedMembers) is not { } members)
                 return $"{group} has no leader, or its members change.";
-            var isShard = group != ReplicationGroups.Default;
+            var isShard = IsShard(group);
             var fit = silos.Where(silo => !isShard || silo != leaving).ToList();
             var voters = fit.Count(silo =>
                 StatusOf(silo, group) is not null && members.Any(member => member.Id == silo.PeerId && member.Role == RaftMemberRole.Voter));
@@ -168,7 +219,7 @@ internal sealed class SiloCluster
             Sim.Fail(OneGroup, $"{group}: {silo} has the incarnation {incarnation}, another silo {_incarnations[group]}.");
         if (status.Role == RaftRole.Leader && !_leaders.TryAdd((group, term), silo.PeerId) && _leaders[(group, term)] != silo.PeerId)
             Sim.Fail(Rules.OneLeader, $"{group}: {silo} is the second leader of term {term}.");
-        if ((status.Quarantine ?? status.Divergence) is { } damage)
+        if ((status.Quarantine ?? status.Divergence) is { } damage && !silo.Machine.HasOlderCopy)
             Sim.Fail(Rules.Intact, $"{group}: {silo}: {damage}");
     }
 
