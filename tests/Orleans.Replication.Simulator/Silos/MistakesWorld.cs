@@ -122,6 +122,22 @@ internal sealed class MistakesWorld
         await world._cluster.RequireServedAsync(world._silos);
     }
 
+    /// <summary>The map no longer lists the silo, but the shard has two voters.</summary>
+    [Scenario]
+    public static async Task A_silo_that_fails_in_the_middle_of_a_move_is_not_removed(Simulation sim)
+    {
+        var world = new MistakesWorld(sim, "interrupted move", new() { Shards = 1, Replicas = 1 }, first: 3);
+        await world.StartAsync();
+        var silo = world._cluster.LeaderOf("s.0")!;
+        var removing = world._silos.First(other => other != silo).RemoveAsync(silo);
+        while (silo.Read("s.0", shard => shard.GetStatus().Members.Count(member => member.Role == RaftMemberRole.Voter)) < 2)
+            await sim.Delay(Ms(10));
+        silo.Machine.Kill();
+        sim.Require(!await removing, "The shard has lost its majority for good.");
+        world._cluster.Start([silo]);
+        await world._cluster.RequireSettledAsync(world._silos);
+    }
+
     /// <summary>The disk of a silo goes back to a snapshot. Meanwhile, the shard has got writes there, or has moved away.</summary>
     [Scenario]
     public static async Task An_older_copy_of_the_only_replica_serves_no_calls(Simulation sim)

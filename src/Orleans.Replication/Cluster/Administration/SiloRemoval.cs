@@ -50,7 +50,7 @@ internal sealed partial class SiloRemoval(
     }
 
     /// <summary>True if a shard has a leader, and most of its voters have answered, not counting this silo.</summary>
-    internal static bool CanSpare(string silo, ShardStatus shard, IList<string> answered)
+    private static bool CanSpare(string silo, ShardStatus shard, IList<string> answered)
     {
         var voters = shard.Members.Where(member => member.Role == nameof(RaftMemberRole.Voter)).Select(member => member.PeerId).ToList();
         return voters.Count(voter => voter != silo && answered.Contains(voter)) > voters.Count / 2;
@@ -114,14 +114,17 @@ internal sealed partial class SiloRemoval(
         }
     }
 
-    /// <summary>Finds the shards that may count on a silo. Only a leader knows the members, so the silo's folders count too.</summary>
+    /// <summary>
+    /// Finds the shards that may count on a silo. A replica that moves is no longer in the map, and only a leader knows the
+    /// members. So the silo's folders count too, and a silo that does not answer may have any.
+    /// </summary>
     private async Task<List<ShardStatus>> FindShardsAsync(string silo, ShardsReply cluster, CancellationToken cancellationToken)
     {
         var folders = cluster.Shards.Any(IsUncertain) ? await survey.AskAsync(silo, cancellationToken).ConfigureAwait(false) : null;
         return
         [
             .. cluster.Shards.Where(shard => shard.Silos.Contains(silo) || shard.Members.Any(member => member.PeerId == silo)
-                || (IsUncertain(shard) && folders?.Folders.Any(folder => folder.Group == shard.Name) == true)),
+                || (IsUncertain(shard) && folders?.Folders.Any(folder => folder.Group == shard.Name) != false)),
         ];
 
         static bool IsUncertain(ShardStatus shard) => shard.State is ShardStates.WithoutLeader or ShardStates.Moving or ShardStates.New;
@@ -151,7 +154,7 @@ internal sealed partial class SiloRemoval(
     }
 
     private static string DescribeLoss(string silo, List<ShardStatus> shards, ShardsReply cluster) =>
-        $"It does not answer, and {NamesOf(shards.Where(shard => !CanSpare(silo, shard, cluster.Silos)))} would have no majority without it. "
+        $"It does not answer, and {NamesOf(shards.Where(shard => !CanSpare(silo, shard, cluster.Silos)))} may have no majority without it. "
         + "Start the silos of these shards. If they are lost for good, recover or restore the shards first, or give up their data with "
         + $"'orleans-replication members remove {silo} --i-accept-data-loss'.";
 
