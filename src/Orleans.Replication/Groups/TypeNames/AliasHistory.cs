@@ -26,6 +26,8 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
     private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(5);
 
+    private readonly ILogger _logger = services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RenamedTypes);
+
     /// <summary>The classes of this silo, by alias.</summary>
     public IReadOnlyDictionary<string, Type> Types =>
         services.GetRequiredService<IOptions<TypeManifestOptions>>().Value.WellKnownTypeAliases;
@@ -71,7 +73,7 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
             }
             catch (Exception error) when (error is ReplicationException or ArgumentException)
             {
-                LogNotRecorded(services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RenamedTypes), error);
+                LogNotRecorded(error);
             }
 
             await Task.Delay(pause, time, stopping).ConfigureAwait(false);
@@ -134,5 +136,5 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
     }
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "The class names of this silo could not be recorded yet")]
-    private static partial void LogNotRecorded(ILogger logger, Exception exception);
+    private partial void LogNotRecorded(Exception exception);
 }

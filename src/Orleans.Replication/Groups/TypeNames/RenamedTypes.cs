@@ -27,6 +27,7 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     /// <summary>How long it is remembered that a name has no class. A journal can have the name in each event.</summary>
     private static readonly TimeSpan MissLifetime = TimeSpan.FromSeconds(5);
 
+    private readonly ILogger _logger = services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RenamedTypes);
     private readonly ConcurrentDictionary<string, Type?> _existing = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, Type> _renamed = new(StringComparer.Ordinal);
     private readonly ConcurrentDictionary<string, (bool IsRecorded, long At)> _misses = new(StringComparer.Ordinal);
@@ -130,7 +131,7 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
             if ((_renamed.GetValueOrDefault(name) ?? declared.GetValueOrDefault(name)) is not { } type)
                 missing.Add(name);
             else if (!_seen.ContainsKey(name) && ImmutableInterlocked.TryAdd(ref _seen, name, Encoding.UTF8.GetBytes($"{name},")))
-                LogRenamed(services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RenamedTypes), name, type);
+                LogRenamed(name, type);
         }
 
         return (StoredNames.Replace(json, name => Find(name) ?? declared.GetValueOrDefault(name.FullName)), missing);
@@ -173,7 +174,7 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     }
 
     [LoggerMessage(Level = LogLevel.Information, Message = "Stored records name the class '{FormerName}', which no longer exists. They are read as {Type}.")]
-    private static partial void LogRenamed(ILogger logger, string formerName, Type type);
+    private partial void LogRenamed(string formerName, Type type);
 }
 
 /// <summary>A name that the application has declared as a former name of a class.</summary>

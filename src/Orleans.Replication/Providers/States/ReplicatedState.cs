@@ -136,9 +136,18 @@ internal sealed class ReplicatedState<TState>(
     /// <inheritdoc/>
     public long Version => Current.Version;
 
-    private KnownState<TState> Current => (group.HasReplica || isReplicatedGrain) && group.TryReadReplica(_key, out var record)
-        ? Remember(record)
-        : _last ?? Remember(default);
+    private KnownState<TState> Current
+    {
+        get
+        {
+            if (!(group.HasReplica || isReplicatedGrain) || !group.TryReadReplica(_key, out var record))
+                return _last ?? Remember(default);
+
+            // Only for a shard, another silo may have returned a later version than the replica has.
+            var known = Remember(record);
+            return known.Version == record.Version || !group.HasReplica ? known : new(record);
+        }
+    }
 
     /// <summary>Reads the state during the activation. If the state is unreadable, the activation fails, instead of the first call.</summary>
     public async Task LoadAsync(CancellationToken cancellationToken) =>

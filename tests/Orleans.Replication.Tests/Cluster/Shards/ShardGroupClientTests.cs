@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Hosting;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tests.Groups;
@@ -23,6 +24,9 @@ public sealed class MovableShard() : TestSilos(3, silo => silo.AddRaftReplicatio
     internal int Holder => Enumerable.Range(0, 3).Single(silo => Host(silo).PeerId == ShardMaps.Find(this[0].Group, Set)!.Value.Map.Shards[0].Silos[0]);
 
     internal IGroupClient ClientOf(int silo) => Services(silo).GetRequiredKeyedService<IGroupClient>(Name);
+
+    /// <summary>The client that states use. It finds the shard through the catalog.</summary>
+    internal IGroupClient RoutedClientOf(int silo) => Services(silo).GetRoute(DataNames.States, Set, Set).All().Single();
 
     /// <summary>Moves the replica to a silo, and waits until the other silos have none.</summary>
     internal Task MoveToAsync(int target) => Wait.UntilAsync($"silo {target} has the only replica", async () =>
@@ -47,11 +51,11 @@ public sealed class MovableShard() : TestSilos(3, silo => silo.AddRaftReplicatio
 public sealed class MovableShardUsers : ICollectionFixture<MovableShard>;
 
 /// <summary>The contract, on a shard. The client under test starts on the silo with the replica, or on another one.</summary>
-public abstract class ShardGroupClientContract(MovableShard shard, bool startsHere, bool moves) : GroupClientContract
+public abstract class ShardGroupClientContract(MovableShard shard, bool startsHere, bool moves, bool isRouted = false) : GroupClientContract
 {
     private readonly int _silo = (shard.Holder + (startsHere ? 0 : 1)) % 3;
 
-    private protected override IGroupClient Client => shard.ClientOf(_silo);
+    private protected override IGroupClient Client => isRouted ? shard.RoutedClientOf(_silo) : shard.ClientOf(_silo);
 
     private protected override IGroupClient Other => shard.ClientOf((_silo + 1) % 3);
 
@@ -65,6 +69,9 @@ public sealed class ShardHereContractTests(MovableShard shard) : ShardGroupClien
 
 [Collection<MovableShardUsers>, Trait("Takes", "long")]
 public sealed class ShardElsewhereContractTests(MovableShard shard) : ShardGroupClientContract(shard, startsHere: false, moves: false);
+
+[Collection<MovableShardUsers>, Trait("Takes", "long")]
+public sealed class ShardRoutedContractTests(MovableShard shard) : ShardGroupClientContract(shard, startsHere: false, moves: false, isRouted: true);
 
 [Collection<MovableShardUsers>, Trait("Takes", "long")]
 public sealed class ShardLeavingContractTests(MovableShard shard) : ShardGroupClientContract(shard, startsHere: true, moves: true);
