@@ -18,8 +18,9 @@ internal sealed class CatalogCommand : RemoteCommand
     protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var reply = (await client.AskAsync(new AdminRequest { Catalog = new() }, cancellationToken).ConfigureAwait(false)).Catalog;
+        var groups = await IncarnationsCommand.ListAsync(client, cancellationToken).ConfigureAwait(false);
         report.Write(
-            new { Entries = reply.Entries.Select(ToJson), reply.Problems },
+            new { Entries = reply.Entries.Select(ToJson), Incarnations = groups.Select(IncarnationsCommand.ToJson), reply.Problems },
             people =>
             {
                 if (reply.Entries.Count == 0)
@@ -33,6 +34,7 @@ internal sealed class CatalogCommand : RemoteCommand
                     reply.Entries.Select(entry => (string[])[
                         entry.Name, Lines(entry.Places), entry.Generation.ToString(CultureInfo.InvariantCulture), Lines(entry.Left),
                         Lines(entry.StateTypes.Concat(entry.Serializers))]));
+                IncarnationsCommand.WriteTable(people, groups);
                 foreach (var problem in reply.Problems)
                     people.Line(problem);
             });

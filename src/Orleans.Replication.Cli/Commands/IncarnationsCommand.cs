@@ -12,30 +12,37 @@ internal sealed class IncarnationsCommand : RemoteCommand
         "Shows the incarnation of each group and shard, what it descends from, and the silos that have another one. Works on any silo.") =>
         Subcommands.Add(new AdoptCommand());
 
-    protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
+    public static async Task<IReadOnlyList<GroupIncarnation>> ListAsync(AdminClient client, CancellationToken cancellationToken)
     {
         var request = new AdminRequest { Incarnations = new() };
-        var groups = (await client.AskAsync(request, string.Empty, null, cancellationToken).ConfigureAwait(false)).Incarnations.Groups;
-        report.Write(
-            groups.Select(group => new
-            {
-                group.Group,
-                Incarnation = Nothing(group.Incarnation),
-                Origin = Nothing(group.Origin),
-                Since = SinceOf(group),
-                Former = group.Former.ToArray(),
-                Folders = group.Folders.Select(folder => new { Silo = folder.Key, Incarnation = folder.Value }),
-            }),
-            people => people.Table(
-                ["group", "incarnation", "origin", "after", "other folders"],
-                groups.Select(group => (string[])[
-                    group.Group,
-                    Nothing(group.Incarnation) ?? "not recorded yet",
-                    $"{group.Origin} {SinceOf(group)?.ToString("u", CultureInfo.InvariantCulture)}",
-                    string.Join(Environment.NewLine, group.Former),
-                    string.Join(
-                        Environment.NewLine,
-                        group.Folders.Where(folder => folder.Value != group.Incarnation).Select(folder => $"{folder.Value} on {folder.Key}"))])));
+        return (await client.AskAsync(request, string.Empty, null, cancellationToken).ConfigureAwait(false)).Incarnations.Groups;
+    }
+
+    public static object ToJson(GroupIncarnation group) => new
+    {
+        group.Group,
+        Incarnation = Nothing(group.Incarnation),
+        Origin = Nothing(group.Origin),
+        Since = SinceOf(group),
+        Former = group.Former.ToArray(),
+        Folders = group.Folders.Select(folder => new { Silo = folder.Key, Incarnation = folder.Value }),
+    };
+
+    public static void WriteTable(Report people, IEnumerable<GroupIncarnation> groups) => people.Table(
+        ["group", "incarnation", "origin", "after", "other folders"],
+        groups.Select(group => (string[])[
+            group.Group,
+            Nothing(group.Incarnation) ?? "not recorded yet",
+            $"{group.Origin} {SinceOf(group)?.ToString("u", CultureInfo.InvariantCulture)}",
+            string.Join(Environment.NewLine, group.Former),
+            string.Join(
+                Environment.NewLine,
+                group.Folders.Where(folder => folder.Value != group.Incarnation).Select(folder => $"{folder.Value} on {folder.Key}"))]));
+
+    protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
+    {
+        var groups = await ListAsync(client, cancellationToken).ConfigureAwait(false);
+        report.Write(groups.Select(ToJson), people => WriteTable(people, groups));
         return ExitCodes.Done;
     }
 

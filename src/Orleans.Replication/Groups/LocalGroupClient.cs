@@ -158,9 +158,11 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
 
     private ValueTask<IStateSnapshot> OpenAsync(
         string table, IReadOnlyList<RecordRange> ranges, ReadConsistency consistency, CancellationToken cancellationToken) =>
-        ReadAsync(group, consistency, maxStaleness: null, (client: this, table, ranges), static at => at.client.Open(at.table, at.ranges), cancellationToken);
+        ReadAsync(
+            group, consistency, maxStaleness: null, (client: this, table, ranges),
+            static IStateSnapshot (at) => at.client.Open(at.table, at.ranges), cancellationToken);
 
-    private IStateSnapshot Open(string table, IReadOnlyList<RecordRange> ranges)
+    private LocalSnapshot Open(string table, IReadOnlyList<RecordRange> ranges)
     {
         for (var i = 0; i < ranges.Count; i++)
             _fences?.RequireHere(table, ranges[i].First.Span);

@@ -49,7 +49,9 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
     [Fact]
     public async Task The_catalog_is_listed_and_refuses_a_change_that_does_not_fit()
     {
-        var entries = (await ToolRun.StartAsync(["catalog", .. Remote, "--json"])).Done().Json.GetProperty("entries").EnumerateArray();
+        var catalog = (await ToolRun.StartAsync(["catalog", .. Remote, "--json"])).Done().Json;
+        Assert.Equal("default", catalog.GetProperty("incarnations")[0].GetProperty("group").GetString());
+        var entries = catalog.GetProperty("entries").EnumerateArray();
         var service = Assert.Single(entries, entry => entry.GetProperty("name").GetString() == "service");
         var same = await ToolRun.StartAsync(["catalog", "set", "service", service.GetProperty("places")[0].GetString()!, .. Remote]);
         Assert.Contains("already", same.Done().Output, StringComparison.Ordinal);

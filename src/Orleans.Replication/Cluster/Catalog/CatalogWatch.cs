@@ -43,7 +43,7 @@ internal sealed partial class CatalogWatch(
 
     private (CatalogContent? Catalog, ILookup<string, Fence>? Fences) _wanted;
     private (List<Unclaimed> Places, long At) _searched = ([], 0);
-    private volatile IReadOnlyList<string> _unclaimed = [];
+    private volatile List<string> _unclaimed = [];
 
     /// <summary>Describes the names for which this silo refuses calls.</summary>
     public IReadOnlyList<string> Conflicts => [.. routes.View.Conflicts.Select(conflict => conflict.ToString())];
