@@ -147,6 +147,11 @@ public sealed partial class RaftGroup
     public bool IsMember(string peerId) =>
         _replica?.Engine is { } engine && (engine.IsAdmitted || engine.CommittedConfiguration.Index > 0) && engine.CommittedConfiguration.Configuration.Find(peerId) is not null;
 
+    /// <summary>True if this member is added by an entry that it does not know to be committed. A new leader may lack the entry.</summary>
+    internal bool IsAdditionInDoubt => _replica?.Engine is { } engine
+        && engine.Configuration.Configuration.Find(LocalId) is not null
+        && engine.CommittedConfiguration.Configuration.Find(LocalId) is null;
+
     /// <summary>This replica's role, like <see cref="RaftGroupStatus.Role"/>.</summary>
     internal RaftRole Role => _replica?.Engine.Role ?? RaftRole.Stopped;
 

@@ -100,6 +100,25 @@ internal static class SiloScenarios
         await cluster.RequireSettledAsync(cluster.Silos);
     }
 
+    /// <summary>The leader sends an entry while it flushes it, so the new silo has an entry that no voter has.</summary>
+    [Scenario]
+    public static async Task A_silo_asks_to_join_again_if_the_leader_has_lost_the_entry_that_added_it(Simulation sim)
+    {
+        var cluster = CreateInOrder(sim, new() { Silos = 2, Voters = 1 });
+        var (leader, late) = (cluster.Silos[0], cluster.Silos[1]);
+        await StartAsync(cluster, [leader]);
+        await sim.Delay(Seconds(5));
+        leader.Machine.Disk.Fault = DiskFault.Hangs;
+        cluster.Start([late]);
+        sim.Require(
+            await sim.UntilAsync(Seconds(30), () => late.Read("default", group => group.IsAdditionInDoubt)),
+            "The new silo has not received its entry.");
+        await sim.Delay(Seconds(5));
+        leader.Machine.LosePower();
+        leader.Machine.Disk.Fault = DiskFault.None;
+        await StartAsync(cluster, [leader], all: cluster.Silos);
+    }
+
     [Scenario]
     public static async Task A_lost_silo_is_replaced_in_its_shards_while_the_leader_changes_again_and_again(Simulation sim)
     {

@@ -62,12 +62,21 @@ internal sealed partial class JoinClient(
     private async Task AskAsync(ClusterPeers members, RpcToken token)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        while (true)
+        for (List<string> doubted = []; ;)
         {
             var groups = FindGroupsToJoin();
-            if (groups is { Count: 0 })
-                return;
             if (groups is not null)
+            {
+                // The leader may have failed with the entry that adds this silo. Wait one more interval before asking again: a
+                // silo that was added, and removed while it was down, learns that first.
+                var before = doubted;
+                doubted = [.. host.Groups.Where(IsAdditionInDoubt).Select(group => group.Name)];
+                groups.AddRange(doubted.Intersect(before));
+                if (groups.Count + doubted.Count == 0)
+                    return;
+            }
+
+            if (groups is { Count: > 0 })
             {
                 HasAsked = true;
                 var request = new JoinRequest { Addresses = { SiloEndPoint.Announce(transport) } };
@@ -77,6 +86,9 @@ internal sealed partial class JoinClient(
             await Task.Delay(groups is null ? StartInterval : Interval, time, _stopping.Token).ConfigureAwait(false);
         }
     }
+
+    private bool IsAdditionInDoubt(RaftGroup group) =>
+        group is { IsAdditionInDoubt: true, Role: not RaftRole.Removed } && !ShardSets.IsShard(options.Value, group.Name);
 
     private async Task IntroduceAsync(RpcToken token)
     {
