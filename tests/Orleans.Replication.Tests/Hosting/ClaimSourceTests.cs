@@ -36,6 +36,7 @@ public sealed class ClaimSourceTests
     [InlineData("grain/plain/unnamed", "storage/Default")]
     [InlineData("grain/plain/foreign", "outside")]
     [InlineData("grain/plain/unknown", null)]
+    [InlineData("grain/versionstore/state", null)]
     public void A_silo_claims_each_name_with_its_place(string name, string? place) =>
         Assert.Equal(place, Claims.Value.SingleOrDefault(claim => claim.Name == name)?.Places.Single());
 

@@ -52,7 +52,7 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
         var command = Generation == 0
             ? ""
             : $"run: orleans-replication catalog set {string.Join(' ', Claim.Places.Prepend(Claim.Name).Select(ForShell))} --at ADDRESS   or ";
-        return $"{found} Undo the change. To {effect}, {command}start this silo with the setting "
+        return $"{found} Correct this silo. Or, to {effect}, {command}start it with the setting "
             + $"{ForShell($"{RaftReplicationOptions.ConfigurationSection}:{nameof(RaftReplicationOptions.CatalogChanges)}:{index}={Permit}")}";
     }
 
