@@ -33,9 +33,9 @@ public sealed class EmptyGrain : Grain, IEmptyGrain
 }
 
 /// <summary>
-/// <c>leases</c>: what the activation lease adds to a grain call. Two clusters of three silos run in this process. One has neither
-/// the lease nor its call filter. Many short rounds alternate, and neighbouring rounds are compared, so that other work on the
-/// machine affects both sides alike. The last line is one JSON object.
+/// <c>leases</c>: what the activation lease adds to a grain call. Three clusters run in this process: one without any call
+/// filter, one with a filter that does nothing, and one with the lease. Many short rounds alternate, and neighbouring rounds
+/// are compared, so that other work on the machine affects all sides alike. The last line is one JSON object.
 /// </summary>
 internal sealed class LeasesCommand : Command
 {
@@ -43,9 +43,20 @@ internal sealed class LeasesCommand : Command
 
     private const int Callers = 16;
 
+    private static readonly (string Name, Action<ISiloBuilder> Configure)[] Sides =
+    [
+        ("no filter", WithoutLease),
+        ("empty filter", static silo => WithoutLease(silo.AddIncomingGrainCallFilter(static call => call.Invoke()))),
+        ("lease", static _ => { }),
+    ];
+
+    /// <summary>The grains are on silo 0.</summary>
+    private static readonly (string Name, int Caller, bool Yields)[] Kinds =
+        [("other silo", 1, false), ("other silo, awaits", 1, true), ("same silo", 0, false), ("same silo, awaits", 0, true)];
+
     private readonly WorkOption _work = new();
-    private readonly Option<int> _rounds = new("--rounds") { Description = "Rounds of each side and kind of call.", DefaultValueFactory = _ => 200 };
-    private readonly Option<int> _calls = new("--calls") { Description = "Calls of each of 16 callers in a round.", DefaultValueFactory = _ => 250 };
+    private readonly Option<int> _rounds = new("--rounds") { Description = "Rounds of each side and kind.", DefaultValueFactory = _ => 200 };
+    private readonly Option<int> _calls = new("--calls") { Description = "Calls of each caller in a round.", DefaultValueFactory = _ => 125 };
 
     public LeasesCommand() : base("leases", "Measures grain calls with and without the activation lease.")
     {
@@ -56,18 +67,18 @@ internal sealed class LeasesCommand : Command
 
     private async Task<int> RunAsync(ParseResult arguments, CancellationToken cancellationToken)
     {
-        var work = _work.Empty(arguments).FullName;
-        IHost[][] sides = [Build(Path.Combine(work, "without"), WithoutLease), Build(Path.Combine(work, "with"), static _ => { })];
-        var hosts = sides.SelectMany(side => side).ToList();
+        var (work, rounds, calls) = (_work.Empty(arguments).FullName, arguments.GetValue(_rounds), arguments.GetValue(_calls));
+        var clusters = Sides.Select((side, i) => Build(Path.Combine(work, $"{i}"), side.Configure)).ToList();
+        var hosts = clusters.SelectMany(cluster => cluster).ToList();
         try
         {
             await Task.WhenAll(hosts.Select(host => host.StartAsync(cancellationToken)));
 
-            // The first call places each grain on the first silo.
-            await Task.WhenAll(sides.Select(side => MeasureAsync(side[0], yields: false, calls: 1)));
+            // The first call places each grain on its caller's silo.
+            await Task.WhenAll(clusters.Select(cluster => MeasureAsync(cluster[0], yields: false, calls: 1)));
             var results = new List<Result>();
-            foreach (var (name, caller, yields) in new[] { ("other silo", 1, false), ("same silo", 0, false), ("same silo, awaits", 0, true) })
-                results.Add(await CompareAsync(name, side => MeasureAsync(sides[side][caller], yields, arguments.GetValue(_calls)), arguments.GetValue(_rounds)));
+            foreach (var (name, caller, yields) in Kinds)
+                results.AddRange(await CompareAsync(name, side => MeasureAsync(clusters[side][caller], yields, calls), rounds));
             await WriteAsync(results);
             return 0;
         }
@@ -81,29 +92,29 @@ internal sealed class LeasesCommand : Command
     private static IHost[] Build(string folder, Action<ISiloBuilder> configure) =>
         [.. BenchSilo.Plan(folder, 3).Select(silo => silo.Build(builder => configure(builder.AddRaftGrainDirectory(DirectoryName))))];
 
-    /// <summary>Orleans takes a shorter path on a silo without any call filter. The lease's filter is the only one.</summary>
+    /// <summary>Also removes the lease's filter, which is the first. Orleans has a shorter path for a silo without filters.</summary>
     private static void WithoutLease(ISiloBuilder silo) => silo
         .Configure<RaftReplicationOptions>(options => options.ActivationLease = TimeSpan.Zero)
-        .Services.Remove(silo.Services.Single(service => service.ServiceType == typeof(IIncomingGrainCallFilter)));
+        .Services.Remove(silo.Services.First(service => service.ServiceType == typeof(IIncomingGrainCallFilter)));
 
-    private static async Task<Result> CompareAsync(string name, Func<int, Task<Round>> measure, int rounds)
+    private static async Task<IEnumerable<Result>> CompareAsync(string call, Func<int, Task<Round>> measure, int rounds)
     {
-        // The first half of the rounds warms up.
-        var pairs = new List<Round[]>();
-        for (var round = 0; round < rounds + (rounds / 2); round++)
+        // The rounds before 0 warm up.
+        var all = new List<Round[]>();
+        for (var round = -rounds / 2; round < rounds; round++)
         {
-            var pair = new Round[2];
-            pair[round % 2] = await measure(round % 2);
-            pair[1 - (round % 2)] = await measure(1 - (round % 2));
-            pairs.Add(pair);
+            var sides = new Round[Sides.Length];
+            foreach (var side in Enumerable.Range(round + rounds, Sides.Length).Select(turn => turn % Sides.Length))
+                sides[side] = await measure(side);
+            if (round >= 0)
+                all.Add(sides);
         }
 
-        pairs.RemoveRange(0, rounds / 2);
-        return new(name, Of(0, round => round.Time), Of(1, round => round.Time), More(round => round.Time), Of(0, round => round.Cpu), Of(1, round => round.Cpu), More(round => round.Cpu));
+        return Sides.Select((side, i) => new Result(
+            call, side.Name, Median(sides => sides[i].Time), Median(sides => 100 * ((sides[i].Time / sides[0].Time) - 1)),
+            Median(sides => sides[i].Cpu), Median(sides => 100 * ((sides[i].Cpu / sides[0].Cpu) - 1))));
 
-        double Of(int side, Func<Round, double> figure) => Math.Round(pairs.Select(pair => figure(pair[side])).Median(), 2);
-
-        double More(Func<Round, double> figure) => Math.Round(100 * (pairs.Select(pair => figure(pair[1]) / figure(pair[0])).Median() - 1), 1);
+        double Median(Func<Round[], double> figure) => Math.Round(all.Select(figure).Median(), 2);
     }
 
     private static async Task<Round> MeasureAsync(IHost caller, bool yields, int calls)
@@ -116,16 +127,17 @@ internal sealed class LeasesCommand : Command
             for (var i = 0; i < calls; i++)
                 await grain.Call(yields);
         }));
-        return new(Stopwatch.GetElapsedTime(start).TotalMicroseconds / (Callers * calls), (Environment.CpuUsage.TotalTime - cpu).TotalMicroseconds / (Callers * calls));
+        var (time, used) = (Stopwatch.GetElapsedTime(start), Environment.CpuUsage.TotalTime - cpu);
+        return new(time.TotalMicroseconds / (Callers * calls), used.TotalMicroseconds / (Callers * calls));
     }
 
     private static async Task WriteAsync(List<Result> results)
     {
         var table = new Table().Border(TableBorder.Simple);
-        foreach (var column in (string[])["call", "µs without", "µs with", "% more", "CPU µs without", "CPU µs with", "% more CPU"])
-            table.AddColumn(new TableColumn(column) { Alignment = column == "call" ? Justify.Left : Justify.Right, NoWrap = true });
+        foreach (var column in (string[])["call", "silo with", "µs", "% more", "CPU µs", "% more CPU"])
+            table.AddColumn(new TableColumn(column) { Alignment = table.Columns.Count < 2 ? Justify.Left : Justify.Right, NoWrap = true });
         foreach (var one in results)
-            table.AddRow(one.Call, $"{one.Without:F2}", $"{one.With:F2}", $"{one.PercentMore:F1}", $"{one.CpuWithout:F2}", $"{one.CpuWith:F2}", $"{one.CpuPercentMore:F1}");
+            table.AddRow(one.Call, one.Side, $"{one.Microseconds:F2}", $"{one.PercentMore:F1}", $"{one.Cpu:F2}", $"{one.CpuPercentMore:F1}");
         WideTable.Write(table);
         await Console.Out.WriteLineAsync(JsonSerializer.Serialize(results, JsonSerializerOptions.Web));
     }
@@ -133,5 +145,5 @@ internal sealed class LeasesCommand : Command
     /// <summary>Microseconds for a call: the round's time divided by its calls, and the processor time of caller and silos.</summary>
     private readonly record struct Round(double Time, double Cpu);
 
-    private sealed record Result(string Call, double Without, double With, double PercentMore, double CpuWithout, double CpuWith, double CpuPercentMore);
+    private sealed record Result(string Call, string Side, double Microseconds, double PercentMore, double Cpu, double CpuPercentMore);
 }

@@ -58,7 +58,8 @@ public sealed class OneActivationTests(ITestOutputHelper output)
             ofLeader = faults.Count(fault => fault.OfLeader),
             answers = _answers.Count,
             violations = violations.Count,
-            servedAgainSeconds = faults.GroupBy(fault => fault.Kind).ToDictionary(kind => kind.Key, kind => kind.Select(fault => fault.Seconds).Order()),
+            servedAgainSeconds = faults.GroupBy(fault => fault.Kind)
+                .ToDictionary(kind => kind.Key, kind => kind.Select(fault => fault.Seconds).Order()),
         });
         await Console.Out.WriteLineAsync(json);
         output.WriteLine(json);
@@ -75,7 +76,8 @@ public sealed class OneActivationTests(ITestOutputHelper output)
         bool IsDue() => Stopwatch.GetElapsedTime(checkedAt).TotalSeconds > 0.2 && (checkedAt = Stopwatch.GetTimestamp()) > 0;
     }
 
-    private IEnumerable<UniqueAnswer> NewerThan(UniqueAnswer old) => _answers.Where(answer => answer.Grain == old.Grain && answer.Token > old.Token);
+    private IEnumerable<UniqueAnswer> NewerThan(UniqueAnswer old) =>
+        _answers.Where(answer => answer.Grain == old.Grain && answer.Token > old.Token);
 
     /// <summary>Waits until each silo has got five answers of each grain, to calls that began after now.</summary>
     private Task WaitUntilAllAreServedAsync(WorkingSilos silos)
@@ -88,8 +90,10 @@ public sealed class OneActivationTests(ITestOutputHelper output)
 
     private List<UniqueAnswer> FindViolations()
     {
-        var firsts = _answers.GroupBy(answer => (answer.Grain, answer.Token)).Select(activation => activation.MinBy(answer => answer.Ended)!).ToList();
-        return [.. _answers.Where(answer => firsts.Exists(first => first.Grain == answer.Grain && first.Token > answer.Token && first.Ended < answer.Began))];
+        var firsts = _answers.GroupBy(answer => (answer.Grain, answer.Token))
+            .Select(activation => activation.MinBy(answer => answer.Ended)!).ToList();
+        return [.. _answers.Where(answer =>
+            firsts.Exists(first => first.Grain == answer.Grain && first.Token > answer.Token && first.Ended < answer.Began))];
     }
 
     private void Keep(string line)

@@ -83,6 +83,7 @@ internal sealed class DirectoryLeases(
     private async Task RequireEndAsync(SiloAddress silo, bool isDead, TimeSpan? limit, CancellationToken cancellationToken)
     {
         if (!await lease.WaitForEndAsync(silo, isDead, limit, cancellationToken).ConfigureAwait(false))
-            throw new ReplicationUnavailableException($"Silo {silo} may still run its grains: its activation lease has not ended. Retry later.");
+            throw new ReplicationUnavailableException(
+                $"Silo {silo} may still run its grains: its activation lease has not ended. Retry later.");
     }
 }

@@ -72,7 +72,8 @@ internal sealed class LeaseHolder(SiloAddress self, TimeSpan length)
             ValidUntil = now + Reliable(_length);
         _hasAsked = true;
         var wanted = TimeSpan.FromTicks(Math.Clamp(RequestsPerLength * _usualDuration.Ticks, _length.Ticks, MaxLength.Ticks));
-        return new(self, _wish, Number, wanted, _seen, [.. dead.Distinct().Where(silo => _records.GetValueOrDefault(silo) is not { IsBarred: true })]);
+        var toBar = dead.Distinct().Where(silo => _records.GetValueOrDefault(silo) is not { IsBarred: true });
+        return new(self, _wish, Number, wanted, _seen, [.. toBar]);
     }
 
     /// <summary>Takes an answer. If <see cref="Number"/> has changed afterwards, the lease is lost.</summary>

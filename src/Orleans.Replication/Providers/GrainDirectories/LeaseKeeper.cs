@@ -132,7 +132,8 @@ internal sealed class LeaseKeeper
 
     private void DropOldest(Dictionary<SiloAddress, LeaseRecord> records)
     {
-        foreach (var record in records.Values.Where(record => record.HasEnded).OrderByDescending(record => record.ChangedAt).Skip(MaxEnded))
+        var ended = records.Values.Where(record => record.HasEnded).OrderByDescending(record => record.ChangedAt);
+        foreach (var record in ended.Skip(MaxEnded))
         {
             records.Remove(record.Silo);
             _ends.Remove(record.Silo);

@@ -12,7 +12,7 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 /// </summary>
 internal sealed class LeaseRouting
 {
-    /// <summary>The types that have used a directory. Orleans looks a grain up before it places the grain or caches its address.</summary>
+    /// <summary>The types that use a directory. Orleans looks a grain up before it places or caches it.</summary>
     private readonly ConcurrentDictionary<GrainType, bool> _types = [];
     private readonly SiloLease _lease;
     private readonly IServiceProvider _services;
@@ -29,7 +29,7 @@ internal sealed class LeaseRouting
     /// <summary>Notes that a grain uses a directory.</summary>
     public void Add(GrainId grain) => _types.TryAdd(grain.Type, true);
 
-    /// <summary>Creates the replacement of Orleans' resolver. Its directors are the registered ones, with fewer silos to choose from.</summary>
+    /// <summary>Creates a resolver of the registered directors, which gives them fewer silos to choose from.</summary>
     public static PlacementDirectorResolver CreateResolver(IServiceProvider services) =>
         new(new Directors(services, services.GetRequiredService<LeaseRouting>()));
 
@@ -60,13 +60,15 @@ internal sealed class LeaseRouting
             Wrap(services.GetRequiredKeyedService(serviceType, serviceKey))!;
 
         private object? Wrap(object? service) =>
-            service is IPlacementDirector director && routing._absent is [_, ..] absent ? new Director(director, routing, absent) : service;
+            service is IPlacementDirector director && routing._absent is [_, ..] absent
+                ? new Director(director, routing, absent) : service;
     }
 
     private sealed class Director(IPlacementDirector inner, LeaseRouting routing, SiloAddress[] absent) : IPlacementDirector
     {
         public Task<SiloAddress> OnAddActivation(PlacementStrategy strategy, PlacementTarget target, IPlacementContext context) =>
-            inner.OnAddActivation(strategy, target, routing._types.ContainsKey(target.GrainIdentity.Type) ? new Context(context, absent) : context);
+            inner.OnAddActivation(
+                strategy, target, routing._types.ContainsKey(target.GrainIdentity.Type) ? new Context(context, absent) : context);
     }
 
     /// <summary>Leaves the absent silos out, unless no other silo can run the grain.</summary>
@@ -81,6 +83,7 @@ internal sealed class LeaseRouting
         public IReadOnlyDictionary<ushort, SiloAddress[]> GetCompatibleSilosWithVersions(PlacementTarget target) =>
             inner.GetCompatibleSilosWithVersions(target).ToDictionary(version => version.Key, version => Present(version.Value));
 
-        private SiloAddress[] Present(SiloAddress[] silos) => Array.FindAll(silos, silo => !absent.Contains(silo)) is [_, ..] present ? present : silos;
+        private SiloAddress[] Present(SiloAddress[] silos) =>
+            Array.FindAll(silos, silo => !absent.Contains(silo)) is [_, ..] present ? present : silos;
     }
 }

@@ -56,7 +56,8 @@ internal sealed class LeaseTable(TimeProvider time)
     /// <inheritdoc/>
     protected override LeaseRequest Decode(ref FieldReader payload)
     {
-        var (silo, wish, number, length, seen) = (payload.Silo(), (LeaseWish)payload.Byte(), payload.Int64(), payload.Int64(), payload.Int64());
+        var (silo, wish, number, length, seen) =
+            (payload.Silo(), (LeaseWish)payload.Byte(), payload.Int64(), payload.Int64(), payload.Int64());
         var dead = new SiloAddress[payload.Count()];
         for (var i = 0; i < dead.Length; i++)
             dead[i] = payload.Silo();

@@ -30,7 +30,8 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     private readonly Meter _meter = new("Orleans.Replication");
     private readonly Counter<long> _losses;
     private readonly CancellationTokenSource _stopping = new();
-    private readonly Channel<bool> _wake = Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
+    private readonly Channel<bool> _wake =
+        Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
     // The lock guards the holder and the fields below it.
     private readonly Lock _lock = new();
@@ -51,9 +52,11 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
         (_client, _loops, _clock, _logger) = (client, loops, LeaseClock.Of(time), loggers.CreateLogger(LogCategories.SiloLease));
         (_holder, _responseTimeout) = (new(self.SiloAddress, options.Value.ActivationLease), messaging.Value.ResponseTimeout);
         (_isOn, _origin, _validUntil) = (options.Value.ActivationLease > TimeSpan.Zero, _clock.GetTimestamp(), _holder.ValidUntil.Ticks);
-        _losses = _meter.CreateCounter<long>("orleans.replication.lease.lost", "{lease}", "How often this silo has lost its activation lease.");
+        _losses = _meter.CreateCounter<long>(
+            "orleans.replication.lease.lost", "{lease}", "How often this silo has lost its activation lease.");
         _meter.CreateObservableGauge(
-            "orleans.replication.lease.lapsed", () => IsValid ? 0 : 1, description: "1 while the grains of the directory on this silo wait for its lease.");
+            "orleans.replication.lease.lapsed", () => IsValid ? 0 : 1,
+                description: "1 while the grains of the directory on this silo wait for its lease.");
     }
 
     /// <summary>Raised when the lease is lost, before the next one is valid.</summary>
@@ -76,7 +79,8 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
     }
 
     /// <summary>The silos whose last lease has ended.</summary>
-    public IEnumerable<SiloAddress> SilosWithoutLease => _holder.Records.Values.Where(record => record.HasEnded).Select(record => record.Silo);
+    public IEnumerable<SiloAddress> SilosWithoutLease =>
+        _holder.Records.Values.Where(record => record.HasEnded).Select(record => record.Silo);
 
     private TimeSpan Now => _clock.GetElapsedTime(_origin);
 
@@ -126,7 +130,8 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
         try
         {
             _wake.Writer.TryWrite(true);
-            return await WaitUntilAsync(() => _answeredRound > round && (!_isOffered || IsOver()), limit, cancellationToken).ConfigureAwait(false);
+            return await WaitUntilAsync(() => _answeredRound > round && (!_isOffered || IsOver()), limit, cancellationToken)
+                .ConfigureAwait(false);
         }
         finally
         {
@@ -134,7 +139,8 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
                 _awaited.Remove((silo, isDead));
         }
 
-        bool IsOver() => _holder.Records.GetValueOrDefault(silo) is { } record ? record.HasEnded && (record.IsBarred || !isDead) : !isDead;
+        bool IsOver() => _holder.Records.GetValueOrDefault(silo) is { } record
+            ? record.HasEnded && (record.IsBarred || !isDead) : !isDead;
     }
 
     /// <inheritdoc/>

@@ -21,11 +21,13 @@ public sealed class ActivationLeaseSetupTests
     [InlineData("00:11:00")]
     public void A_length_outside_the_limits_is_refused(string length)
     {
-        var services = new ServiceCollection().Configure<RaftReplicationOptions>(options => options.ActivationLease = TimeSpan.Parse(length, null));
+        var services = new ServiceCollection()
+            .Configure<RaftReplicationOptions>(options => options.ActivationLease = TimeSpan.Parse(length, null));
         LeaseHosting.AddTo(services);
         using var provider = services.BuildServiceProvider();
 
-        var error = Assert.Throws<OrleansConfigurationException>(provider.GetRequiredService<IConfigurationValidator>().ValidateConfiguration);
+        var error = Assert.Throws<OrleansConfigurationException>(
+            provider.GetRequiredService<IConfigurationValidator>().ValidateConfiguration);
 
         Assert.Contains("switch the lease off", error.Message, StringComparison.Ordinal);
     }
@@ -51,7 +53,8 @@ public sealed class ActivationLeaseSetupTests
     public async Task Before_version_3_no_lease_is_stored_and_after_the_rise_it_covers_the_earlier_activations()
     {
         var speaks = 2;
-        await using var cluster = await SiloCluster.CreateAsync(1, silo => WithAccess(silo.AddRaftReplication(options => options.NewestVersion = speaks)));
+        await using var cluster = await SiloCluster.CreateAsync(
+            1, silo => WithAccess(silo.AddRaftReplication(options => options.NewestVersion = speaks)));
         await cluster.StopAsync(0);
         speaks = 3;
         await cluster.StartAsync(0);
@@ -116,13 +119,15 @@ public sealed class ActivationLeaseSetupTests
         return records.Scan(default).Count();
     }
 
-    private static void WithAccess(ISiloBuilder silo) => LeaseLink.AddTo(silo.AddRaftReplication(options => options.AccessToken = AccessCluster.Token));
+    private static void WithAccess(ISiloBuilder silo) =>
+        LeaseLink.AddTo(silo.AddRaftReplication(options => options.AccessToken = AccessCluster.Token));
 
     private static async Task<TestSilo> StartWithoutReplicaAsync(SiloCluster cluster, TimeSpan? lease = null)
     {
         var remote = TestSilo.Create(silo =>
         {
-            silo.Configure<ClusterOptions>(options => (options.ClusterId, options.ServiceId) = (ClusterOptions.DefaultClusterId, ClusterOptions.DefaultServiceId))
+            silo.Configure<ClusterOptions>(options => (options.ClusterId, options.ServiceId) =
+                (ClusterOptions.DefaultClusterId, ClusterOptions.DefaultServiceId))
                 .UseRemoteRaftReplication(options => (options.Seeds, options.AccessToken) = ([cluster.Peer(0)], AccessCluster.Token))
                 .UseRaftClustering();
             LeaseLink.AddTo(silo);

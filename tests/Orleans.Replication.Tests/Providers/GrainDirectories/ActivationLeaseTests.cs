@@ -75,15 +75,18 @@ public sealed class ActivationLeaseTests(LeasedSilos silos) : IClassFixture<Leas
         trace.Finish.SetResult();
         Cut(false, 0);
         await Assert.ThrowsAsync<ReplicationOutcomeUnknownException>(() => running);
-        Assert.Contains("did not start", (await Assert.ThrowsAsync<ReplicationUnavailableException>(() => waiting)).Message, StringComparison.Ordinal);
-        await UntilAsync("all old activations have ended", () => grains.All(one => GrainTrace.Of(one.Grain).Count("end", one.Token) == 1));
+        Assert.Contains(
+            "did not start", (await Assert.ThrowsAsync<ReplicationUnavailableException>(() => waiting)).Message, StringComparison.Ordinal);
+        await UntilAsync(
+            "all old activations have ended", () => grains.All(one => GrainTrace.Of(one.Grain).Count("end", one.Token) == 1));
         Assert.Equal(2, trace.Count("call", oldToken));
         Assert.Equal(await Through(1, first).WhoAsync(), await first.WhoAsync());
 
         // The silo stays active, and its new activations count.
         var (again, newToken) = await LeaseLink.ActivateAsync(silos.Services(0));
         Assert.Equal((silos.Address(0), newToken), await Through(1, again).WhoAsync());
-        Assert.Equal(SiloStatus.Active, silos.Services(1).GetRequiredService<ISiloStatusOracle>().GetApproximateSiloStatus(silos.Address(0)));
+        Assert.Equal(
+            SiloStatus.Active, silos.Services(1).GetRequiredService<ISiloStatusOracle>().GetApproximateSiloStatus(silos.Address(0)));
     }
 
     [Fact]
@@ -130,7 +133,8 @@ public sealed class ActivationLeaseTests(LeasedSilos silos) : IClassFixture<Leas
 
     private ILeasedGrain Through(int silo, ILeasedGrain grain) => silos.Grains(silo).GetGrain<ILeasedGrain>(grain.GetPrimaryKey());
 
-    private IGrainDirectory DirectoryOf(int silo) => silos.Services(silo).GetRequiredKeyedService<IGrainDirectory>(PreciousGrain.DirectoryName);
+    private IGrainDirectory DirectoryOf(int silo) =>
+        silos.Services(silo).GetRequiredKeyedService<IGrainDirectory>(PreciousGrain.DirectoryName);
 
     private void Cut(bool isCut, params int[] cut) => Array.ForEach(cut, silo => _links[silo].IsCut = isCut);
 }

@@ -190,7 +190,8 @@ internal sealed class LeaseModel
     private void UseDirectory(Silo silo)
     {
         if (_entry is { } entry && entry.Silo != silo.Address && _silos.Exists(other => other.IsDead && other.Address == entry.Silo)
-            && (_break == LeaseBreak.DeadSiloIsReplacedAtOnce || silo.Holder.Records.GetValueOrDefault(entry.Silo) is { IsBarred: true, HasEnded: true }))
+            && (_break == LeaseBreak.DeadSiloIsReplacedAtOnce
+                || silo.Holder.Records.GetValueOrDefault(entry.Silo) is { IsBarred: true, HasEnded: true }))
         {
             _entry = null;
         }

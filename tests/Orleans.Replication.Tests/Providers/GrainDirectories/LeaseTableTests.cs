@@ -103,7 +103,8 @@ public sealed class LeaseTableTests
 
     private LeaseAnswer Run(LeaseRequest request) => LeaseTable.ToAnswer(_table.Run(LeaseTable.ToCommand(request)).Payload);
 
-    private LeaseAnswer Ask(LeaseWish wish, long number = 0, TimeSpan? length = null) => Run(new(Holder, wish, number, length ?? Length, 0, []));
+    private LeaseAnswer Ask(LeaseWish wish, long number = 0, TimeSpan? length = null) =>
+        Run(new(Holder, wish, number, length ?? Length, 0, []));
 
     /// <summary>Another silo asks once a second. Returns the holder's record in the last answer.</summary>
     private LeaseRecord Watch(int seconds) => Enumerable.Range(0, seconds).Select(_ =>
