@@ -75,6 +75,18 @@ public sealed class MembersTests(OperatedSilo fixture) : IClassFixture<OperatedS
         Assert.Single((await MembersAsync()).EnumerateArray());
     }
 
+    [Fact]
+    public async Task The_tool_lists_the_incarnations_and_refuses_to_adopt_an_unknown_group()
+    {
+        var listed = (await ToolRun.StartAsync(["incarnations", "--json", .. Remote])).Done().Json[0];
+        Assert.Equal(("default", "founded"), (listed.GetProperty("group").GetString(), listed.GetProperty("origin").GetString()));
+        Assert.Contains("founded", (await ToolRun.StartAsync(["incarnations", .. Remote])).Done().Output, StringComparison.Ordinal);
+
+        var refused = await ToolRun.StartAsync(["incarnations", "adopt", "unknown", "1", .. Remote]);
+        Assert.Equal(2, refused.ExitCode);
+        Assert.Contains("'unknown' is not a further group", refused.Errors, StringComparison.Ordinal);
+    }
+
     private static void RequireRefusal(ToolRun run, string message)
     {
         Assert.True(run.ExitCode == 1, $"The tool ended with {run.ExitCode}: {run.Errors}{run.Output}");

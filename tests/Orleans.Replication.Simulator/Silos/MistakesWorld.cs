@@ -108,6 +108,27 @@ internal sealed class MistakesWorld
         await cluster.RequireServedAsync(world._silos);
     }
 
+    [Scenario]
+    public static async Task An_operator_adopts_the_shard_of_a_restored_silo_that_has_joined_late(Simulation sim)
+    {
+        var world = new MistakesWorld(sim, "adoption", new() { Silos = 4, Shards = 1 }, first: 3);
+        var (cluster, late) = (world._cluster, world._cluster.Silos[3]);
+        await world.StartAsync();
+        var backups = await world.BackUpAsync();
+        await world.WriteEverywhereAsync();
+        world._silos.ForEach(silo => silo.Machine.Kill());
+        cluster.GoBack("s.0", backups["s.0"].Commands);
+        var incarnation = await world.RestoreAsync(backups, [late], replicas: 1, furtherVoters: 1);
+        cluster.Start(cluster.Silos);
+        await world.RequireAlarmAsync(late, $"incarnations adopt s.0 {incarnation}");
+        await sim.Delay(Seconds(40));
+        await world._silos[0].AdoptAsync(SiloCluster.Set, incarnation);
+
+        // The former replicas are set aside, and their silos get the adopted shard.
+        await cluster.RequireSettledAsync(cluster.Silos);
+        sim.Require(await sim.UntilAsync(Seconds(10), () => cluster.Silos.All(silo => silo.Identities.Alarms.Count == 0)), "An alarm stays.");
+    }
+
     /// <summary>The operator gives up each silo as soon as its removal is confirmed.</summary>
     [Scenario]
     public static async Task Silos_with_shards_are_removed_without_loss_or_stay(Simulation sim)

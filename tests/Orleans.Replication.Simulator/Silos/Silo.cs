@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 using Orleans.Hosting;
+using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Shards;
@@ -116,6 +117,10 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
             return false;
         }
     }
+
+    /// <summary>Does what <c>incarnations adopt</c> does. The silo must have started.</summary>
+    public Task AdoptAsync(string group, string incarnation) => _running!.Process.RunAsync(() => _serving!.Value.Services
+        .GetRequiredService<IncarnationRequests>().AnswerAsync(new() { Group = group, Adopt = incarnation }, CancellationToken.None));
 
     /// <summary>Empties the disk. The silo never starts again.</summary>
     public void Retire()

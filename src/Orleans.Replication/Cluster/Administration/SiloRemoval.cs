@@ -50,10 +50,10 @@ internal sealed partial class SiloRemoval(
     }
 
     /// <summary>True if a shard has a leader, and most of its voters have answered, not counting this silo.</summary>
-    private static bool CanSpare(string silo, ShardStatus shard, IList<string> answered)
+    private static bool CanSpare(string silo, ShardStatus shard, ShardsReply cluster)
     {
         var voters = shard.Members.Where(member => member.Role == nameof(RaftMemberRole.Voter)).Select(member => member.PeerId).ToList();
-        return voters.Count(voter => voter != silo && answered.Contains(voter)) > voters.Count / 2;
+        return voters.Count(voter => voter != silo && cluster.Silos.Contains(voter)) > voters.Count / 2;
     }
 
     private bool IsConnected(string silo) => silo == host.PeerId || transport.IsConnected(silo);
@@ -86,7 +86,7 @@ internal sealed partial class SiloRemoval(
 
                 // A silo that is down cannot pass its data on. Its replicas are replaced after its removal.
                 if (isRunning ? shards.Count == 0 && cluster.Leaving.Contains(silo)
-                    : acceptsLoss || shards.TrueForAll(shard => shard.State == ShardStates.New || CanSpare(silo, shard, cluster.Silos)))
+                    : acceptsLoss || shards.TrueForAll(shard => shard.State == ShardStates.New || CanSpare(silo, shard, cluster)))
                 {
                     return;
                 }
@@ -154,7 +154,7 @@ internal sealed partial class SiloRemoval(
     }
 
     private static string DescribeLoss(string silo, List<ShardStatus> shards, ShardsReply cluster) =>
-        $"It does not answer, and {NamesOf(shards.Where(shard => !CanSpare(silo, shard, cluster.Silos)))} may have no majority without it. "
+        $"It does not answer, and {NamesOf(shards.Where(shard => !CanSpare(silo, shard, cluster)))} may have no majority without it. "
         + "Start the silos of these shards. If they are lost for good, recover or restore the shards first, or give up their data with "
         + $"'orleans-replication members remove {silo} --i-accept-data-loss'.";
 
