@@ -97,7 +97,8 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
         Contact.Measure(pace => (pace.Flush > pace.Writing ? pace.Flush : pace.Writing) + pace.RoundTrip),
         IsStalled(term, 2 * _options.AppendTimeout) && !_channels.Replication!.HasProgressedWithin(2 * _options.AppendTimeout)
             && Contact.Measure(pace => pace.Writing) < _options.MaxElectionTimeout,
-        Progress.FlushedIndexIn(term) >= _log.LastEntryIndex);
+        Progress.FlushedIndexIn(term) >= _log.LastEntryIndex,
+        IsStalled(term, 8 * _options.AppendTimeout));
 
     public Task<Result<bool>> VoteAsync(long term, long lastLogIndex, long lastLogTerm, CancellationToken token) =>
         _votes.VoteAsync(new Vote { Term = term, LastIndex = lastLogIndex, LastTerm = lastLogTerm }, token);

@@ -70,6 +70,7 @@ public sealed class SlowWorldTests
         Assert.True(GiveWayRule.IsStalled(3, [stalled, stalled]));
         Assert.False(GiveWayRule.IsStalled(3, [stalled, fast]));
         Assert.False(GiveWayRule.IsStalled(3, [stalled]));
+        Assert.True(GiveWayRule.IsStalled(3, [stalled with { HasFailedForLong = true }]));
         Assert.True(GiveWayRule.IsStalled(5, [stalled, fast]));
     }
 

@@ -110,6 +110,17 @@ internal static class SlowWorlds
     }
 
     [Scenario]
+    public static async Task A_leader_that_sends_only_small_messages_gives_way_although_it_reaches_only_one_voter(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var (leader, followers) = (cluster.Leader, cluster.Followers);
+        await cluster.RequireWriteAsync([leader], Seconds(10));
+        sim.Network[leader.Machine, followers[0].Machine].Fault = LinkFault.Cut;
+        sim.Network[leader.Machine, followers[1].Machine].Fault = LinkFault.DropsLarge;
+        await cluster.RequireWriteAsync([followers[1]], Seconds(50), bytes: 1500);
+    }
+
+    [Scenario]
     public static async Task A_leader_with_a_hanging_disk_gives_way(Simulation sim)
     {
         var cluster = await Cluster.StartAsync(sim);
