@@ -11,9 +11,7 @@ internal static class RaftReplicationExtensions
     /// Keeps the cluster membership in a replication group. Each resource that references the service is a silo with a replica. Use one, three or five resources, not
     /// <c>WithReplicas</c>: each silo needs a data folder of its own.
     /// </summary>
-    /// <remarks>The data belongs to a service id. Aspire's default differs in each run, so this sets the name of the resource.</remarks>
-    public static OrleansService WithRaftReplication(this OrleansService cluster) =>
-        cluster.WithServiceId(cluster.Name).WithClustering(new RaftReplication(cluster));
+    public static OrleansService WithRaftReplication(this OrleansService cluster) => cluster.WithClustering(new RaftReplication(cluster));
 }
 
 /// <summary>Gives all silos the same <c>Discovery</c>, <c>Voters</c> and <c>ClusterSecret</c>, and each silo a port and a data folder of its own.</summary>

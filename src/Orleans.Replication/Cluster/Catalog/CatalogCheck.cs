@@ -57,7 +57,8 @@ internal sealed partial class CatalogCheck(
 
     private RaftGroup? Replica => host?.Find(ReplicationGroups.Default);
 
-    private SiloClaims Silo => new(claims.Own) { HasReplicas = host is not null, Permits = [.. options.Value.CatalogChanges] };
+    private SiloClaims Silo =>
+        new(claims.Own) { HasReplicas = host is not null, IsStarting = !_hasAgreed, Permits = [.. options.Value.CatalogChanges] };
 
     /// <summary>Stops a silo before it creates and waits for shard sets. Sends a request only if the local copy shows a conflict.</summary>
     /// <exception cref="ReplicationConfigurationException">The silo contradicts the catalog.</exception>

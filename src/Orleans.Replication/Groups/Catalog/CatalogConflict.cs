@@ -13,6 +13,10 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
     /// <summary>True if only the number of shards differs. No command changes that.</summary>
     public bool IsOfCount => Kind == DataNames.Group && DataNames.CountOf(Places[0]) > 0 && DataNames.CountOf(Claim.Places[0]) > 0;
 
+    /// <summary>True if both service ids have the form that Aspire draws anew for each run. Such ids name no service.</summary>
+    public bool IsOfDrawnServices => Kind == DataNames.Service && Places.Concat(Claim.Places)
+        .All(id => id.Length == 25 && id.All(letter => letter is (>= 'a' and <= 'z' and not ('i' or 'l' or 'o')) or (>= '0' and <= '9')));
+
     /// <summary>The value of <see cref="RaftReplicationOptions.CatalogChanges"/> that allows this change, once.</summary>
     /// <remarks>It has none of the characters that separate the items of a list in the configuration.</remarks>
     public string Permit => $"{string.Join('_', Claim.Name.Split([' ', ',', ';']))}@{Generation}";

@@ -10,6 +10,9 @@ internal sealed record SiloClaims(IReadOnlyList<CatalogEntry> Claims)
     /// <summary>False for a silo without a replica. It does not decide which groups exist.</summary>
     public bool HasReplicas { get; init; } = true;
 
+    /// <summary>True until the silo has agreed with the catalog for the first time.</summary>
+    public bool IsStarting { get; init; }
+
     /// <summary>The conflicts that the operator has allowed (<see cref="CatalogConflict.Permit"/>).</summary>
     public IReadOnlyCollection<string> Permits { get; init; } = [];
 
@@ -39,7 +42,7 @@ internal static class CatalogRules
                 ? silo.FindElsewhere(claim) is { } found ? new CatalogConflict(claim, [found], 0) : null
                 : Replaces(claim, entry) ? new CatalogConflict(claim, entry.Places, entry.Generation) : null;
             var mayWrite = silo.HasReplicas || DataNames.KindOf(claim.Name) != DataNames.Group;
-            if (conflict is not null && (conflict.IsOfCount || !mayWrite || !silo.Permits.Contains(conflict.Permit)))
+            if (conflict is not null && (conflict.IsOfCount || !mayWrite || !IsPermitted(conflict)))
             {
                 conflicts.Add(conflict);
                 continue;
@@ -60,6 +63,9 @@ internal static class CatalogRules
         }
 
         return new(conflicts, writes);
+
+        bool IsPermitted(CatalogConflict conflict) =>
+            silo.Permits.Contains(conflict.Permit) || (silo is { HasReplicas: true, IsStarting: true } && conflict.IsOfDrawnServices);
 
         // A mistyped group has no data, because every call fails. It must not keep the corrected name out.
         bool Exists(string name, string place) => DataNames.KindOf(name) switch

@@ -153,6 +153,23 @@ public sealed class CatalogRulesTests
         Assert.All(releases, claim => Assert.Empty(Compare(catalog, claim).Writes));
     }
 
+    [Theory]
+    [InlineData("q7w3e9r1t5y2p8a4s6d0f3g7h", "z1x2c3v4b5n6m7k8j9h0g1f2d", true, true, true)]
+    [InlineData("q7w3e9r1t5y2p8a4s6d0f3g7h", "z1x2c3v4b5n6m7k8j9h0g1f2d", false, true, false)]
+    [InlineData("q7w3e9r1t5y2p8a4s6d0f3g7h", "z1x2c3v4b5n6m7k8j9h0g1f2d", true, false, false)]
+    [InlineData("shop", "z1x2c3v4b5n6m7k8j9h0g1f2d", true, true, false)]
+    [InlineData("customerorderserviceseast", "customerorderserviceswest", true, true, false)]
+    public void Only_the_next_run_of_an_Aspire_application_replaces_the_service_by_itself(
+        string before, string after, bool hasReplicas, bool isStarting, bool isReplaced)
+    {
+        var catalog = Start(CatalogContent.Empty, Claim("service", before));
+
+        var verdict = CatalogRules.Compare(catalog, new([Claim("service", after)]) { HasReplicas = hasReplicas, IsStarting = isStarting });
+
+        Assert.Equal(isReplaced ? 0 : 1, verdict.Conflicts.Count);
+        Assert.Equal(isReplaced ? [after] : [], verdict.Writes.SelectMany(entry => entry.Places));
+    }
+
     [Fact]
     public void The_printed_command_survives_a_shell() => Assert.Contains(
         "catalog set 'grain/map`1/it'\\''s' states/a ",
