@@ -143,8 +143,10 @@ internal sealed partial class SiloDiscovery(
                 LogFound(step.List!.Members, step.Action == FoundersAction.Settle ? "founds the cluster with them" : "joins them");
         }
 
-        var addresses = _own.Members.SelectMany(member => member.Addresses);
         var isFounder = _own.Members.Any(member => member.PeerId == transport.PeerId);
+        if (isFounder)
+            await CompleteAddressesAsync(file, cancellationToken).ConfigureAwait(false);
+        var addresses = _own.Members.SelectMany(member => member.Addresses);
         disk.Use(
             options.Value.ClusterId ?? cluster.Value.ClusterId, isFounder ? options.Value.Groups.Append(ReplicationGroups.Default) : []);
         if (isFounder)
@@ -214,6 +216,32 @@ internal sealed partial class SiloDiscovery(
             _isReady = step.Action != FoundersAction.Write;
             return step;
         }
+    }
+
+    /// <summary>Waits until each founder has an address. Otherwise this silo would start with fewer voters.</summary>
+    private async Task CompleteAddressesAsync(string file, CancellationToken cancellationToken)
+    {
+        for (long? loggedAt = null; _own!.Members.FirstOrDefault(IsUnknown) is { } unknown;)
+        {
+            await LookAroundAsync(cancellationToken).ConfigureAwait(false);
+            var founders = Describe(ListOf(_own)!, isSettled: true);
+            if (!founders.Members.Any(IsUnknown))
+            {
+                Save(file, _own = founders);
+                return;
+            }
+
+            if (loggedAt is not { } at || time.GetElapsedTime(at) > LoggingInterval)
+            {
+                loggedAt = time.GetTimestamp();
+                LogWaiting($"This silo has no address of the founder {unknown.PeerId}, and waits for it. If that silo is gone, "
+                    + $"copy '{file}' from another silo of the cluster.");
+            }
+
+            await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false);
+        }
+
+        bool IsUnknown(Founder founder) => founder.Addresses.Count == 0 && founder.PeerId != transport.PeerId;
     }
 
     /// <summary>Waits for an answer from a silo of the cluster. The founders may be gone, and a silo without data knows no others.</summary>
@@ -325,13 +353,7 @@ internal sealed partial class SiloDiscovery(
         founders.Witnesses.Add(list.Witnesses);
         founders.Partners.Add(list.Partners);
         foreach (var member in list.Members)
-        {
-            var addresses = known.SelectMany(offer => offer.Addresses).Where(address => address.EndsWith($"/p2p/{member}", StringComparison.Ordinal)).ToList();
-            if (addresses.Count == 0)
-                addresses = [.. known.SelectMany(offer => offer.Founders?.Members ?? []).First(founder => founder.PeerId == member).Addresses];
-            founders.Members.Add(new Founder { PeerId = member, Addresses = { addresses.Distinct() } });
-        }
-
+            founders.Members.Add(new Founder { PeerId = member, Addresses = { FounderAddresses.Of(member, known) } });
         return founders;
     }
 
