@@ -188,6 +188,7 @@ internal static partial class SettingText
     {
         "MS" or "MSEC" or "MILLISECOND" or "MILLISECONDS" => TimeSpan.TicksPerMillisecond,
         "S" or "SEC" or "SECS" or "SECOND" or "SECONDS" => TimeSpan.TicksPerSecond,
+        "M" when unit == "M" => throw new FormatException($"M may be minutes or months. {TimeForm}"),
         "M" or "MIN" or "MINS" or "MINUTE" or "MINUTES" => TimeSpan.TicksPerMinute,
         "H" or "HR" or "HRS" or "HOUR" or "HOURS" => TimeSpan.TicksPerHour,
         "D" or "DAY" or "DAYS" => TimeSpan.TicksPerDay,

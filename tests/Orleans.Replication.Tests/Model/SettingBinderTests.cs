@@ -39,6 +39,7 @@ public sealed class SettingBinderTests
     [InlineData("ProposalTimeout", "5", "5s")]
     [InlineData("ProposalTimeout", "00:05", "minutes and seconds")]
     [InlineData("ProposalTimeout", "1,500s", "decimal comma")]
+    [InlineData("UpgradeHoldTime", "1M", "minutes or months")]
     [InlineData("ProposalTimeout", "3 months", "500ms")]
     [InlineData("ProposalTimeout", "9999999999999999d", "too long")]
     [InlineData("SnapshotEntries", "100.000", "decimal point")]
