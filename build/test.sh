@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Builds and runs the quick tests and the simulator's scenarios (docs/testing.md).
-#   build/test.sh [--all] [--configuration Debug|Release] [--no-build]      (default: Release)
-# With --all also the long tests, and the drills, in which real silos are killed, paused and cut off from each other.
+#   build/test.sh [--long | --all] [--configuration Debug|Release] [--no-build]      (default: Release)
+# With --long also the long tests, and a drill for each kind of fault: real silos are killed, paused and cut off from each other.
+# With --all also the other drills.
 # Needs the .NET SDK. With Node as well, the tests against independent JavaScript peers run; without it they are skipped.
 # The scenarios of the simulator need Linux and a C compiler; without these they are skipped.
 # The last line of the output is "N passed, N failed" or "N passed, N failed, N skipped". The exit code is 0 only when nothing failed.
@@ -12,12 +13,14 @@ source build/environment.sh
 configuration=Release
 build=yes
 all=no
+left_out=nothing
 while [ $# -gt 0 ]; do
   case "$1" in
+    --long) all=yes left_out=longest; shift ;;
     --all) all=yes; shift ;;
     -c | --configuration) configuration="$2"; shift 2 ;;
     --no-build) build=no; shift ;;
-    *) echo "usage: build/test.sh [--all] [--configuration Debug|Release] [--no-build]" >&2; exit 2 ;;
+    *) echo "usage: build/test.sh [--long | --all] [--configuration Debug|Release] [--no-build]" >&2; exit 2 ;;
   esac
 done
 
@@ -62,7 +65,7 @@ wait "$installation"
 run() {
   local name="$1" status=0
   shift
-  [ "$all" = no ] || set -- "$@" --filter-not-trait Takes=nothing
+  [ "$all" = no ] || set -- "$@" --filter-not-trait "Takes=$left_out"
   # A run in which no test ends for ten minutes is stopped, and names the tests that did not end.
   dotnet test --test-modules "tests/$name/bin/$configuration/net10.0/$name.dll" --no-ansi --no-progress "$@" \
     --hangdump --hangdump-type None --hangdump-timeout 10m --results-directory "$logs/$name.results" > "$logs/$name" 2>&1 || status=$?

@@ -4,6 +4,8 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: "0 3 * * 1"
 
 permissions:
   contents: read
@@ -15,7 +17,7 @@ concurrency:
 jobs:
   build-and-test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     env:
       CI: true
     steps:
@@ -29,3 +31,5 @@ jobs:
         with:
           node-version: 22
       - run: .ci/run
+      - if: github.event_name == 'schedule'
+        run: build/test.sh --all --no-build

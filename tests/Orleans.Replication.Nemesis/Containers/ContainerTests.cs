@@ -27,6 +27,7 @@ public sealed class ContainerTests(ITestOutputHelper output)
     });
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task Writes_survive_a_change_from_three_voters_to_five_and_back()
     {
         Assert.SkipUnless(NemesisSettings.Kills > 1, "A long drill. To run it, set NEMESIS_KILLS to 2 or more.");

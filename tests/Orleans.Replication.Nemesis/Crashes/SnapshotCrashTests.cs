@@ -14,6 +14,7 @@ public sealed class SnapshotCrashTests(ITestOutputHelper output)
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task No_acknowledged_write_is_lost_with_the_two_most_current_of_five_silos_during_a_snapshot()
     {
         output.WriteLine($"NEMESIS_SEED={NemesisSettings.Seed}");

@@ -26,14 +26,14 @@ public sealed class NatTests(ITestOutputHelper output)
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
-    /// <summary>A short run has one pair for each way to connect: a punched hole, an open port, and the relay.</summary>
+    /// <summary>A short run has one pair with a punched hole, and one that needs the relay.</summary>
     public static IEnumerable<TheoryDataRow<NatKind, NatKind, bool>> Pairs()
     {
         yield return new(NatKind.Cone, NatKind.Cone, true);
-        yield return new(NatKind.FullCone, NatKind.Symmetric, true);
         yield return new(NatKind.Cone, NatKind.Symmetric, false);
         if (!NemesisSettings.IsLong)
             yield break;
+        yield return new(NatKind.FullCone, NatKind.Symmetric, true);
         yield return new(NatKind.Cone, NatKind.FullCone, true);
         yield return new(NatKind.FullCone, NatKind.FullCone, true);
         yield return new(NatKind.Symmetric, NatKind.Symmetric, false);

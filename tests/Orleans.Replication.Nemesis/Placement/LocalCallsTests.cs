@@ -17,6 +17,7 @@ public sealed class LocalCallsTests(ITestOutputHelper output)
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task Calls_of_replicated_grains_stay_on_their_silo_and_succeed_after_a_retry_while_silos_join_and_fail()
     {
         await using var silos = await WorkingSilos.PrepareAsync("calls", TimeSpan.Zero, Keep, Cancelled);

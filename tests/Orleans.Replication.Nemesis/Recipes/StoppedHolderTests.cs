@@ -26,6 +26,7 @@ public sealed class StoppedHolderTests(ITestOutputHelper output)
     [Theory]
     [InlineData("lock")]
     [InlineData("election")]
+    [Trait("Takes", "longest")]
     public async Task A_holder_that_was_paused_cannot_write_with_its_old_token_and_is_informed_about_its_loss(string office)
     {
         await using var silos = await WorkingSilos.PrepareAsync(office, Lease, Keep, Cancelled);

@@ -13,6 +13,7 @@ public sealed class ShardBalanceTests(ITestOutputHelper output)
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task Each_silo_has_its_share_also_after_one_joins_and_one_is_lost_under_load()
     {
         output.WriteLine($"NEMESIS_SEED={NemesisSettings.Seed}");

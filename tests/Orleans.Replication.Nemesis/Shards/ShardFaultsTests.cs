@@ -16,6 +16,7 @@ public sealed class ShardFaultsTests(ITestOutputHelper output)
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task Histories_are_linearizable_and_increments_count_once_while_replicas_move()
     {
         output.WriteLine($"NEMESIS_SEED={NemesisSettings.Seed}");

@@ -46,6 +46,7 @@ public sealed class ShardRestoreTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task Without_a_backup_of_the_map_the_shards_wait_for_a_silo_that_was_not_restored()
     {
         await BackUpAsync();
@@ -66,6 +67,7 @@ public sealed class ShardRestoreTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task A_restore_in_place_drops_later_writes_and_its_replicas_can_move_and_restart()
     {
         await BackUpAsync();

@@ -47,6 +47,7 @@ public sealed class HealthTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task A_silo_that_reports_ready_serves_requests()
     {
         for (var life = 0; life < 3; life++)

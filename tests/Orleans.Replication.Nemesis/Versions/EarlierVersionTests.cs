@@ -27,6 +27,7 @@ public sealed class EarlierVersionTests : IAsyncDisposable
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task Silos_of_an_earlier_build_can_be_upgraded_one_after_the_other()
     {
         var earlier = await EarlierBuild.GetAsync(Cancelled);
