@@ -5,7 +5,8 @@ namespace Orleans.Replication;
 /// </summary>
 /// <remarks>
 /// Thread-safe. Each read and each event of a watch has a new object, which the caller may change. Only reads of a type with
-/// <see cref="ImmutableAttribute"/> share one object, which is faster. When the state does not exist, reads return the initial state (a new <typeparamref name="TState"/>)
+/// <see cref="ImmutableAttribute"/> share one object, which is faster. When the state does not exist, reads return the
+/// initial state (a new <typeparamref name="TState"/>)
 /// and version 0.
 /// <para>Every member can throw these exceptions: <see cref="ReplicationUnavailableException"/> when this silo's replica is out of service or stopping (nothing was written);
 /// <see cref="ReplicationConfigurationException"/> when this silo cannot read the state as a <typeparamref name="TState"/>. Members with a cancellation token can also throw

@@ -34,7 +34,8 @@ internal sealed class AdminClient : IAsyncDisposable
     public string Group => _hello.Group;
 
     /// <exception cref="AdminException">The silo cannot be reached.</exception>
-    public static async Task<AdminClient> ConnectAsync(Multiaddr at, string? identityFile, RpcToken token, string group, TimeSpan timeout, CancellationToken cancellationToken)
+    public static async Task<AdminClient> ConnectAsync(
+        Multiaddr at, string? identityFile, RpcToken token, string group, TimeSpan timeout, CancellationToken cancellationToken)
     {
         if (identityFile is not null && !File.Exists(identityFile))
             throw new ArgumentException($"The identity file '{identityFile}' does not exist. Create it with 'orleans-replication keygen --data DIR', and add its peer id to the silo's Administrators.");

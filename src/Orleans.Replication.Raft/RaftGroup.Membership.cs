@@ -97,7 +97,8 @@ public sealed partial class RaftGroup
 
     /// <summary>
     /// Removes a member, even if it cannot be reached. A leader transfers leadership first. The removed member learns of its removal when it asks the group. It then stops taking
-    /// part, and keeps its folder. On the group <c>default</c> of a silo, this removes the whole silo: the call first waits until its shards have moved away, and removes it
+    /// part, and keeps its folder. On the group <c>default</c> of a silo, this removes the whole silo: the call first
+    /// waits until its shards have moved away, and removes it
     /// from the further groups.
     /// </summary>
     /// <exception cref="MembershipChangeException">

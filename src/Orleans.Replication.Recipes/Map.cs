@@ -7,7 +7,8 @@ namespace Orleans.Replication.Recipes;
 /// A map from text to values. All values are read and written together, so use one map for at most a few hundred small values. For more, use several maps, or your own
 /// grain for each value.
 /// </summary>
-/// <typeparam name="TValue">The type of the values. Orleans must be able to serialize it. Reads are faster if it has <c>[Immutable]</c>. Values must not be null.</typeparam>
+/// <typeparam name="TValue">The type of the values. Orleans must be able to serialize it. Reads are faster if it has
+/// <c>[Immutable]</c>. Values must not be null.</typeparam>
 [Alias("Orleans.Replication.Recipes.IMapGrain`1")]
 public interface IMapGrain<TValue> : IGrainWithStringKey
     where TValue : notnull

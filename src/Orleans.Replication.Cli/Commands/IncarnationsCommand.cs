@@ -53,7 +53,8 @@ internal sealed class IncarnationsCommand : RemoteCommand
     private sealed class AdoptCommand : RemoteCommand
     {
         private readonly Argument<string> _name = new("NAME") { Description = "A further group, a shard, or a whole shard set." };
-        private readonly Argument<string> _incarnation = new("INCARNATION") { Description = "As listed by 'incarnations'. A running silo must have it." };
+        private readonly Argument<string> _incarnation =
+            new("INCARNATION") { Description = "As listed by 'incarnations'. A running silo must have it." };
 
         public AdoptCommand() : base(
             "adopt",

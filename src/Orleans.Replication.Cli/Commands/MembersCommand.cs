@@ -33,7 +33,11 @@ internal sealed class MemberChangeCommand : RemoteCommand
     private readonly MemberChange _change;
     private readonly Argument<string> _member;
     private readonly Option<bool> _learner = new("--learner") { Description = "Adds the silo as a learner, which has a replica but no vote. Default: the silo becomes a voter when it has caught up." };
-    private readonly Option<bool> _consent = new("--i-accept-data-loss") { Description = "Removes a silo that is lost for good, even if shards have no majority without it. They stay unavailable until they are restored." };
+    private readonly Option<bool> _consent = new("--i-accept-data-loss")
+    {
+        Description = "Removes a silo that is lost for good, even if shards have no majority without it. "
+            + "They stay unavailable until they are restored.",
+    };
 
     private MemberChangeCommand(string name, MemberChange change, string description) : base(name, description)
     {
@@ -97,7 +101,8 @@ internal sealed class MemberChangeCommand : RemoteCommand
         report.Write(new { client.Group, PeerId = peerId, Change = change }, people => people.Line(change switch
         {
             MemberChange.AddLearner => $"{peerId} is a learner of group '{client.Group}'. 'members promote' makes it a voter when it has caught up.",
-            MemberChange.Demote => $"{peerId} is a learner of group '{client.Group}'. It keeps its votes in other groups and shards: run 'members remove' before you stop it for good.",
+            MemberChange.Demote =>
+                $"{peerId} is a learner of group '{client.Group}'. It keeps its votes in other groups and shards: run 'members remove' before you stop it for good.",
             MemberChange.Remove when client.Group != ReplicationGroups.Default =>
                 $"{peerId} is no longer a member of group '{client.Group}'. It is still a silo of the cluster: 'members remove' without --group removes it.",
             MemberChange.Remove => $"{peerId} is no longer a member of group '{client.Group}'. Its silo can be stopped.",

@@ -51,10 +51,13 @@ internal class SettingsCommand : RemoteCommand
 /// <summary><c>settings set</c>: changes the settings for all members.</summary>
 internal sealed class SettingsSetCommand : SettingsCommand
 {
-    private readonly Option<TimeSpan?> _minElectionTimeout = Seconds("--min-election-timeout", "Minimum time without a heartbeat before a follower starts an election: 0.05 to 60.");
-    private readonly Option<TimeSpan?> _maxElectionTimeout = Seconds("--max-election-timeout", "Maximum time without a heartbeat before a follower starts an election: at least 1.5 times the minimum, at most 300.");
+    private readonly Option<TimeSpan?> _minElectionTimeout =
+        Seconds("--min-election-timeout", "Minimum time without a heartbeat before a follower starts an election: 0.05 to 60.");
+    private readonly Option<TimeSpan?> _maxElectionTimeout = Seconds("--max-election-timeout",
+        "Maximum time without a heartbeat before a follower starts an election: at least 1.5 times the minimum, at most 300.");
     private readonly Option<double?> _maxClockDrift = new("--max-clock-drift") { Description = "Maximum relative clock drift between silos, for reads by lease: 0 to 1.", HelpName = "PART" };
-    private readonly Option<TimeSpan?> _sessionTimeout = Seconds("--session-timeout", "Time after which the session of a silo without writes expires: at least 60.");
+    private readonly Option<TimeSpan?> _sessionTimeout =
+        Seconds("--session-timeout", "Time after which the session of a silo without writes expires: at least 60.");
     private readonly Option<int?> _maxCommandBytes = new("--max-command-bytes") { Description = "Maximum size of a command: 1024 to 33554432.", HelpName = "BYTES" };
 
     public SettingsSetCommand() : base(

@@ -95,7 +95,9 @@ internal interface IGroupClient
 
     /// <summary>Watches one state, or all states of the group.</summary>
     /// <param name="state">The state; null for all.</param>
-    /// <param name="fromVersion">The watch starts after this version; null for new changes only. These include each write that this process begins after the first <c>MoveNextAsync</c>, and none that was acknowledged to it before.</param>
+    /// <param name="fromVersion">The watch starts after this version; null for new changes only. These include each write
+    /// that this process begins after the first <c>MoveNextAsync</c>, and none that was acknowledged to it
+    /// before.</param>
     /// <returns>The changes, as defined by <see cref="IReplicatedState{TState}.WatchAsync"/> and <see cref="IReplicationGroup.WatchAsync"/>, in lists that are never empty.</returns>
     IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, GroupVersion? fromVersion);
 }

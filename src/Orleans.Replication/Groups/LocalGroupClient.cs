@@ -60,7 +60,8 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
 
     /// <inheritdoc/>
     public ValueTask<StateRecord?> FindAsync(string table, ReadOnlyMemory<byte> key, CancellationToken cancellationToken) => ReadAsync(
-        group, ReadConsistency.Linearizable, maxStaleness: null, (client: this, table, key), static at => at.client.Get(at.table, at.key.Span) is { Version: > 0 } record ? record : default(StateRecord?), cancellationToken);
+        group, ReadConsistency.Linearizable, maxStaleness: null, (client: this, table, key), static at =>
+            at.client.Get(at.table, at.key.Span) is { Version: > 0 } record ? record : default(StateRecord?), cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<IStateSnapshot> ReadAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) =>
@@ -90,7 +91,8 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
 
     /// <inheritdoc/>
     public ValueTask<StateRecord> ReadStateAsync(byte[] state, ReadConsistency consistency, TimeSpan? maxStaleness, CancellationToken cancellationToken) =>
-        ReadAsync(group, consistency, maxStaleness, (client: this, state), static at => at.client.Get(IStatesTable.TableName, at.state), cancellationToken);
+        ReadAsync(group, consistency, maxStaleness, (client: this, state),
+            static at => at.client.Get(IStatesTable.TableName, at.state), cancellationToken);
 
     /// <inheritdoc/>
     public async ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken)

@@ -19,7 +19,8 @@ internal sealed class GrainClaims(IReadOnlySet<string> providers, IServiceProvid
     private const string DefaultStateName = "state";
 
     public IEnumerable<CatalogEntry> Of(Type grainClass, string grainType) =>
-        from state in grainClass.GetConstructors().SelectMany(constructor => constructor.GetParameters()).Select(OfParameter).Concat(OfBase(grainClass))
+        from state in grainClass.GetConstructors().SelectMany(constructor => constructor.GetParameters()).Select(OfParameter)
+            .Concat(OfBase(grainClass))
         where state.Place is not null
         group state by state.Name into same
         select new CatalogEntry

@@ -54,7 +54,8 @@ public static partial class RaftReplicationExtensions
     /// </summary>
     /// <remarks>
     /// Providers that the configuration names call this method automatically when <c>Orleans:Replication</c> has <see cref="RaftAccessOptions.Seeds"/> but no <see cref="RaftReplicationOptions.Peers"/>,
-    /// <see cref="RaftReplicationOptions.JoinAddresses"/> or <see cref="RaftReplicationOptions.Discovery"/>. Four options of <see cref="RaftReplicationOptions"/> also apply to this silo:
+    /// <see cref="RaftReplicationOptions.JoinAddresses"/> or <see cref="RaftReplicationOptions.Discovery"/>. Four options
+    /// of <see cref="RaftReplicationOptions"/> also apply to this silo:
     /// <see cref="RaftReplicationOptions.ActivationLease"/>,
     /// <see cref="RaftReplicationOptions.ShutdownTimeout"/>, <see cref="RaftOptions.MaxCommandBytes"/> and <see cref="RaftReplicationOptions.Shards"/>. The last two must be the same as on the silos with
     /// replicas.
@@ -90,7 +91,8 @@ public static partial class RaftReplicationExtensions
     /// <summary>
     /// Adds <see cref="IReplicationGroup"/> to the client's services: the group <c>default</c>, and every other group as a keyed service with its name as key. The client can read, write and watch
     /// states of grains and commit transactions, without grain calls. Its requests go to a silo with a replica. The silos must have an <see cref="RaftReplicationOptions.AccessToken"/>. To use a shard
-    /// set before cluster version 3, the client needs the same <see cref="RaftReplicationOptions.Shards"/>. Can be called more than once; all options apply.
+    /// set before cluster version 3, the client needs the same <see cref="RaftReplicationOptions.Shards"/>. Can be called
+    /// more than once; all options apply.
     /// </summary>
     /// <param name="builder">The client.</param>
     /// <param name="configure">Sets options. Runs after the configuration is bound.</param>

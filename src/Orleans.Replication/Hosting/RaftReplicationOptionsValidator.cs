@@ -93,7 +93,8 @@ internal sealed class RaftReplicationOptionsValidator(IOptions<RaftReplicationOp
             RequireSecret($"Previous{name}", previous);
             Require(current is not null, $"Previous{name}", $"is set without {name}. Write the new value there.");
             var other = secrets.FirstOrDefault(other => other.Callers != callers && (other.Current == previous || other.Previous == previous));
-            Require(other.Name is null, $"Previous{name}", $"is also a value of {other.Name}, so {other.Callers} would have the rights of {callers}.");
+            Require(other.Name is null, $"Previous{name}",
+                $"is also a value of {other.Name}, so {other.Callers} would have the rights of {callers}.");
         }
     }
 

@@ -7,7 +7,8 @@ public sealed class RaftShardSetOptions
     internal const int MaxCount = 256;
 
     /// <summary>
-    /// The number of shards: 1 to 256 in all sets together. It cannot be changed after the first start, because it determines where the data of each grain is. Must be the same on every silo. There is no default.
+    /// The number of shards: 1 to 256 in all sets together. It cannot be changed after the first start, because it
+    /// determines where the data of each grain is. Must be the same on every silo. There is no default.
     /// </summary>
     public int Count { get; set; }
 

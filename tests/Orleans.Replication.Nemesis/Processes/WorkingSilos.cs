@@ -25,7 +25,8 @@ internal sealed class WorkingSilos : IAsyncDisposable
         var ports = LoopbackPorts.Take(9).Chunk(3).ToArray();
         var names = Enumerable.Range(0, 3).Select(i => $"silo{i}").ToArray();
         var ids = await Task.WhenAll(names.Select(name => Keygen.RunAsync(Path.Combine(root, name), cancellationToken)));
-        var peers = ids.SelectMany((id, i) => new[] { $"--Orleans:Replication:Peers:{i}", $"/ip4/{Address(i)}/tcp/{ports[i][2]}/p2p/{id}" }).ToArray();
+        var peers = ids.SelectMany(
+            (id, i) => new[] { $"--Orleans:Replication:Peers:{i}", $"/ip4/{Address(i)}/tcp/{ports[i][2]}/p2p/{id}" }).ToArray();
         silos.All = [.. names.Select((name, i) => new WorkingSilo(
             name,
             [

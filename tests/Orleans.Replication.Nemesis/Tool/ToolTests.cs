@@ -36,7 +36,8 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
     {
         var before = (await ToolRun.StartAsync(["settings", .. Remote, "--json"])).Done().Json;
         Assert.Equal(0.3, before.GetProperty("minElectionTimeoutSeconds").GetDouble());
-        var changed = (await ToolRun.StartAsync(["settings", "set", "--session-timeout", "2h", "--max-clock-drift", "0,25", .. Remote, "--json"])).Done().Json;
+        var changed = (await ToolRun.StartAsync(
+            ["settings", "set", "--session-timeout", "2h", "--max-clock-drift", "0,25", .. Remote, "--json"])).Done().Json;
         Assert.Equal((7200, 0.25), (changed.GetProperty("sessionTimeoutSeconds").GetDouble(), changed.GetProperty("maxClockDrift").GetDouble()));
         Assert.Contains("7200 s", (await ToolRun.StartAsync(["settings", .. Remote])).Done().Output, StringComparison.Ordinal);
         var wrong = await ToolRun.StartAsync(["settings", "set", "--min-election-timeout", "30", .. Remote]);

@@ -105,7 +105,8 @@ internal sealed class SilosWorld
     private async Task<Silo?> ChangeSettingAsync()
     {
         var silo = _sim.Pick(_silos);
-        if (!_silos.Exists(any => any.Read(ReplicationGroups.Default, group => CatalogTable.Read(group.GetReader(CatalogTable.TableName)).Version) > 0))
+        if (!_silos.Exists(any =>
+            any.Read(ReplicationGroups.Default, group => CatalogTable.Read(group.GetReader(CatalogTable.TableName)).Version) > 0))
             return null;
         await RestartAsync(silo, _sim.Pick<SiloSettings>(new(Service: "other"), new(Group: SiloCluster.Set)));
         return silo;

@@ -168,7 +168,8 @@ public abstract class GroupClientContract
         var command = StorageCommand(expected: 0);
         var cancelled = new CancellationToken(canceled: true);
 
-        await Assert.ThrowsAsync<OperationRejectedException>(async () => await Client.ProposeAsync(command with { Payload = new byte[] { 9 } }, Cancelled));
+        await Assert.ThrowsAsync<OperationRejectedException>(async () =>
+            await Client.ProposeAsync(command with { Payload = new byte[] { 9 } }, Cancelled));
         await Assert.ThrowsAnyAsync<ArgumentException>(async () => await Client.ProposeAsync(command with { ExpectedVersion = -1 }, Cancelled));
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(async () => await Client.ReadStateAsync(State, (ReadConsistency)9, null, Cancelled));
         await Assert.ThrowsAnyAsync<OperationCanceledException>(async () => await Client.ProposeAsync(command, cancelled));

@@ -111,6 +111,7 @@ public sealed class SettingDoubtsTests : IDisposable
         [
             .. settings.Append($"DataDirectory={_folder.Sub($"silo{silo}")}").Append($"ListenAddresses=/ip4/127.0.0.1/tcp/{_ports[silo]}")
                 .Select(setting => setting.Split('=', 2)).DistinctBy(setting => setting[0])
-                .Select(setting => (setting[0].Contains('_', StringComparison.Ordinal) ? setting[0] : $"Orleans:Replication:{setting[0]}", setting[1])),
+                .Select(setting => (setting[0].Contains('_', StringComparison.Ordinal)
+                    ? setting[0] : $"Orleans:Replication:{setting[0]}", setting[1])),
         ]);
 }

@@ -103,7 +103,8 @@ internal sealed partial class CatalogCheck(
             _hasUnwritten = !isComplete || (conflicts.Count == 0 && writes.Count > 0);
             if (conflicts.Count == 0 && writes.Count > 0 && CanWrite(catalog) && await TryWriteAsync(catalog, writes).ConfigureAwait(false))
                 continue;
-            foreach (var conflict in conflicts.Select(conflict => conflict.ToString()).Except(routes.View.Conflicts.Select(known => known.ToString())))
+            foreach (var conflict in conflicts.Select(conflict => conflict.ToString())
+                .Except(routes.View.Conflicts.Select(known => known.ToString())))
                 LogConflict(conflict);
             _hasAgreed |= conflicts.Count == 0;
             routes.View = new(catalog, conflicts);
@@ -149,7 +150,8 @@ internal sealed partial class CatalogCheck(
         {
             var group = routes.ClientOf(ReplicationGroups.Default);
             var result = await group.ProposeAsync(CatalogTable.Change(catalog, change), CancellationToken.None).ConfigureAwait(false);
-            foreach (var entry in change.Put.Where(entry => result.Status == CommandStatus.Ok && catalog.Find(entry.Name)?.Generation < entry.Generation))
+            foreach (var entry in change.Put.Where(entry => result.Status == CommandStatus.Ok
+                && catalog.Find(entry.Name)?.Generation < entry.Generation))
                 LogChanged(entry.Name, entry.Places);
             return true;
         }

@@ -56,7 +56,8 @@ internal sealed partial class CatalogWatch(
         if (options.Value.NewestVersion < CatalogTable.SinceVersion)
             return;
         _meter.CreateObservableGauge(
-            "orleans.replication.catalog.conflicts", () => routes.View.Conflicts.Count, "{name}", "Names for which this silo contradicts the catalog.");
+            "orleans.replication.catalog.conflicts", () => routes.View.Conflicts.Count, "{name}",
+                "Names for which this silo contradicts the catalog.");
         _meter.CreateObservableGauge(
             "orleans.replication.catalog.unclaimed", () => _unclaimed.Count, "{name}", "Names with data on this silo that no silo claims.");
         observer.Subscribe(nameof(CatalogCheck.RefuseEarlyAsync), ReplicationStages.CatchUp - 1, check.RefuseEarlyAsync);

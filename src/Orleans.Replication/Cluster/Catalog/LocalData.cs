@@ -78,7 +78,8 @@ internal sealed class LocalData(ILocalReplicas host, ShardReplicas shards, RaftR
 
     /// <summary>False for an unknown group, and for a set with a shard that only other silos have.</summary>
     private bool IsAllHere(string place) => options.Shards.ContainsKey(place)
-        ? GroupsOf(place).All(shard => shards.FindPlacement(shard) is { Genesis: null } || shards.FindServing(shard) is { Role: not RaftRole.Learner })
+        ? GroupsOf(place).All(shard => shards.FindPlacement(shard) is { Genesis: null }
+            || shards.FindServing(shard) is { Role: not RaftRole.Learner })
         : host.Find(place) is not null;
 
     private IEnumerable<string> GroupsOf(string place) =>

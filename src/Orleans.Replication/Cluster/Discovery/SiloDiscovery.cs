@@ -66,7 +66,8 @@ internal sealed partial class SiloDiscovery(
     private volatile string _disk = string.Empty;
 
     /// <summary>The report of this silo, which other silos receive.</summary>
-    public Offer Offer => new() { Founders = _own, Disk = _disk, Addresses = { SiloEndPoint.Announce(transport) }, Cluster = DescribeCluster?.Invoke() };
+    public Offer Offer =>
+        new() { Founders = _own, Disk = _disk, Addresses = { SiloEndPoint.Announce(transport) }, Cluster = DescribeCluster?.Invoke() };
 
     /// <summary>Returns the cluster of this silo, for its reports; null while it is not a member.</summary>
     public Func<ClusterReport?>? DescribeCluster { get; set; }

@@ -142,7 +142,8 @@ internal sealed partial class IdentityKeeper(
         }
     }
 
-    [LoggerMessage(Level = LogLevel.Information, Message = "The cluster now uses the incarnation {Incarnation} of '{Group}' ({Kind}), in place of {Former}.")]
+    [LoggerMessage(Level = LogLevel.Information,
+        Message = "The cluster now uses the incarnation {Incarnation} of '{Group}' ({Kind}), in place of {Former}.")]
     private partial void LogReplaced(string group, string incarnation, OriginKind kind, string former);
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "An incarnation could not be recorded. Trying again.")]

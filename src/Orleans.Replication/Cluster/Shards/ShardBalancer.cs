@@ -203,7 +203,8 @@ internal sealed partial class ShardBalancer(
         group.ProposeAsync(new Command(ShardTable.TableName, ShardTable.Key(set), ShardTable.Encode(map), version), cancellationToken);
 
     /// <summary>Asks all silos for the shards that they lead or can found.</summary>
-    /// <returns>The silos that have answered, the reports of the leaders, and the folders for shards that are not founded yet by the names of the shards.</returns>
+    /// <returns>The silos that have answered, the reports of the leaders, and the folders for shards that are not founded
+    /// yet by the names of the shards.</returns>
     private async Task<(HashSet<string> Answered, ILookup<string, GroupStatus> Leaders, ILookup<string, FounderReport> Prepared)> CollectAsync(
         IReadOnlyList<RaftMember> silos, bool isPatient, CancellationToken cancellationToken)
     {

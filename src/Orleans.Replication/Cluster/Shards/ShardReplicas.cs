@@ -114,7 +114,8 @@ internal sealed partial class ShardReplicas(
     /// Returns the replica of a shard on this silo, if it can serve calls now. A replica that will be removed serves only while it leads. So its calls have ended when it is removed.
     /// </summary>
     public RaftGroup? FindServing(string name) =>
-        host.Find(name) is { IsServing: true } group && _shards.TryGetValue(name, out var shard) && !shard.IsOther(group) && (shard.Silos.Contains(host.PeerId) || group.Role == RaftRole.Leader) ? group : null;
+        host.Find(name) is { IsServing: true } group && _shards.TryGetValue(name, out var shard) && !shard.IsOther(group)
+            && (shard.Silos.Contains(host.PeerId) || group.Role == RaftRole.Leader) ? group : null;
 
     /// <summary>The placement of a shard, as this silo knows it; null for a group that is not a shard.</summary>
     public Shard? FindPlacement(string name) => _shards.GetValueOrDefault(name);
@@ -242,7 +243,8 @@ internal sealed partial class ShardReplicas(
     }
 
     private bool IsSettled(string name, Shard shard) => shard.Genesis is not null && (shard.Silos.Contains(host.PeerId)
-        ? host.Find(name) is { Started: { } replica } group && !shard.IsOther(group) && shard.IsPlacedOn(replica.Engine.Configuration.Configuration.Members)
+        ? host.Find(name) is { Started: { } replica } group && !shard.IsOther(group)
+            && shard.IsPlacedOn(replica.Engine.Configuration.Configuration.Members)
         : host.Find(name) is null);
 
     private async Task FollowAsync(string name, Shard shard, IReadOnlyList<RaftMember> silos)
@@ -263,7 +265,8 @@ internal sealed partial class ShardReplicas(
             await host.SetShardAsideAsync(name, IncarnationOf(name)!, _stopping.Token).ConfigureAwait(false);
             LogSetAside(name, IncarnationOf(name)!);
         }
-        else if (!isHere && group.HasLeft && !shard.IsOther(group) && GroupFolder.FindRestored(options.Value.DataDirectory, name) is not { Admitted: false })
+        else if (!isHere && group.HasLeft && !shard.IsOther(group)
+            && GroupFolder.FindRestored(options.Value.DataDirectory, name) is not { Admitted: false })
         {
             await host.DeleteShardAsync(name, _stopping.Token).ConfigureAwait(false);
             LogDeleted(name);
@@ -277,7 +280,8 @@ internal sealed partial class ShardReplicas(
     /// <summary>True if the incarnation in the map has replaced that of a replica, or descends from it.</summary>
     private bool IsFormer(RaftGroup group, Shard shard) =>
         group.Started?.Incarnation is { } own && IncarnationOf(group.Name) is { } used && own != used
-        && (shard.Replaced.Contains(own) || (identities.Find(group.Name) is { } recorded && recorded.Incarnation == used && recorded.Former.Contains(own)));
+        && (shard.Replaced.Contains(own)
+            || (identities.Find(group.Name) is { } recorded && recorded.Incarnation == used && recorded.Former.Contains(own)));
 
     /// <summary>
     /// Reports this silo's folder for a new shard to the <see cref="ShardBalancer"/>. A silo that is not in the map reports too: it may have data of the shard that the map does not know. After a failure, tries
@@ -366,7 +370,8 @@ internal sealed partial class ShardReplicas(
     /// <summary>Makes the next change of the members, if there is one. <see cref="RaftGroup"/> refuses a change that is not possible now. Then the next round tries again.</summary>
     private async Task ChangeAsync(RaftGroup group, Shard shard, IReadOnlyList<RaftMember> members, IReadOnlyList<RaftMember> silos)
     {
-        if (shard.NextChange(members.ToDictionary(member => member.Id, member => member.Role), silo => silo == host.PeerId || transport.IsConnected(silo)) is not var (kind, id) || shard.IsOther(group))
+        if (shard.NextChange(members.ToDictionary(member => member.Id, member => member.Role),
+            silo => silo == host.PeerId || transport.IsConnected(silo)) is not var (kind, id) || shard.IsOther(group))
             return;
         try
         {
@@ -399,7 +404,8 @@ internal sealed partial class ShardReplicas(
     [LoggerMessage(Level = LogLevel.Information, Message = "The replica of shard '{Shard}' on this silo was deleted, because other silos have replaced it.")]
     private partial void LogDeleted(string shard);
 
-    [LoggerMessage(Level = LogLevel.Warning, Message = "This silo had shard '{Shard}' from before a restore. The cluster uses the incarnation {Incarnation}, so the folder now has '.before-' in its name.")]
+    [LoggerMessage(Level = LogLevel.Warning,
+        Message = "This silo had shard '{Shard}' from before a restore. The cluster uses the incarnation {Incarnation}, so the folder now has '.before-' in its name.")]
     private partial void LogSetAside(string shard, string incarnation);
 
     [LoggerMessage(Level = LogLevel.Error, Message = "The replica of shard '{Shard}' on this silo cannot be opened. The next attempt is in {Delay}.")]

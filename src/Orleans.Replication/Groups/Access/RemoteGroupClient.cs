@@ -86,7 +86,8 @@ internal sealed class RemoteGroupClient(
         await Own.WatchesStarted.WaitAsync(cancellationToken).ConfigureAwait(false);
         var response = await NoteAsync(access.ProposeAsync(group, request, cancellationToken)).ConfigureAwait(false);
         if (response.Propose is not { Status: >= (int)CommandStatus.Ok and <= (int)CommandStatus.Rejected } reply)
-            throw new ReplicationOutcomeUnknownException("The silo answered a write with a response that this version does not know. The write may have been applied.");
+            throw new ReplicationOutcomeUnknownException(
+                "The silo answered a write with a response that this version does not know. The write may have been applied.");
         Own.Add(new(Math.Max(reply.GroupVersion, reply.Version)));
         return new CommandResult((CommandStatus)reply.Status, reply.Version, reply.Payload.Memory);
     }

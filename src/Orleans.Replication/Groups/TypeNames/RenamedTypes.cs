@@ -173,7 +173,8 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
         }
     }
 
-    [LoggerMessage(Level = LogLevel.Information, Message = "Stored records name the class '{FormerName}', which no longer exists. They are read as {Type}.")]
+    [LoggerMessage(Level = LogLevel.Information,
+        Message = "Stored records name the class '{FormerName}', which no longer exists. They are read as {Type}.")]
     private partial void LogRenamed(string formerName, Type type);
 }
 

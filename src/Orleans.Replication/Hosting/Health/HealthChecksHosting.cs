@@ -18,12 +18,14 @@ public static partial class RaftReplicationExtensions
     /// <c>raft-replication-serving</c>, tagged <c>ready</c>, fails until the silo serves grain calls.
     /// <c>raft-replication-ready</c>, tagged <c>ready</c>, fails while a replica knows no leader, has many committed entries to apply, or is new and a lost voter is not replaced yet.
     /// <c>raft-replication-equal</c>, tagged <c>equal</c>, fails while the members of a group have different states and no majority has the same state.
-    /// <c>raft-replication-catalog</c>, tagged <c>catalog</c>, fails while this silo contradicts the catalog, and is degraded while it has data that no silo claims.
+    /// <c>raft-replication-catalog</c>, tagged <c>catalog</c>, fails while this silo contradicts the catalog, and is
+    /// degraded while it has data that no silo claims.
     /// <c>raft-replication-clocks</c>, tagged <c>clocks</c>, is degraded while the clock of this silo, or the time of a group, differs much from the clocks of a majority.
     /// <c>raft-replication-shards</c>, tagged <c>shards</c>, fails while a shard has no leader, and is degraded while a shard has fewer replicas than it should. It asks all silos, and names the shards.
     /// <c>raft-replication-settings</c>, tagged <c>settings</c>, is degraded while the process has settings that a new cluster would refuse,
     /// or options that must be the same have differed between the silos for 15 minutes.
-    /// <c>raft-replication-identity</c>, tagged <c>identity</c>, fails while this silo has a folder that the cluster does not use, or meets another cluster with the same name.
+    /// <c>raft-replication-identity</c>, tagged <c>identity</c>, fails while this silo has a folder that the cluster does
+    /// not use, or meets another cluster with the same name.
     /// <c>raft-replication-tasks</c>, tagged <c>tasks</c>, fails while a background task has failed within about a minute.
     /// </summary>
     /// <remarks>
@@ -46,7 +48,8 @@ public static partial class RaftReplicationExtensions
             .AddReplicaCheck("raft-replication-clocks", HealthStatus.Degraded, "clocks", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Clock))
             .Add(new HealthCheckRegistration(
                 "raft-replication-settings",
-                services => new StallCheck(Loops.Join([.. services.GetService<SettingDoubts>()?.All ?? [], services.GetService<SameSettings>()?.Problem])),
+                services => new StallCheck(
+                    Loops.Join([.. services.GetService<SettingDoubts>()?.All ?? [], services.GetService<SameSettings>()?.Problem])),
                 HealthStatus.Degraded,
                 ["settings"]))
             .AddReplicaCheck("raft-replication-identity", failureStatus, "identity", (_, services) =>

@@ -74,7 +74,8 @@ internal sealed partial class SameSettings(IServiceProvider services, TimeProvid
         _since = differences.ToDictionary(option => option.Key, option => _since.GetValueOrDefault(option.Key, now));
 
         var lasting = differences.Where(option => time.GetElapsedTime(_since[option.Key], now) >= Patience).Select(Describe).ToList();
-        var problem = lasting.Count == 0 ? null : $"Options differ between the silos. {string.Join(' ', lasting)} Write the same values on all silos.";
+        var problem = lasting.Count == 0
+            ? null : $"Options differ between the silos. {string.Join(' ', lasting)} Write the same values on all silos.";
         if (problem is not null && problem != _problem)
             LogDiffer(problem);
         _problem = problem;

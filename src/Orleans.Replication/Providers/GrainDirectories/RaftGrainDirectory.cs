@@ -153,12 +153,14 @@ internal sealed class RaftGrainDirectory(
 
     private Task<CommandResult> ReplaceAsync(
         GrainId grain, DirectoryEntry entry, DirectoryEntry? previous, long? version, CancellationToken cancellationToken) =>
-        ChangeAsync(groupOf(grain), DirectoryStateTable.Entry(name, grain), new DirectoryCommand.Register(entry, previous), cancellationToken, version);
+        ChangeAsync(groupOf(grain), DirectoryStateTable.Entry(name, grain), new DirectoryCommand.Register(entry, previous),
+            cancellationToken, version);
 
     private async Task<CommandResult> ChangeAsync(
         IGroupClient group, byte[] key, DirectoryCommand change, CancellationToken cancellationToken, long? version = null)
     {
         var command = new Command(DirectoryStateTable.TableName, key, change.Encode(), version);
-        return await shutdown.LimitAsync(group, command, static (access, command, token) => access.ProposeAsync(command, token), cancellationToken).ConfigureAwait(false);
+        return await shutdown.LimitAsync(group, command, static (access, command, token) => access.ProposeAsync(command, token),
+            cancellationToken).ConfigureAwait(false);
     }
 }

@@ -70,7 +70,8 @@ public sealed class SuccessionTests
     {
         var founded = new Genesis([new("a", "a1")]);
         GroupStatus[] leaders =
-            [new() { Incarnation = founded.Incarnation, Term = 9 }, new() { Incarnation = "backup", Term = 1 }, new() { Incarnation = "backup", Term = 2 }];
+            [new() { Incarnation = founded.Incarnation, Term = 9 }, new() { Incarnation = "backup", Term = 1 },
+                new() { Incarnation = "backup", Term = 2 }];
         var folders = Folders(
             Reply(founded.Incarnation, new()), Reply("backup", new() { Restored = true, Cluster = "cluster", CreatedTicks = 200 }));
 

@@ -21,7 +21,8 @@ public sealed class MovableShard() : TestSilos(3, silo => silo.AddRaftReplicatio
     private const string Name = Set + ".0";
 
     /// <summary>The silo with the replica.</summary>
-    internal int Holder => Enumerable.Range(0, 3).Single(silo => Host(silo).PeerId == ShardMaps.Find(this[0].Group, Set)!.Value.Map.Shards[0].Silos[0]);
+    internal int Holder => Enumerable.Range(0, 3)
+        .Single(silo => Host(silo).PeerId == ShardMaps.Find(this[0].Group, Set)!.Value.Map.Shards[0].Silos[0]);
 
     internal IGroupClient ClientOf(int silo) => Services(silo).GetRequiredKeyedService<IGroupClient>(Name);
 

@@ -229,7 +229,8 @@ public sealed class RemoteGroupTests(AccessCluster cluster) : IClassFixture<Acce
     public async Task Watches_beyond_the_limit_of_a_connection_are_refused()
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
-        var watches = Enumerable.Range(0, Orleans.Replication.Model.WatchLimits.Basic + 1).Select(_ => WatchAsync(_group.GetState(_a), stop.Token)).ToList();
+        var watches = Enumerable.Range(0, Orleans.Replication.Model.WatchLimits.Basic + 1)
+            .Select(_ => WatchAsync(_group.GetState(_a), stop.Token)).ToList();
         await Assert.ThrowsAsync<ReplicationBusyException>(() => watches[^1]);
         await _group.GetState(_a).WriteAsync(new Basket { Total = 1 }, null, Cancelled);
         foreach (var watch in watches.SkipLast(1))

@@ -27,7 +27,8 @@ internal static class CommandSamples
     public static readonly SiloAddress Silo = SiloAddress.New(IPAddress.Loopback, 11111, 7);
 
     /// <summary>All of them.</summary>
-    public static IReadOnlyList<Command> All { get; } = [.. Membership(), .. Storage(), .. Reminders(), .. Directory(), .. Transactions(), .. Journals(), .. Positions(), .. Shards(), Identity()];
+    public static IReadOnlyList<Command> All { get; } = [.. Membership(), .. Storage(), .. Reminders(), .. Directory(),
+        .. Transactions(), .. Journals(), .. Positions(), .. Shards(), Identity()];
 
     /// <summary>The names of the tables.</summary>
     public static TheoryData<string> Tables => new(All.Select(command => command.Table).Distinct());

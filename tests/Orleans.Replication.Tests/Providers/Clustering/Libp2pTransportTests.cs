@@ -92,9 +92,12 @@ public sealed class Libp2pTransportTests(Libp2pSilos silos) : IClassFixture<Libp
         await stranger.PrepareAsync(silo, [cluster.Peer(0)], default);
         var options = new ClusterOptions();
 
-        var asSilo = await Assert.ThrowsAnyAsync<IOException>(() => OrleansStream.OpenAsync<SiloReply>(stranger, silo, new("", Libp2pSilos.Token), options, default).AsTask().WaitAsync(Deadline));
-        var asClient = await Assert.ThrowsAnyAsync<IOException>(() => OrleansStream.OpenAsync<ClientReply>(stranger, silo, new("", "another token"), options, default).AsTask().WaitAsync(Deadline));
-        await using var welcome = await OrleansStream.OpenAsync<ClientReply>(stranger, silo, new("", Libp2pSilos.Token), options, default).AsTask().WaitAsync(Deadline);
+        var asSilo = await Assert.ThrowsAnyAsync<IOException>(() => OrleansStream.OpenAsync<SiloReply>(stranger, silo,
+            new("", Libp2pSilos.Token), options, default).AsTask().WaitAsync(Deadline));
+        var asClient = await Assert.ThrowsAnyAsync<IOException>(() => OrleansStream.OpenAsync<ClientReply>(stranger, silo,
+            new("", "another token"), options, default).AsTask().WaitAsync(Deadline));
+        await using var welcome = await OrleansStream.OpenAsync<ClientReply>(stranger, silo, new("", Libp2pSilos.Token), options,
+            default).AsTask().WaitAsync(Deadline);
 
         Assert.Contains("does not accept", asSilo.Message, StringComparison.Ordinal);
         Assert.Contains("AccessToken differs", asClient.Message, StringComparison.Ordinal);

@@ -120,7 +120,8 @@ internal sealed class ClientConnections(AccessClient access, IOptions<ClusterOpt
 /// <summary>Opens the streams that an <see cref="OrleansListener{TReply}"/> accepts.</summary>
 internal static class OrleansStream
 {
-    public static async ValueTask<ConnectionContext> OpenAsync<TReply>(ISiloTransport transport, string peer, RpcToken? token, ClusterOptions cluster, CancellationToken cancellationToken)
+    public static async ValueTask<ConnectionContext> OpenAsync<TReply>(ISiloTransport transport, string peer, RpcToken? token,
+        ClusterOptions cluster, CancellationToken cancellationToken)
         where TReply : class, IRpcResponse<TReply>, new()
     {
         try
