@@ -27,6 +27,7 @@ public sealed class ShardRestoreTests : IAsyncLifetime
     public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task New_silos_restore_a_backup_that_was_made_while_a_silo_was_down()
     {
         await AskUntilAsync(run => run.ExitCode == 0, "backup", _cluster["default.backup"]);
@@ -67,7 +68,6 @@ public sealed class ShardRestoreTests : IAsyncLifetime
     }
 
     [Fact]
-    [Trait("Takes", "longest")]
     public async Task A_restore_in_place_drops_later_writes_and_its_replicas_can_move_and_restart()
     {
         await BackUpAsync();

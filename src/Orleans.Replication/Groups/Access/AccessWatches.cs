@@ -115,15 +115,11 @@ internal sealed class AccessWatches(TimeProvider time)
     /// <returns>False when a keep-alive is due before the next change.</returns>
     private async ValueTask<bool> CompletesInTimeAsync(Task next, CancellationToken cancellationToken)
     {
-        try
-        {
-            await next.WaitAsync(AccessProtocol.SignOfLife, time, cancellationToken).ConfigureAwait(false);
-        }
-        catch (TimeoutException) when (!next.IsCompleted)
-        {
+        await next.WaitAsync(AccessProtocol.SignOfLife, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        cancellationToken.ThrowIfCancellationRequested();
+        if (!next.IsCompleted)
             return false;
-        }
-
+        await next.ConfigureAwait(false);
         return true;
     }
 }

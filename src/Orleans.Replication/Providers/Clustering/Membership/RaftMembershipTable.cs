@@ -220,11 +220,9 @@ internal sealed partial class RaftMembershipTable : IMembershipTable
         var leader = group.WaitForLeaderAsync(cancellationToken);
         while (!leader.IsCompleted)
         {
-            try
-            {
-                await leader.WaitAsync(WaitingNoticePeriod, _time, cancellationToken).ConfigureAwait(false);
-            }
-            catch (TimeoutException) when (!leader.IsCompleted)
+            await leader.WaitAsync(WaitingNoticePeriod, _time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellationToken.ThrowIfCancellationRequested();
+            if (!leader.IsCompleted)
             {
                 ThrowIfOutOfService(group);
                 LogWaitingForLeader(group.Name, group.Members);
