@@ -30,14 +30,14 @@ internal static class BackupFile
 
     /// <summary>Writes a backup to a new file. The file gets its name only after all its data is on disk.</summary>
     /// <exception cref="RaftStorageException">The file exists already.</exception>
-    public static async Task<RaftBackupInfo> WriteAsync(string path, Func<Stream, Task<RaftBackupInfo>> write)
+    public static async Task<T> WriteAsync<T>(string path, Func<FileStream, Task<T>> write)
     {
         if (File.Exists(path))
             throw new RaftStorageException($"'{path}' exists already, and a backup does not replace files. Choose another name.");
         var unfinished = path + ".unfinished";
         try
         {
-            RaftBackupInfo info;
+            T info;
             var file = PrivateFile.Create(unfinished, BufferBytes, FileOptions.Asynchronous);
             await using (file.ConfigureAwait(false))
             {
@@ -56,13 +56,30 @@ internal static class BackupFile
     }
 
     /// <summary>Verifies a backup, and unpacks its state into an empty folder. Converts a state of format 1.</summary>
+    /// <remarks>Of the backup of a cluster, unpacks the first group.</remarks>
     /// <exception cref="RaftStorageException">The file does not exist, or cannot be opened.</exception>
     public static async Task<Unpacked> UnpackAsync(string path, string folder, CancellationToken cancellationToken)
     {
         var source = Open(path);
         await using var closing = source.ConfigureAwait(false);
+        return await UnpackAsync(source, folder, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <inheritdoc cref="UnpackAsync(string, string, CancellationToken)"/>
+    public static async Task<Unpacked> UnpackAsync(Stream source, string folder, CancellationToken cancellationToken)
+    {
         using var reader = new BackupReader(source);
         var info = await reader.ReadHeaderAsync(cancellationToken).ConfigureAwait(false);
+        if (reader.Manifest?.Groups[0] is not { } first)
+            return await UnpackAsync(reader, info, folder, cancellationToken).ConfigureAwait(false);
+        var part = new StreamPart(source, first.Bytes, ownsSource: false);
+        await using var closing = part.ConfigureAwait(false);
+        return await BackupArchive.UnpackPartAsync(part, first, folder, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Unpacks the backup of one group, after its header was read. <paramref name="info"/> is null if that failed.</summary>
+    public static async Task<Unpacked> UnpackAsync(BackupReader reader, RaftBackupInfo? info, string folder, CancellationToken cancellationToken)
+    {
         if (info is not null)
             await reader.ReadFilesAsync(folder, cancellationToken).ConfigureAwait(false);
         var verification = new RaftVerification { Problems = reader.Problems, Backup = info, Files = reader.Files, Bytes = reader.Bytes };
@@ -100,7 +117,7 @@ internal static class BackupFormat
 {
     /// <summary>The version of a backup of a group whose cluster version has never risen.</summary>
     public const int Version = 1;
-    public const int MaxHeaderBytes = 1 << 20;
+    public const int MaxHeaderBytes = 4 << 20;
     public const int MaxFiles = 1_000_000;
     public const byte FileMark = (byte)'F';
     public const byte EndMark = (byte)'E';
@@ -115,4 +132,5 @@ internal static class BackupFormat
 }
 
 [JsonSerializable(typeof(RaftBackupInfo))]
+[JsonSerializable(typeof(ArchiveHeader))]
 internal sealed partial class BackupHeaderJson : JsonSerializerContext;

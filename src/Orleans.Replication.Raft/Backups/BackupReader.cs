@@ -33,7 +33,10 @@ internal sealed class BackupReader(Stream source) : IDisposable
     /// <summary>The calculated SHA-256 of the backup; null until the end is reached without an error.</summary>
     public byte[]? Digest { get; private set; }
 
-    /// <returns>The header; null if it cannot be read. Then the rest cannot be read either.</returns>
+    /// <summary>The header, if this is the backup of a cluster (<see cref="BackupArchive"/>).</summary>
+    public ClusterBackupInfo? Manifest { get; private set; }
+
+    /// <returns>The header of a group. Null if there is a <see cref="Manifest"/>, or if the header cannot be read.</returns>
     /// <exception cref="RaftStorageException">The header is intact, and has a newer version.</exception>
     public async Task<RaftBackupInfo?> ReadHeaderAsync(CancellationToken cancellationToken)
     {
@@ -61,6 +64,14 @@ internal sealed class BackupReader(Stream source) : IDisposable
             return Unreadable($"The backup has format version {version}, which no release writes.");
         try
         {
+            if (JsonSerializer.Deserialize(header.AsSpan(head.Length), BackupHeaderJson.Default.ArchiveHeader)?.WholeCluster is { } manifest)
+            {
+                if (BackupArchive.FindProblem(manifest) is { } problem)
+                    return Unreadable($"The header is invalid: {problem}. Other software has created or changed this backup. Do not use it.");
+                Manifest = manifest;
+                return null;
+            }
+
             var info = JsonSerializer.Deserialize(header.AsSpan(head.Length), BackupHeaderJson.Default.RaftBackupInfo);
 
             // The header of a state in format 1 has no ClusterTables.

@@ -64,10 +64,16 @@ internal sealed class BackupWriter(Stream destination) : IDisposable
     private uint _files;
     private long _bytes;
 
+    /// <summary>Returns the number of bytes that <see cref="WriteAsync(RaftBackupInfo, string, CancellationToken)"/> writes.</summary>
+    public static long Measure(RaftBackupInfo info, string checkpoint) =>
+        BackupFormat.Magic.Length + (2 * sizeof(uint)) + Encode(info).Length + BackupFormat.HashBytes
+        + FilesOf(checkpoint).Sum(file => 2 + file.Name.Length + sizeof(long) + file.Length + (2 * BackupFormat.HashBytes))
+        + BackupFormat.TrailerBytes + BackupFormat.DigestBytes;
+
     public async Task WriteAsync(RaftBackupInfo info, string checkpoint, CancellationToken cancellationToken)
     {
-        await WriteHeaderAsync(info, cancellationToken).ConfigureAwait(false);
-        foreach (var file in new DirectoryInfo(checkpoint).GetFiles().Where(file => SnapshotPart.IsName(file.Name)).OrderBy(file => file.Name, StringComparer.Ordinal))
+        await WriteHeaderAsync(info.FormatVersion, Encode(info), cancellationToken).ConfigureAwait(false);
+        foreach (var file in FilesOf(checkpoint))
             await WriteFileAsync(file, cancellationToken).ConfigureAwait(false);
         await WriteTrailerAsync(cancellationToken).ConfigureAwait(false);
         await destination.FlushAsync(cancellationToken).ConfigureAwait(false);
@@ -75,12 +81,11 @@ internal sealed class BackupWriter(Stream destination) : IDisposable
 
     public void Dispose() => _whole.Dispose();
 
-    private async Task WriteHeaderAsync(RaftBackupInfo info, CancellationToken cancellationToken)
+    public async Task WriteHeaderAsync(int version, byte[] json, CancellationToken cancellationToken)
     {
-        var json = JsonSerializer.SerializeToUtf8Bytes(info, BackupHeaderJson.Default.RaftBackupInfo);
         var header = new byte[BackupFormat.Magic.Length + (2 * sizeof(uint)) + json.Length];
         BackupFormat.Magic.CopyTo(header);
-        BinaryPrimitives.WriteUInt32LittleEndian(header.AsSpan(8), (uint)info.FormatVersion);
+        BinaryPrimitives.WriteUInt32LittleEndian(header.AsSpan(8), (uint)version);
         BinaryPrimitives.WriteUInt32LittleEndian(header.AsSpan(12), (uint)json.Length);
         json.CopyTo(header.AsSpan(16));
         await WriteHashedAsync(header, cancellationToken).ConfigureAwait(false);
@@ -134,6 +139,12 @@ internal sealed class BackupWriter(Stream destination) : IDisposable
         _whole.AppendData(bytes.Span);
         await destination.WriteAsync(bytes, cancellationToken).ConfigureAwait(false);
     }
+
+    private static IEnumerable<FileInfo> FilesOf(string checkpoint) => new DirectoryInfo(checkpoint).GetFiles()
+        .Where(file => SnapshotPart.IsName(file.Name)).OrderBy(file => file.Name, StringComparer.Ordinal);
+
+    private static byte[] Encode(RaftBackupInfo info) =>
+        JsonSerializer.SerializeToUtf8Bytes(info, BackupHeaderJson.Default.RaftBackupInfo);
 
     private static byte[] Encode(ulong hash)
     {

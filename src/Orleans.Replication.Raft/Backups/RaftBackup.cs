@@ -1,5 +1,4 @@
 using Orleans.Replication.Raft.Backups;
-using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Raft;
 
@@ -7,10 +6,12 @@ namespace Orleans.Replication.Raft;
 public static class RaftBackup
 {
     /// <summary>Reads the description of a backup, without verifying the backup.</summary>
+    /// <remarks>For the backup of a whole cluster, describes the group <c>default</c>.</remarks>
     /// <exception cref="RaftStorageException">The file is not a backup, has another version, or its header is damaged.</exception>
     public static async Task<RaftBackupInfo> ReadInfoAsync(string path, CancellationToken cancellationToken = default)
     {
-        var source = BackupFile.Open(path);
+        var archive = await BackupArchive.OpenAsync(path, cancellationToken).ConfigureAwait(false);
+        var source = archive.OpenGroup(archive.Groups[0]);
         await using var closing = source.ConfigureAwait(false);
         using var reader = new BackupReader(source);
         return await reader.ReadHeaderAsync(cancellationToken).ConfigureAwait(false)
@@ -19,22 +20,14 @@ public static class RaftBackup
 
     /// <summary>Verifies all checksums of a backup, and reads its whole state. Changes nothing.</summary>
     /// <param name="path">The path of the backup.</param>
-    /// <param name="scratch">A folder in which the state is unpacked temporarily. It needs as much space as the backup. Null uses the system's temporary folder.</param>
+    /// <param name="scratch">A folder in which the state is unpacked temporarily. It needs as much space as the largest group. Null uses the system's temporary folder.</param>
     /// <param name="cancellationToken">Cancels the verification.</param>
     /// <exception cref="RaftStorageException">The file does not exist, cannot be opened, or is from a newer release.</exception>
     public static async Task<RaftVerification> VerifyAsync(string path, string? scratch = null, CancellationToken cancellationToken = default)
     {
-        var folder = Path.Combine(scratch ?? Path.GetTempPath(), "orleans-replication-verify-" + Guid.NewGuid().ToString("N"));
-        PrivateFile.CreateFolder(folder);
-        try
-        {
-            var opened = await BackupFile.UnpackAsync(path, folder, cancellationToken).ConfigureAwait(false);
-            return opened.Verification;
-        }
-        finally
-        {
-            Directory.Delete(folder, recursive: true);
-        }
+        var source = BackupFile.Open(path);
+        await using var closing = source.ConfigureAwait(false);
+        return await BackupArchive.VerifyAsync(source, scratch, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>

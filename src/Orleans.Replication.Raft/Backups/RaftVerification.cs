@@ -12,6 +12,15 @@ public sealed record RaftVerification
     /// <summary>The header of the backup. Null for a folder, or if the header cannot be read.</summary>
     public RaftBackupInfo? Backup { get; init; }
 
+    /// <summary>
+    /// The header of the backup of a whole cluster; null for anything else. With it, <see cref="Backup"/> and
+    /// <see cref="AppliedIndex"/> describe the group <c>default</c>, and the other numbers are sums of all groups.
+    /// </summary>
+    public ClusterBackupInfo? Cluster { get; init; }
+
+    /// <summary>The result for each group of <see cref="Cluster"/>, in the same order. It ends where the file ends.</summary>
+    public IReadOnlyList<RaftVerification> Groups { get; init; } = [];
+
     /// <summary>The number of files that were verified.</summary>
     public int Files { get; init; }
 
