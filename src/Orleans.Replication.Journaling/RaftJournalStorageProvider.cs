@@ -6,6 +6,7 @@ using Orleans.Configuration;
 using Orleans.Journaling;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -33,7 +34,7 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
     /// <inheritdoc/>
     public IJournalStorage CreateStorage(JournalId journalId) => journalId.IsDefault
         ? throw new ArgumentException("The id of the journal is empty.", nameof(journalId))
-        : new RaftJournalStorage(journalId, JournalSegmentTable.Header(name, journalId.Value), format, options.CompactionThresholdBytes, () => groupOf(OwnerOf(journalId)));
+        : new RaftJournalStorage(journalId, JournalSegmentTable.Header(name, journalId.Value), format, options.CompactionThresholdBytes, () => groupOf(RecordOwners.OfJournalId(journalId.Value)));
 
     /// <summary>Lists the journals that existed when the listing started, ordered by the bytes of their ids. Reads only the headers, and the properties if metadata is requested.</summary>
     public async IAsyncEnumerable<JournalCatalogEntry> ListAsync(
@@ -63,7 +64,4 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
                 snapshot.Dispose();
         }
     }
-
-    /// <summary>The grain that decides the shard. The id of a grain's journal is the grain id. This rule must never change: existing journals would be in the wrong shard.</summary>
-    private static GrainId OwnerOf(JournalId journal) => GrainId.TryParse(journal.Value, out var grain) ? grain : GrainId.Create("journal", journal.Value);
 }

@@ -175,7 +175,9 @@ public sealed partial class RaftGroup
     /// <exception cref="CallerSessionEndedException">The group has ended the caller's session.</exception>
     internal ValueTask<CommandResult> ProposeAsync(Command command, CallerNumber? caller, CancellationToken cancellationToken)
     {
-        PrefixOf(command.Table);
+        var isLoad = command.Table == LoadTable.TableName;
+        if (!isLoad)
+            PrefixOf(command.Table);
         if (command.Key.Length > CommandFormat.MaxKeyBytes)
             throw new ArgumentException($"The key has {command.Key.Length} bytes; {CommandFormat.MaxKeyBytes} are allowed.", nameof(command));
         var replica = Serving;
@@ -188,7 +190,9 @@ public sealed partial class RaftGroup
 
         if (command.ExpectedVersion < 0)
             throw new ArgumentException($"The expected version is {command.ExpectedVersion}; versions are not negative.", nameof(command));
-        if (replica.Engine.IsGroupLow && !_options.Tables.First(table => table.Name == command.Table).RunsOnFullDisk(command.Key.Span, command.Payload))
+        if (replica.Engine.IsGroupLow && !(isLoad
+            ? LoadTable.FreesSpace(command)
+            : _options.Tables.First(table => table.Name == command.Table).RunsOnFullDisk(command.Key.Span, command.Payload)))
         {
             throw new GroupDiskFullException(
                 $"The disks of group '{Name}' are nearly full. Nothing was written. Delete data or add space, then retry. Reads and deletions still work.");
@@ -238,6 +242,10 @@ public sealed partial class RaftGroup
     /// <exception cref="ArgumentException">The table is unknown.</exception>
     /// <exception cref="GroupUnavailableException">The group is not started or out of service on this member.</exception>
     public IStateSnapshot OpenSnapshot(string table) => new TableSnapshot(Serving.State.Acquire(), PrefixOf(table));
+
+    /// <summary>Returns all tables of this replica at its applied index. The caller must dispose the result.</summary>
+    /// <exception cref="GroupUnavailableException">The group is not started or out of service on this member.</exception>
+    internal PinnedState Pin() => new(Serving.State.Acquire());
 
     /// <summary>Watches a record on this replica for changes. To miss no change, first create the watch, then read the record, then wait. The caller must dispose the watch.</summary>
     /// <exception cref="ArgumentException">The table is unknown.</exception>

@@ -83,7 +83,11 @@ internal readonly record struct Effect(EffectKind Kind, ulong Session, ulong Seq
 /// <param name="Bytes">The new value, or the part of it that is new.</param>
 /// <param name="Start">The number of bytes that are kept from the start of the old value.</param>
 /// <param name="End">The number of bytes that are kept from the end of the old value.</param>
-internal readonly record struct EffectChange(ReadOnlyMemory<byte> Key, long PreviousVersion, byte Kind, ReadOnlyMemory<byte> Bytes, ulong Start = 0, ulong End = 0);
+internal readonly record struct EffectChange(ReadOnlyMemory<byte> Key, long PreviousVersion, byte Kind, ReadOnlyMemory<byte> Bytes, ulong Start = 0, ulong End = 0)
+{
+    /// <summary>The version that a loaded record keeps; 0 if the record gets the index of the command.</summary>
+    public long KeptVersion { get; init; }
+}
 
 /// <summary>
 /// The effect of a command in the format of the log. Replicas store the effect and do not run the command.
@@ -93,6 +97,7 @@ internal readonly record struct EffectChange(ReadOnlyMemory<byte> Key, long Prev
 /// Result:         kind u8, session u64, sequence u64, stored result (bytes), table (bytes), note (bytes), number of changes varint, changes
 ///   a change:     key (bytes), previous version varint (0: there was no record), kind u8, then
 ///                 Deleted: nothing; Value: value (bytes); Difference: bytes kept at the start varint, bytes kept at the end varint, bytes between them (bytes)
+///                 Kept (from cluster version 3): the record's version varint, then one of the kinds above
 /// Sessions:       kind u8, number varint, then key (bytes), 0 u8 (deleted) or 1 u8 and value (bytes)
 /// </code>
 /// "bytes" means the length as a varint, then the bytes.
@@ -102,6 +107,7 @@ internal static class EffectFormat
     public const byte Deleted = 0;
     public const byte Value = 1;
     public const byte Difference = 2;
+    private const byte Kept = 3;
 
     /// <summary>Shorter values are always written completely, never as a difference.</summary>
     private const int MinDifferenceBytes = 4 << 10;
@@ -133,7 +139,9 @@ internal static class EffectFormat
     }
 
     /// <summary>Writes a change of a record. If a large value has changed in one place only, writes only the difference.</summary>
-    public static void WriteChange(ArrayBufferWriter<byte> entry, ReadOnlySpan<byte> key, StoredValue? before, StoredValue? after)
+    /// <param name="keptVersion">See <see cref="EffectChange.KeptVersion"/>.</param>
+    public static void WriteChange(
+        ArrayBufferWriter<byte> entry, ReadOnlySpan<byte> key, StoredValue? before, StoredValue? after, long keptVersion = 0)
     {
         entry.WriteBytes(key);
         entry.WriteVarint(before is null ? 0 : (ulong)RecordFormat.VersionOf(before));
@@ -141,6 +149,12 @@ internal static class EffectFormat
         {
             entry.Write([Deleted]);
             return;
+        }
+
+        if (keptVersion != 0)
+        {
+            entry.Write([Kept]);
+            entry.WriteVarint((ulong)keptVersion);
         }
 
         var value = RecordFormat.ValueOf(after);
@@ -201,11 +215,14 @@ internal static class EffectFormat
         var key = entry.ReadBytes();
         var previous = of == EffectKind.Result ? (long)entry.ReadVarint() : 0;
         var kind = entry.ReadByte();
+        var kept = 0L;
+        if (kind == Kept && of == EffectKind.Result)
+            (kept, kind) = ((long)entry.ReadVarint(), entry.ReadByte());
         return kind switch
         {
             Deleted => new EffectChange(key, previous, kind, default),
-            Value => new EffectChange(key, previous, kind, entry.ReadBytes()),
-            Difference when of == EffectKind.Result => ReadDifference(ref entry, key, previous),
+            Value => new EffectChange(key, previous, kind, entry.ReadBytes()) { KeptVersion = kept },
+            Difference when of == EffectKind.Result => ReadDifference(ref entry, key, previous) with { KeptVersion = kept },
             _ => throw new LogFormatException($"A log entry has a change of kind {kind}, which this software does not support."),
         };
     }

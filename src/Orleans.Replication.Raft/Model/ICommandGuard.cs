@@ -6,4 +6,7 @@ internal interface ICommandGuard
     /// <summary>Called on the leader before each command runs, and after all earlier log entries were applied.</summary>
     /// <returns>The reason for the caller; null to run the command.</returns>
     string? Refuse(IReplicatedTable table, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload);
+
+    /// <summary>Like <see cref="Refuse"/>, for one record of a load (<see cref="LoadTable"/>).</summary>
+    string? RefuseRecord(string table, ReadOnlySpan<byte> key) => null;
 }

@@ -46,7 +46,7 @@ internal sealed class CommandEvaluator
         _sessions = new SessionTable(store, settings);
         _sessions.Load();
         _tablesByName = _tables.GetAlternateLookup<ReadOnlySpan<byte>>();
-        foreach (var table in options.Tables.Append(settings).Append(versions))
+        foreach (var table in options.Tables.Append(settings).Append(versions).Append(new LoadTable()))
             _tables.Add(Encoding.UTF8.GetBytes(table.Name), (table, new TableTransaction(store, _batch, StateKeys.Table(table.Name)), []));
     }
 
@@ -128,7 +128,7 @@ internal sealed class CommandEvaluator
             _batch.Undo();
 
             // The table has accepted the command, so its cache may contain the changes that were just dropped.
-            _tablesByName[command.Table.Span].Cache.Clear();
+            _tablesByName[ChangedBy(command)].Cache.Clear();
             (result, note) = Failed($"It changes {_effect.WrittenCount} bytes, but only {_options.MaxCommandBytes} are allowed ({nameof(RaftGroupOptions.MaxCommandBytes)}).");
             TryWriteEffect(command, result, note);
         }
@@ -142,7 +142,13 @@ internal sealed class CommandEvaluator
             _time = corrected;
             _sessions.SetBack(corrected, _sessionRecords);
         }
+
+        if (result.Status == CommandStatus.Ok && LoadTable.RaisedBy(command) is var (counter, time))
+            (_commands, _time) = (Math.Max(_commands, counter), time > _time ? time : _time);
     }
+
+    /// <summary>Returns the name of the table whose records a command changes.</summary>
+    private static ReadOnlySpan<byte> ChangedBy(in CommandFormat command) => LoadTable.IsLoad(command) ? command.Key.Span : command.Table.Span;
 
     private (CommandResult Result, ReadOnlyMemory<byte> Note) Evaluate(in CommandFormat command)
     {
@@ -155,10 +161,20 @@ internal sealed class CommandEvaluator
                 + "Upgrade all silos, then run 'orleans-replication raise-version'.");
         }
 
+        var isLoad = LoadTable.IsLoad(command);
+        if (isLoad && !_tablesByName.TryGetValue(command.Key.Span, out table))
+            return Failed($"The leader has no table '{Encoding.UTF8.GetString(command.Key.Span)}'. Register the same tables on every member.");
         var state = table.State;
         state.Begin(_commands);
         try
         {
+            if (isLoad)
+            {
+                // The table has not seen these changes, so what it has cached may be wrong.
+                table.Cache.Clear();
+                return Load(table.Table, state, command.Payload);
+            }
+
             if (_guard?.Refuse(table.Table, command.Key.Span, command.Payload) is { } refusal)
                 return Failed(refusal);
             if (command.ExpectedVersion is { } expected && state.VersionOf(command.Key.Span) is var current && current != expected)
@@ -185,6 +201,25 @@ internal sealed class CommandEvaluator
         }
     }
 
+    private (CommandResult Result, ReadOnlyMemory<byte> Note) Load(IReplicatedTable table, TableTransaction state, ReadOnlyMemory<byte> payload)
+    {
+        if (table is SettingsTable or VersionTable or LoadTable)
+            return Failed($"Table '{table.Name}' cannot be loaded.");
+        var (flags, guard, records) = LoadTable.Decode(payload);
+        if (guard is not null && _tables[Encoding.UTF8.GetBytes(guard.Table)].State.VersionOf(guard.Key.Span) != guard.Version)
+            return (new CommandResult(CommandStatus.Rejected, 0, default), default);
+        foreach (var record in flags.HasFlag(LoadFlags.PastFences) ? [] : records)
+        {
+            if (_guard?.RefuseRecord(table.Name, record.Key.Span) is { } refusal)
+                return Failed(refusal);
+        }
+
+        var outcome = RecordLoad.Run(records, flags.HasFlag(LoadFlags.SkipConflicts), _commands, state);
+        if (!outcome.Accepted)
+            Undo(state);
+        return (new CommandResult(outcome.Accepted ? CommandStatus.Ok : CommandStatus.Rejected, outcome.Accepted ? _commands : 0, outcome.Payload), default);
+    }
+
     private void Undo(TableTransaction state)
     {
         _batch.Undo();
@@ -198,13 +233,15 @@ internal sealed class CommandEvaluator
     private bool TryWriteEffect(in CommandFormat command, in CommandResult result, ReadOnlyMemory<byte> note)
     {
         _effect.ResetWrittenCount();
-        var changes = result.Status == CommandStatus.Ok && _tablesByName.TryGetValue(command.Table.Span, out var table) ? table.State.Changes : [];
-        EffectFormat.WriteResult(_effect, command.Session, command.Sequence, StoredResult.Encode(result), command.Table.Span, note.Span, changes.Count);
+        var name = ChangedBy(command);
+        var changes = result.Status == CommandStatus.Ok && _tablesByName.TryGetValue(name, out var table) ? table.State.Changes : [];
+        EffectFormat.WriteResult(_effect, command.Session, command.Sequence, StoredResult.Encode(result), name, note.Span, changes.Count);
         foreach (var (key, before) in changes)
         {
             _batch.TryGet(key, out var after);
             _builtBytes += after?.Length ?? 0;
-            EffectFormat.WriteChange(_effect, key.AsSpan(StateKeys.TablePrefixBytes(command.Table.Length)), before, after);
+            var kept = after is not null && RecordFormat.VersionOf(after) is var version && version != _commands ? version : 0;
+            EffectFormat.WriteChange(_effect, key.AsSpan(StateKeys.TablePrefixBytes(name.Length)), before, after, kept);
         }
 
         return _effect.WrittenCount <= _options.MaxCommandBytes + (WireVersion.OverheadBytes / 2);

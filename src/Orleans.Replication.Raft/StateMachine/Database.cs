@@ -219,34 +219,12 @@ internal sealed class Database
     public Snapshot CreateSnapshot() => _rocks.CreateSnapshot();
 
     /// <summary>Returns all entries whose key starts with <paramref name="prefix"/>, sorted by key.</summary>
-    public IEnumerable<KeyValuePair<byte[], byte[]>> Scan(ReadOnlyMemory<byte> prefix, Snapshot? snapshot = null)
-    {
-        using var iterator = _rocks.NewIterator(readOptions: snapshot is null ? null : new ReadOptions().SetSnapshot(snapshot));
-        for (iterator.Seek(prefix.Span); iterator.Valid(); iterator.Next())
-        {
-            var key = iterator.Key();
-            if (!key.AsSpan().StartsWith(prefix.Span))
-                yield break;
-            yield return new(key, iterator.Value());
-        }
-
-        RequireReadToEnd(iterator);
-    }
+    public IEnumerable<KeyValuePair<byte[], byte[]>> Scan(ReadOnlyMemory<byte> prefix, Snapshot? snapshot = null) =>
+        Read(prefix, StateKeys.EndOfPrefix(prefix.Span), snapshot);
 
     /// <summary>Returns all entries whose key is at least <paramref name="first"/> and less than <paramref name="end"/>, sorted by key.</summary>
-    public IEnumerable<KeyValuePair<byte[], byte[]>> ScanRange(ReadOnlyMemory<byte> first, ReadOnlyMemory<byte> end, Snapshot? snapshot = null)
-    {
-        using var iterator = _rocks.NewIterator(readOptions: snapshot is null ? null : new ReadOptions().SetSnapshot(snapshot));
-        for (iterator.Seek(first.Span); iterator.Valid(); iterator.Next())
-        {
-            var key = iterator.Key();
-            if (key.AsSpan().SequenceCompareTo(end.Span) >= 0)
-                yield break;
-            yield return new(key, iterator.Value());
-        }
-
-        RequireReadToEnd(iterator);
-    }
+    public IEnumerable<KeyValuePair<byte[], byte[]>> ScanRange(ReadOnlyMemory<byte> first, ReadOnlyMemory<byte> end, Snapshot? snapshot = null) =>
+        first.Span.SequenceCompareTo(end.Span) < 0 ? Read(first, end.ToArray(), snapshot) : [];
 
     /// <summary>Writes all data in memory to disk.</summary>
     /// <exception cref="IOException">The disk is full, or cannot be written.</exception>
@@ -348,6 +326,28 @@ internal sealed class Database
         {
             if (!mayGoOn() && Interlocked.Exchange(ref isEnded, 1) == 0)
                 Native.Instance.rocksdb_disable_manual_compaction(_rocks.Handle);
+        }
+    }
+
+    /// <summary>Without an upper bound, RocksDB would step over all deleted keys after the range, up to the next live one.</summary>
+    private IEnumerable<KeyValuePair<byte[], byte[]>> Read(ReadOnlyMemory<byte> first, byte[]? end, Snapshot? snapshot)
+    {
+        var options = new ReadOptions();
+        if (snapshot is not null)
+            options.SetSnapshot(snapshot);
+        if (end is not null)
+            options.SetIterateUpperBound(end);
+        try
+        {
+            using var iterator = _rocks.NewIterator(readOptions: options);
+            for (iterator.Seek(first.Span); iterator.Valid(); iterator.Next())
+                yield return new(iterator.Key(), iterator.Value());
+            RequireReadToEnd(iterator);
+        }
+        finally
+        {
+            // The options own the memory of the bound.
+            GC.KeepAlive(options);
         }
     }
 

@@ -18,6 +18,7 @@ internal sealed class EntryApplier
     private readonly StateBatch _batch = new();
     private readonly SettingsTable _settings;
     private readonly VersionTable _versions;
+    private readonly LoadTable _loads = new();
     private readonly Dictionary<byte[], IReplicatedTable> _tables = new(ByteKeyComparer.Instance);
     private readonly Dictionary<byte[], IReplicatedTable>.AlternateLookup<ReadOnlySpan<byte>> _tablesByName;
     private readonly List<Done> _done = [];
@@ -33,7 +34,7 @@ internal sealed class EntryApplier
         _deferred = new DeferredRecords(store);
         _settings = settings;
         _versions = versions;
-        foreach (var table in options.Tables.Append(settings).Append(versions))
+        foreach (var table in options.Tables.Append(settings).Append(versions).Append(_loads))
             _tables.Add(Encoding.UTF8.GetBytes(table.Name), table);
         _tablesByName = _tables.GetAlternateLookup<ReadOnlySpan<byte>>();
 
@@ -74,14 +75,17 @@ internal sealed class EntryApplier
         }
 
         var (commands, time) = (position.Commands, header.Time);
+        var isRaised = false;
         while (ReadEffect(ref cursor, commands + 1, time))
         {
             commands++;
             time = _settings.TakeCorrection() ?? time;
+            if (_loads.TakeRaise() is var (counter, raised))
+                (commands, time, isRaised) = (Math.Max(commands, counter), raised > time ? raised : time, true);
         }
 
         var lastCommands = commands == position.Commands ? position.LastCommands : new EntryId(index, term);
-        Commit(new AppliedPosition(index, term, commands, time) { LastCommands = lastCommands });
+        Commit(new AppliedPosition(index, term, commands, time) { LastCommands = lastCommands }, isRaised);
         NotifyProposer();
     }
 
@@ -127,7 +131,7 @@ internal sealed class EntryApplier
         {
             var change = EffectFormat.ReadChange(ref cursor, effect.Kind);
             var key = StateKeys.Record(effect.Table.Span, change.Key.Span);
-            var value = Store(change, key, commandIndex);
+            var value = Store(change, key, change.KeptVersion == 0 ? commandIndex : change.KeptVersion);
             table?.Changed(new RecordChange
             {
                 Key = change.Key.Span,
@@ -196,15 +200,26 @@ internal sealed class EntryApplier
     private StoredValue? Find(byte[] key) => _batch.TryGet(key, out var changed) ? changed : _deferred.Build(key) ?? _store.Get(key);
 
     /// <summary>Stores the changes of an entry. Notifies the tables and the watches after the changes can be read.</summary>
-    private void Commit(in AppliedPosition position)
+    /// <param name="position">The position after the entry.</param>
+    /// <param name="isRaised">True if versions were skipped. The tables have not seen the changes with these versions.</param>
+    private void Commit(in AppliedPosition position, bool isRaised = false)
     {
         var isDeferred = _deferred.Keys.Count > 0;
         if (isDeferred)
             _store.Commit(_batch, _deferred, position);
         else
             _store.Commit(_batch, position);
-        NotifyTables();
-        _store.Watches.Signal(isDeferred ? _batch.Keys.Concat(_deferred.Keys) : _batch.Keys);
+        if (isRaised)
+        {
+            ReloadTables();
+            _store.Watches.SignalAll();
+        }
+        else
+        {
+            NotifyTables();
+            _store.Watches.Signal(isDeferred ? _batch.Keys.Concat(_deferred.Keys) : _batch.Keys);
+        }
+
         _batch.Clear();
         _deferred.Clear();
         _builtBytes = 0;

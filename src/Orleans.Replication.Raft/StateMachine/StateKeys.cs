@@ -88,6 +88,16 @@ internal static class StateKeys
         return end;
     }
 
+    /// <summary>Returns the first key after all keys with a prefix; null if there is none.</summary>
+    public static byte[]? EndOfPrefix(ReadOnlySpan<byte> prefix)
+    {
+        if (prefix.LastIndexOfAnyExcept(byte.MaxValue) is not (>= 0 and var last))
+            return null;
+        var end = prefix[..(last + 1)].ToArray();
+        end[last]++;
+        return end;
+    }
+
     /// <summary>Returns the table that a record's key belongs to; null if the key does not belong to a record.</summary>
     public static string? TableOf(ReadOnlySpan<byte> key) =>
         key.Length >= 2 && key[0] == RecordMark && key.Length >= 2 + key[1] ? Encoding.UTF8.GetString(key.Slice(2, key[1])) : null;

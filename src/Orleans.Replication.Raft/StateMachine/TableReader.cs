@@ -154,7 +154,10 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
         return Merge(store.ScanRange(fullFirst, fullEnd), batch.Within(fullFirst, fullEnd));
     }
 
-    public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+    public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) => Put(key, value, _commandIndex);
+
+    /// <summary>Writes a record with the given version.</summary>
+    public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long version)
     {
         byte[] full = [.. prefix, .. key];
         var current = FindFull(full);
@@ -167,7 +170,7 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
         }
 
         _before.TryAdd(full, current);
-        batch.Set(full, current is null ? RecordFormat.Encode(_commandIndex, value) : RecordFormat.Encode(_commandIndex, value, RecordFormat.ValueOf(current)));
+        batch.Set(full, current is null ? RecordFormat.Encode(version, value) : RecordFormat.Encode(version, value, RecordFormat.ValueOf(current)));
     }
 
     public void Delete(ReadOnlySpan<byte> key)
@@ -191,21 +194,25 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
 
     private StoredValue? FindFull(ReadOnlySpan<byte> full) => batch.TryGet(full, out var changed) ? changed : store.Get(full);
 
+    /// <summary>Later changes of the command do not affect the result. Stored records are read only when they are needed.</summary>
     private IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> Merge(
-        IEnumerable<KeyValuePair<byte[], byte[]>> stored, IEnumerable<KeyValuePair<byte[], StoredValue?>> changed)
-    {
-        var rows = new SortedDictionary<byte[], ReadOnlyMemory<byte>>(ByteKeyComparer.Instance);
-        foreach (var (key, value) in stored)
-            rows[key] = value;
-        foreach (var (key, value) in changed)
-        {
-            if (value is null)
-                rows.Remove(key);
-            else
-                rows[key] = value.Whole();
-        }
+        IEnumerable<KeyValuePair<byte[], byte[]>> stored, IEnumerable<KeyValuePair<byte[], StoredValue?>> changed) =>
+        MergeSorted(stored, [.. changed.OrderBy(change => change.Key, ByteKeyComparer.Instance)]);
 
-        return rows.Select(row => KeyValuePair.Create<ReadOnlyMemory<byte>, StateRecord>(
-            row.Key.AsMemory(prefix.Length), RecordFormat.Decode(row.Value)));
+    private IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> MergeSorted(
+        IEnumerable<KeyValuePair<byte[], byte[]>> stored, List<KeyValuePair<byte[], StoredValue?>> changed)
+    {
+        using var rows = stored.GetEnumerator();
+        var hasRow = rows.MoveNext();
+        for (var next = 0; hasRow || next < changed.Count;)
+        {
+            var order = !hasRow ? 1 : next == changed.Count ? -1 : ByteKeyComparer.Instance.Compare(rows.Current.Key, changed[next].Key);
+            if (order < 0)
+                yield return new(rows.Current.Key.AsMemory(prefix.Length), RecordFormat.Decode(rows.Current.Value));
+            else if (changed[next++] is (var key, { } value))
+                yield return new(key.AsMemory(prefix.Length), new StateRecord(value));
+            if (order <= 0)
+                hasRow = rows.MoveNext();
+        }
     }
 }

@@ -66,6 +66,16 @@ internal interface IGroupClient
     ValueTask<IStateSnapshot> ReadAgainAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken);
 
     /// <summary>
+    /// Reads any number of records from one state of the group, linearizably. Only a few pages are in memory at a time.
+    /// Through another silo, the scan ends if the caller takes no page for 30 seconds.
+    /// </summary>
+    /// <returns>At least one page.</returns>
+    /// <exception cref="ReplicationUnavailableException">
+    /// The scan has ended early. <see cref="RecordScan.After"/> continues it, in a later state.
+    /// </exception>
+    IAsyncEnumerable<RecordPage> ScanAsync(RecordScan scan, CancellationToken cancellationToken) => throw new NotSupportedException();
+
+    /// <summary>
     /// Watches a journal of <see cref="Tables.IJournalTable"/>. The handler is called after each change, and when changes
     /// may have been missed.
     /// </summary>

@@ -72,6 +72,9 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
         OpenAsync(table, ranges, ReadConsistency.Stale, cancellationToken);
 
     /// <inheritdoc/>
+    public IAsyncEnumerable<RecordPage> ScanAsync(RecordScan scan, CancellationToken cancellationToken) => scan.RunAsync(group, cancellationToken);
+
+    /// <inheritdoc/>
     public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) =>
         (_journals ?? throw new InvalidOperationException($"Group '{Name}' has no table of journals.")).Feed.Subscribe(journal, changed);
 

@@ -60,6 +60,9 @@ internal sealed class RoutedGroupClient : IGroupClient
     public ValueTask<IStateSnapshot> ReadAgainAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) =>
         Current.ReadAgainAsync(table, ranges, cancellationToken);
 
+    public IAsyncEnumerable<RecordPage> ScanAsync(RecordScan scan, CancellationToken cancellationToken) =>
+        Current.ScanAsync(scan, cancellationToken);
+
     public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) => Current.WatchJournal(journal, changed);
 
     public bool TryReadReplica(byte[] state, out StateRecord record) => Current.TryReadReplica(state, out record);

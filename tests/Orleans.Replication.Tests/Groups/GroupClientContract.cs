@@ -138,6 +138,22 @@ public abstract class GroupClientContract
     }
 
     [Fact]
+    public async Task A_scan_returns_all_records_of_its_ranges_in_pages()
+    {
+        byte[][] keys = [.. "abc".Select(name => GrainStorageTable.Key("contract", _grain, $"{name}"))];
+        var value = GrainRecord.Encode(new byte[RecordScan.PageBytes / 2]);
+        var last = 0L;
+        foreach (var key in keys)
+            last = (await Other.ProposeAsync(new(GrainStorageTable.TableName, key, value), Cancelled)).Version;
+
+        var scan = new RecordScan(GrainStorageTable.TableName, [new(keys[0], keys[2]), RecordRange.Key(keys[2])]);
+        var pages = await Client.ScanAsync(scan, Cancelled).ToListAsync(Cancelled);
+
+        Assert.Equal(keys, pages.Select(page => Assert.Single(page.Records).Key.ToArray()));
+        Assert.All(pages, page => Assert.True(page.Counter >= last && page.Records[0].Value.Length == value.Length));
+    }
+
+    [Fact]
     public async Task Calls_that_run_while_the_replica_moves_are_answered()
     {
         var moving = MoveAsync();

@@ -7,6 +7,7 @@ using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Providers;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.Clustering.Membership;
@@ -95,7 +96,7 @@ internal sealed class GroupMember(TestNetwork network, RaftPeer self, IReadOnlyL
             Tables =
             [
                 new GrainStorageTable(), new MembershipStateTable(), options.Reminders ?? new ReminderStateTable(), new DirectoryStateTable(), new TransactionStateTable(),
-                new JournalTable(new JournalFeed()), new StreamPositionTable(), new LeaseTable(TimeProvider.System), States(),
+                new JournalTable(new JournalFeed()), new StreamPositionTable(), new LeaseTable(TimeProvider.System), new FenceTable(), States(),
             ],
             ProposalTimeout = options.ProposalTimeout,
             EvaluationTimeout = options.EvaluationTimeout,

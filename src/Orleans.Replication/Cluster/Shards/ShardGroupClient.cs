@@ -86,6 +86,10 @@ internal sealed class ShardGroupClient(
     public ValueTask<IStateSnapshot> ReadAgainAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) => ReadAsync(table, ranges, cancellationToken);
 
     /// <inheritdoc/>
+    public IAsyncEnumerable<RecordPage> ScanAsync(RecordScan scan, CancellationToken cancellationToken) =>
+        Current.ScanAsync(scan, cancellationToken);
+
+    /// <inheritdoc/>
     /// <remarks>The replica of this silo reports the changes. While there is none, a watch on another silo does.</remarks>
     public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) => Remote.WatchJournal(journal, changed);
 

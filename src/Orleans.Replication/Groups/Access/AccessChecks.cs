@@ -25,7 +25,8 @@ internal static class AccessChecks
     /// <exception cref="ReplicationConfigurationException">The data has left the group.</exception>
     public static void RequireDataHere(RaftGroup group, AccessRequest request)
     {
-        if (FenceTable.Of(group) is not { IsEmpty: false } fences)
+        // A paged scan checks once, when it has pinned the state.
+        if (request.Scan?.Paged is not null || FenceTable.Of(group) is not { IsEmpty: false } fences)
             return;
         foreach (var range in request.Scan?.Ranges ?? [])
             fences.RequireHere(request.Scan!.Table, range.First.Span);

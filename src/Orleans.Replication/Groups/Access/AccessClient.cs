@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
+using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
@@ -191,6 +192,35 @@ internal sealed partial class AccessClient : IAsyncDisposable
         }
     }
 
+    /// <summary>Returns the replies to a scan one by one. Only the wait for each reply has a time limit.</summary>
+    /// <exception cref="ReplicationException">No silo answered, or the silo was lost during its answer.</exception>
+    public async IAsyncEnumerable<ScanReply> StreamAsync(
+        string group, ScanRequest request, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var (exchange, response) = await BeginWatchAsync(group, new AccessRequest { Scan = request }, cancellationToken).ConfigureAwait(false);
+        await using var closing = exchange.ConfigureAwait(false);
+        while (true)
+        {
+            if (response.Failure is { } failure)
+                throw AccessFailures.ToError(failure, new AccessRequest());
+            yield return response.Scan ?? throw new ReplicationUnavailableException("The silo answered a scan with an unknown response.");
+            if (response.Scan.Last)
+                yield break;
+            try
+            {
+                using var silence = new WaitLimit(_options.RequestTimeout, _time, _stopping.Token, cancellationToken);
+                exchange.Progressed = silence.OnProgress;
+                response = await exchange.NextAsync(silence.Token).ConfigureAwait(false);
+            }
+            catch (Exception error) when (error is IOException or InvalidDataException or OperationCanceledException or ObjectDisposedException)
+            {
+                cancellationToken.ThrowIfCancellationRequested();
+                Fail(group, exchange.Peer);
+                throw new ReplicationUnavailableException($"Silo {exchange.Peer} did not finish a scan of group '{group}': {Explain(error)}");
+            }
+        }
+    }
+
     /// <summary>Reserves one of the watches of the application.</summary>
     /// <returns>Dispose it when the watch ends.</returns>
     /// <exception cref="ReplicationBusyException">All watches are in use.</exception>
@@ -321,7 +351,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
         try
         {
             // A silo that offers no session answers the request itself. So it reads nothing, from a table that the write needs too.
-            var request = table.Length == 0 || table == IStatesTable.TableName
+            var request = table is "" or IStatesTable.TableName or LoadTable.TableName
                 ? new AccessRequest { Read = new() { Keys = { ByteString.CopyFrom(0) }, Consistency = Consistency.Linearizable } }
                 : new AccessRequest { Scan = new() { Table = table } };
             request.OpenSession = true;

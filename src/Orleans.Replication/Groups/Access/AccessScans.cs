@@ -17,17 +17,71 @@ internal static class AccessScans
     /// <summary>Reads the ranges, and sends the records.</summary>
     /// <param name="group">The group. This silo has a replica of it.</param>
     /// <param name="request">The table and the ranges.</param>
+    /// <param name="isMember">True if the caller is a member of the cluster. It may scan every table.</param>
     /// <param name="send">Sends a response.</param>
     /// <param name="cancellationToken">Canceled when the caller has disconnected.</param>
     public static async ValueTask RunAsync(
-        RaftGroup group, ScanRequest request, Func<AccessResponse, ValueTask> send, CancellationToken cancellationToken)
+        RaftGroup group, ScanRequest request, bool isMember, Func<AccessResponse, ValueTask> send, CancellationToken cancellationToken)
     {
         if (request.Ranges.Count > AccessProtocol.MaxRanges)
             throw new ArgumentException($"A scan can read at most {AccessProtocol.MaxRanges} ranges, not {request.Ranges.Count}.");
-        IRemoteTable.Require(group, request.Table);
+        if (request.Paged is null || !isMember)
+            IRemoteTable.Require(group, request.Table);
+        if (request.Paged is { } paged)
+        {
+            var scan = new RecordScan(request.Table, [.. request.Ranges.Select(Decode)])
+            {
+                ValuesAfter = paged.ValuesAfter,
+                PastFences = paged.PastFences && isMember,
+            };
+            await foreach (var page in scan.RunAsync(group, cancellationToken).ConfigureAwait(false))
+                await send(new AccessResponse { Scan = Encode(page) }).ConfigureAwait(false);
+            return;
+        }
+
         await group.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
         using var snapshot = group.OpenSnapshot(request.Table);
         await SendAsync(request.Ranges.SelectMany(range => Read(snapshot, range)), send).ConfigureAwait(false);
+    }
+
+    /// <summary>Reads the reply to a <see cref="RecordScan"/>.</summary>
+    /// <exception cref="ReplicationUnavailableException">The silo runs an earlier release.</exception>
+    public static RecordPage Decode(ScanReply reply) => reply.HasCounter
+        ? new(
+            [.. reply.Rows.Select(row => new ScannedRecord(row.Key.Memory, row.Version, row.Value.Memory, row.Length))],
+            reply.Counter,
+            new DateTimeOffset(reply.TimeTicks, TimeSpan.Zero),
+            reply.Last)
+        : throw new ReplicationUnavailableException("A silo with this data runs an earlier release, which cannot scan. Update all silos.");
+
+    private static RecordRange Decode(KeyRange range) => new(
+        range.First.Memory, range.HasEnd ? range.End.Memory : default(ReadOnlyMemory<byte>?), (int)Math.Min(range.MaxRecords, int.MaxValue));
+
+    private static ScanReply Encode(RecordPage page)
+    {
+        var reply = new ScanReply { Counter = page.Counter, TimeTicks = page.Time.UtcTicks, Last = page.IsLast };
+        foreach (var (key, version, value, length) in page.Records)
+        {
+            RequireFits(key.Length, value.Length);
+            reply.Rows.Add(new Row
+            {
+                Key = UnsafeByteOperations.UnsafeWrap(key),
+                Version = version,
+                Value = UnsafeByteOperations.UnsafeWrap(value),
+                Length = length,
+            });
+        }
+
+        return reply;
+    }
+
+    private static void RequireFits(int keyBytes, int valueBytes)
+    {
+        if (keyBytes + valueBytes + RowOverheadBytes > AccessResponse.MaxBytes - AccessProtocol.RequestOverheadBytes)
+        {
+            throw new ArgumentException(
+                $"The record has {valueBytes} bytes. Through another silo, a record of at most about {AccessResponse.MaxBytes} bytes can be read.");
+        }
     }
 
     private static IEnumerable<Row> Read(IStateSnapshot snapshot, KeyRange range)
@@ -45,8 +99,7 @@ internal static class AccessScans
         foreach (var row in rows)
         {
             var rowBytes = row.Key.Length + row.Value.Length + RowOverheadBytes;
-            if (rowBytes > AccessResponse.MaxBytes - AccessProtocol.RequestOverheadBytes)
-                throw new ArgumentException($"The record has {row.Value.Length} bytes. Through another silo, a record of at most about {AccessResponse.MaxBytes} bytes can be read.");
+            RequireFits(row.Key.Length, row.Value.Length);
             if (bytes > 0 && bytes + rowBytes > AccessProtocol.ScanResponseBytes)
             {
                 await send(new AccessResponse { Scan = reply }).ConfigureAwait(false);

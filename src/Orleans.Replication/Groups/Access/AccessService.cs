@@ -8,6 +8,7 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Proposals;
 using Orleans.Replication.Rpc;
 using Orleans.Replication.Tables;
@@ -56,8 +57,10 @@ internal sealed class AccessService(
                 var command = ToCommand(request.Propose);
                 if (command.Table == IStatesTable.TableName)
                     CheckOrigin(command, call.Peer);
-                else
+                else if (command.Table != LoadTable.TableName)
                     IRemoteTable.Require(group, command.Table);
+                else if (!IsMember(call.Peer))
+                    throw new ArgumentException("Only silos with a replica may load records. Nothing was written.");
                 call.MayHaveChanged = true;
                 var result = await ProposeAsync(group, command, request.Propose.Number, cancellationToken).ConfigureAwait(false);
                 return Complete(new AccessResponse
@@ -77,7 +80,9 @@ internal sealed class AccessService(
                 await SendAsync(await ReadAtAsync(group, request.ReadAt, cancellationToken).ConfigureAwait(false)).ConfigureAwait(false);
                 return null;
             case AccessRequest.KindOneofCase.Scan:
-                await AccessScans.RunAsync(group, request.Scan, SendAsync, cancellationToken).ConfigureAwait(false);
+                await AccessScans
+                    .RunAsync(group, request.Scan, request.Scan.Paged is not null && IsMember(call.Peer), SendAsync, cancellationToken)
+                    .ConfigureAwait(false);
                 return null;
             case AccessRequest.KindOneofCase.Watch:
                 await _watches.RunAsync(group, request.Watch, SendAsync, cancellationToken).ConfigureAwait(false);
@@ -124,6 +129,8 @@ internal sealed class AccessService(
         else if (call.Group.Replica is { } replica)
             call.RequireVersion(replica.Versions.Table.LayoutOf(IStatesTable.TableName), "The states have a new format. The client");
     }
+
+    private bool IsMember(string peer) => host.Groups.Any(group => group.Name == ReplicationGroups.Default && group.IsMember(peer));
 
     private void RequireSameCount(string group, int count)
     {

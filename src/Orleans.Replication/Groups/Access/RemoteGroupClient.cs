@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Groups.Messages;
@@ -109,6 +110,19 @@ internal sealed class RemoteGroupClient(
     /// <inheritdoc/>
     /// <remarks>Always reads linearizably: another silo may answer this time, and its replica may be behind the first one.</remarks>
     public ValueTask<IStateSnapshot> ReadAgainAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) => ReadAsync(table, ranges, cancellationToken);
+
+    /// <inheritdoc/>
+    public async IAsyncEnumerable<RecordPage> ScanAsync(RecordScan scan, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var request = new ScanRequest
+        {
+            Table = scan.Table,
+            Ranges = { scan.Ranges.Select(Encode) },
+            Paged = new() { ValuesAfter = scan.ValuesAfter, PastFences = scan.PastFences },
+        };
+        await foreach (var reply in access.StreamAsync(group, request, cancellationToken).ConfigureAwait(false))
+            yield return AccessScans.Decode(reply);
+    }
 
     /// <inheritdoc/>
     public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) => _journals.Subscribe(journal, changed);

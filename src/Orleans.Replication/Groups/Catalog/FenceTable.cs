@@ -52,6 +52,8 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
             .Select(other => FindReason(table.Name, other.Span)).FirstOrDefault(reason => reason is not null);
     }
 
+    public string? RefuseRecord(string table, ReadOnlySpan<byte> key) => FindReason(table, key);
+
     public CommandOutcome Apply(in CommandContext context, IStateTransaction state)
     {
         if (context.Payload.IsEmpty)

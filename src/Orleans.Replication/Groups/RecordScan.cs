@@ -1,0 +1,116 @@
+using System.Runtime.CompilerServices;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Model;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.StateMachine;
+
+namespace Orleans.Replication.Groups;
+
+/// <summary>Reads any number of records of a table from one state of a group, in pages of limited size.</summary>
+/// <param name="Table">The table.</param>
+/// <param name="Ranges">The ranges, sorted and without overlap.</param>
+internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Ranges)
+{
+    /// <summary>The size at which a page ends. A larger record has a page of its own.</summary>
+    public const int PageBytes = 512 << 10;
+
+    /// <summary>For <see cref="ValuesAfter"/>.</summary>
+    public const long NoValues = long.MaxValue;
+
+    /// <summary>The approximate size of a record in a page, without its key and its value.</summary>
+    private const int OverheadBytes = 64;
+
+    /// <summary>Scans a whole table.</summary>
+    public RecordScan(string table)
+        : this(table, [new RecordRange(default, null)])
+    {
+    }
+
+    /// <summary>Records up to this version are reported without their values.</summary>
+    public long ValuesAfter { get; init; }
+
+    /// <summary>True to read data that has left the group. Only for members of the cluster.</summary>
+    public bool PastFences { get; init; }
+
+    /// <summary>Returns the rest of this scan after a key. Ranges must have no <see cref="RecordRange.MaxRecords"/>.</summary>
+    public RecordScan After(ReadOnlySpan<byte> key)
+    {
+        byte[] next = [.. key, 0];
+        var rest = Ranges.Where(range => range.End is not { } end || end.Span.SequenceCompareTo(next) > 0);
+        return this with { Ranges = [.. rest.Select(range => range.First.Span.SequenceCompareTo(next) < 0 ? range with { First = next } : range)] };
+    }
+
+    /// <summary>Scans a replica of this silo. The state includes all writes that were acknowledged before.</summary>
+    /// <exception cref="ReplicationException">The group is unavailable, or the data has left it.</exception>
+    public async IAsyncEnumerable<RecordPage> RunAsync(RaftGroup group, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        using var pin = await LocalGroupClient
+            .ReadAsync(group, ReadConsistency.Linearizable, maxStaleness: null, group, static group => group.Pin(), cancellationToken)
+            .ConfigureAwait(false);
+        foreach (var range in PastFences ? [] : Ranges)
+            FenceTable.Of(group)?.RequireHere(Table, range.First.Span);
+        using var pages = Read(pin).GetEnumerator();
+        while (MoveNext(pages, group.Name))
+        {
+            yield return pages.Current;
+            cancellationToken.ThrowIfCancellationRequested();
+
+            // The disk is read on this thread. Other work gets its turn after each page.
+            await Task.Yield();
+        }
+    }
+
+    /// <summary>Scans a pinned state, for example a backup. Returns at least one page. Only the last one can be empty.</summary>
+    public IEnumerable<RecordPage> Read(PinnedState pin)
+    {
+        var table = pin.Table(Table);
+        List<ScannedRecord> records = [];
+        var bytes = 0L;
+        foreach (var range in Ranges)
+        {
+            var rows = table.ScanRange(range.First, range.End);
+            foreach (var (key, stored) in range.MaxRecords == 0 ? rows : rows.Take(range.MaxRecords))
+            {
+                var value = stored.Value;
+                var record = new ScannedRecord(key, stored.Version, stored.Version > ValuesAfter ? value : default, value.Length);
+
+                // Values that are left out count a little too, so that no page takes long to read.
+                var size = key.Length + Math.Max(record.Value.Length, value.Length / 16) + OverheadBytes;
+                if (bytes > 0 && bytes + size > PageBytes)
+                {
+                    yield return new(records, pin.Position.Commands, pin.Position.Time, IsLast: false);
+                    (records, bytes) = ([], 0);
+                }
+
+                records.Add(record);
+                bytes += size;
+            }
+        }
+
+        yield return new(records, pin.Position.Commands, pin.Position.Time, IsLast: true);
+    }
+
+    private static bool MoveNext(IEnumerator<RecordPage> pages, string group)
+    {
+        try
+        {
+            return pages.MoveNext();
+        }
+        catch (Exception error) when (RaftErrors.OfRead(error, group) is { } translated)
+        {
+            throw translated;
+        }
+    }
+}
+
+/// <summary>A part of the answer to a <see cref="RecordScan"/>.</summary>
+/// <param name="Records">The records, sorted by key.</param>
+/// <param name="Counter">The group's last version in the scanned state. The same in all pages.</param>
+/// <param name="Time">The group's time in that state.</param>
+/// <param name="IsLast">True if no page follows.</param>
+internal sealed record RecordPage(IReadOnlyList<ScannedRecord> Records, long Counter, DateTimeOffset Time, bool IsLast);
+
+/// <summary>A record in a <see cref="RecordPage"/>.</summary>
+/// <param name="Value">Empty up to <see cref="RecordScan.ValuesAfter"/>.</param>
+/// <param name="Length">The size of the stored value, in bytes.</param>
+internal readonly record struct ScannedRecord(ReadOnlyMemory<byte> Key, long Version, ReadOnlyMemory<byte> Value, int Length);
