@@ -2,9 +2,15 @@
 FROM mcr.microsoft.com/dotnet/sdk:10.0 AS build
 COPY . /source
 RUN dotnet publish /source/samples/Containers/Shop -o /app
+RUN dotnet publish /source/src/Orleans.Replication.Cli -o /tool
 
 FROM mcr.microsoft.com/dotnet/aspnet:10.0
 COPY --from=build /app /app
+
+# The command line tool. It asks the silo of its own container: docker compose exec silo1 orleans-replication status
+COPY --from=build /tool /tool
+RUN ln -s /tool/orleans-replication /usr/local/bin/orleans-replication
+ENV ORLEANS_REPLICATION_AT=localhost:4001
 
 # The only folder that the silo writes to. It is not below /app, because the host watches /app for changed settings.
 RUN install -d -o $APP_UID /data

@@ -1,6 +1,8 @@
 # Three silos on one machine:
 #   echo "CLUSTER_SECRET=$(openssl rand -hex 32)" > .env
+#   echo "ADMIN_TOKEN=$(openssl rand -hex 32)" >> .env
 #   docker compose up --build
+#   docker compose exec silo1 orleans-replication status
 
 x-silo: &silo
   image: shop
@@ -11,6 +13,8 @@ x-silo: &silo
     Orleans__Replication__Discovery: silo1:4001,silo2:4001,silo3:4001
     Orleans__Replication__Voters: "3"
     Orleans__Replication__ClusterSecret: ${CLUSTER_SECRET:?Set it in the file .env}
+    Orleans__Replication__AdminToken: ${ADMIN_TOKEN:?Set it in the file .env}
+    ORLEANS_REPLICATION_TOKEN: ${ADMIN_TOKEN:?Set it in the file .env} # For the tool in the container.
   read_only: true
   cap_drop: [ALL]
   restart: unless-stopped

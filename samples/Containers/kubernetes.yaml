@@ -1,6 +1,7 @@
 # Three silos. Create the secret first:
-#   kubectl create secret generic shop --from-literal=cluster-secret=$(openssl rand -hex 32)
+#   kubectl create secret generic shop --from-literal=cluster-secret=$(openssl rand -hex 32) --from-literal=admin-token=$(openssl rand -hex 32)
 #   kubectl apply -f kubernetes.yaml
+#   kubectl exec shop-0 -- orleans-replication status
 
 # The name under which the silos find each other.
 apiVersion: v1
@@ -68,6 +69,12 @@ spec:
             - name: Orleans__Replication__ClusterSecret
               valueFrom:
                 secretKeyRef: { name: shop, key: cluster-secret }
+            - name: Orleans__Replication__AdminToken
+              valueFrom:
+                secretKeyRef: { name: shop, key: admin-token, optional: true }
+            - name: ORLEANS_REPLICATION_TOKEN # For the tool in the container.
+              valueFrom:
+                secretKeyRef: { name: shop, key: admin-token, optional: true }
           ports:
             - { name: http, containerPort: 8080 }
             - { name: raft, containerPort: 4001 }

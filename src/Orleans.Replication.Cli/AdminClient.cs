@@ -1,11 +1,12 @@
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Rpc;
 
 namespace Orleans.Replication.Cli;
 
-/// <summary>Sends requests to one running silo over libp2p. The client and the silo verify each other's peer id.</summary>
+/// <summary>Sends requests to one running silo over libp2p. <see cref="SiloDial"/> finds and verifies it.</summary>
 internal sealed class AdminClient : IAsyncDisposable
 {
     private readonly PeerIdentity _identity;
@@ -33,9 +34,18 @@ internal sealed class AdminClient : IAsyncDisposable
     /// <summary>The group of the requests; empty for all groups.</summary>
     public string Group => _hello.Group;
 
+    /// <summary>The peer id of the silo.</summary>
+    public PeerId Silo => _silo;
+
     /// <exception cref="AdminException">The silo cannot be reached.</exception>
+    public static Task<AdminClient> ConnectAsync(
+        Multiaddr at, string? identityFile, RpcToken token, string group, TimeSpan timeout, CancellationToken cancellationToken) =>
+        ConnectAsync(SiloSeeds.Parse([at.ToString()]), identityFile, token, group, timeout, cancellationToken);
+
+    /// <summary>Connects to one of several silos. The addresses with a peer id are tried first, in their order.</summary>
+    /// <exception cref="AdminException">No silo can be reached, or none proves the token.</exception>
     public static async Task<AdminClient> ConnectAsync(
-        Multiaddr at, string? identityFile, RpcToken token, string group, TimeSpan timeout, CancellationToken cancellationToken)
+        SiloSeeds at, string? identityFile, RpcToken token, string group, TimeSpan timeout, CancellationToken cancellationToken)
     {
         if (identityFile is not null && !File.Exists(identityFile))
             throw new ArgumentException($"The identity file '{identityFile}' does not exist. Create it with 'orleans-replication keygen --data DIR', and add its peer id to the silo's Administrators.");
@@ -44,31 +54,22 @@ internal sealed class AdminClient : IAsyncDisposable
         var host = new Libp2pHost(new Libp2pOptions
         {
             Identity = identity,
-            Gater = new PeerAllowList(at.PeerId!.Value),
+            IdentifyOnConnect = at.Names.Count == 0,
             DialTimeout = limit,
             HandshakeTimeout = limit,
             NegotiationTimeout = limit,
             Yamux = { KeepAliveTimeout = limit },
         });
-        var client = new AdminClient(identity, identityFile, host, at.PeerId.Value, token, new Hello { Version = Hello.CurrentVersion, Group = group }, timeout);
         try
         {
-            if (identity.PeerId == at.PeerId.Value)
-                throw new ArgumentException($"--identity is the key of the silo itself. Use the identity of an administrator.");
             await host.StartAsync(cancellationToken).ConfigureAwait(false);
-            using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-            deadline.CancelAfter(timeout);
-            await host.ConnectAsync(at, deadline.Token).ConfigureAwait(false);
-            return client;
-        }
-        catch (Exception error) when (error is Libp2pException || (error is OperationCanceledException && !cancellationToken.IsCancellationRequested))
-        {
-            await client.DisposeAsync().ConfigureAwait(false);
-            throw client.Unreachable(at.ToString(), error);
+            var silo = await SiloDial.ConnectAsync(host, at, token, timeout, cancellationToken).ConfigureAwait(false);
+            return new(identity, identityFile, host, silo, token, new Hello { Version = Hello.CurrentVersion, Group = group }, timeout);
         }
         catch
         {
-            await client.DisposeAsync().ConfigureAwait(false);
+            await host.DisposeAsync().ConfigureAwait(false);
+            identity.Dispose();
             throw;
         }
     }
@@ -127,12 +128,6 @@ internal sealed class AdminClient : IAsyncDisposable
         await _host.DisposeAsync().ConfigureAwait(false);
         _identity.Dispose();
     }
-
-    private AdminException Unreachable(string at, Exception error) => new(
-        ExitCodes.Unavailable,
-        $"The silo at {at} cannot be reached: {error.Message} Check that the silo is running, and that it accepts peer {_identity.PeerId}: the peer must be a member or in the silo's Administrators, "
-        + "or the silo must have an AdminToken. The silo closes all other connections.",
-        error);
 
     private string NotServed() =>
         $"Silo {_silo} does not accept admin requests from peer {_identity.PeerId}. Add this peer id to the silo's Administrators (--identity selects your peer id), or set the silo's AdminToken.";

@@ -64,6 +64,22 @@ public sealed partial class RecipeTests
     }
 
     [Fact]
+    public void The_tool_in_the_image_has_the_port_and_the_admin_token_of_its_silo()
+    {
+        var secrets = Container.Env.ToDictionary(variable => variable.Name, variable => variable.ValueFrom?.SecretKeyRef.Key);
+        var compose = Compose().GetProperty("services").GetProperty("silo1").GetProperty("environment");
+
+        Assert.Contains("RUN dotnet publish /source/src/Orleans.Replication.Cli -o /tool\n", Dockerfile, StringComparison.Ordinal);
+        Assert.Contains(
+            $"ENV ORLEANS_REPLICATION_AT=localhost:{Container.Ports.Single(port => port.Name == "raft").ContainerPort}\n",
+            Dockerfile,
+            StringComparison.Ordinal);
+        Assert.Equal(("admin-token", "admin-token"), (secrets["Orleans__Replication__AdminToken"], secrets["ORLEANS_REPLICATION_TOKEN"]));
+        Assert.Equal(
+            compose.GetProperty("Orleans__Replication__AdminToken").GetString(), compose.GetProperty("ORLEANS_REPLICATION_TOKEN").GetString());
+    }
+
+    [Fact]
     public void The_grace_period_covers_the_time_in_which_a_silo_stops()
     {
         var stop = new Microsoft.Extensions.Hosting.HostOptions().ShutdownTimeout.TotalSeconds;

@@ -1,19 +1,20 @@
 using System.CommandLine;
-using System.CommandLine.Parsing;
-using Orleans.Replication.Libp2p;
+using Orleans.Replication.Model;
+using Orleans.Replication.Network.Transport;
 
 namespace Orleans.Replication.Cli;
 
 /// <summary>A command that sends requests to one running silo.</summary>
 internal abstract class RemoteCommand : OperatorCommand
 {
-    private const string TokenVariable = "ORLEANS_REPLICATION_TOKEN";
+    public const string TokenVariable = "ORLEANS_REPLICATION_TOKEN";
+    public const string AtVariable = "ORLEANS_REPLICATION_AT";
 
     private readonly Option<string> _at = new("--at")
     {
-        Description = "The silo's address with its peer id, for example /ip4/10.0.0.1/tcp/4001/p2p/12D3KooW….",
-        HelpName = "MULTIADDR",
-        Required = true,
+        Description = "The silo: HOST:PORT, which needs the token, or an address like /ip4/10.0.0.1/tcp/4001/p2p/12D3KooW…. "
+            + $"Of several, with commas between them, one that answers. Default: the environment variable {AtVariable}.",
+        HelpName = "ADDRESS",
     };
 
     private readonly Option<FileInfo?> _identity = new("--identity")
@@ -34,7 +35,6 @@ internal abstract class RemoteCommand : OperatorCommand
 
     protected RemoteCommand(string name, string description) : base(name, description)
     {
-        _at.Validators.Add(RequireAddress);
         foreach (var option in (Option[])[_at, _identity, _tokenFile, _timeout, _group])
             Options.Add(option);
     }
@@ -44,6 +44,7 @@ internal abstract class RemoteCommand : OperatorCommand
 
     protected override async Task<int> RunAsync(ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
+        var at = ReadSeeds(arguments.GetValue(_at));
         var token = arguments.GetValue(_tokenFile) is { } file
             ? await TokenText.ReadAsync(file, cancellationToken).ConfigureAwait(false)
             : TokenText.Read(Environment.GetEnvironmentVariable(TokenVariable) ?? string.Empty);
@@ -51,8 +52,7 @@ internal abstract class RemoteCommand : OperatorCommand
         if (timeout <= TimeSpan.Zero || timeout > TimeSpan.FromDays(49))
             throw new ArgumentException($"--timeout is {timeout}. Write more than 0, and at most 49 days.");
         var group = IsForAllGroups && arguments.GetResult(_group) is not { Implicit: false } ? string.Empty : arguments.GetRequiredValue(_group);
-        var client = await AdminClient.ConnectAsync(
-            Multiaddr.Parse(arguments.GetRequiredValue(_at)), arguments.GetValue(_identity)?.FullName, token, group, timeout, cancellationToken)
+        var client = await AdminClient.ConnectAsync(at, arguments.GetValue(_identity)?.FullName, token, group, timeout, cancellationToken)
             .ConfigureAwait(false);
         await using (client.ConfigureAwait(false))
             return await AskAsync(client, arguments, report, cancellationToken).ConfigureAwait(false);
@@ -60,10 +60,18 @@ internal abstract class RemoteCommand : OperatorCommand
 
     protected abstract Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken);
 
-    private static void RequireAddress(OptionResult result)
+    private static SiloSeeds ReadSeeds(string? option)
     {
-        var text = result.GetValueOrDefault<string>();
-        if (text is null || !Multiaddr.TryParse(text, null, out var address) || address.PeerId is null)
-            result.AddError($"--at '{text}' is not an address of a silo. An address ends with the peer id of the silo, like /ip4/10.0.0.1/tcp/4001/p2p/12D3KooW….");
+        try
+        {
+            var seeds = SettingText.ParseList(option ?? Environment.GetEnvironmentVariable(AtVariable) ?? "");
+            return seeds.Count > 0
+                ? SiloSeeds.Parse(seeds)
+                : throw new ArgumentException($"Name a silo with --at or in {AtVariable}, for example --at localhost:4001.");
+        }
+        catch (FormatException error)
+        {
+            throw new ArgumentException($"{(option is null ? AtVariable : "--at")}: {error.Message}", error);
+        }
     }
 }

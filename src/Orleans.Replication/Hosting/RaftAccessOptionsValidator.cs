@@ -19,10 +19,10 @@ internal sealed class RaftAccessOptionsValidator(IOptions<RaftAccessOptions> opt
     public void ValidateConfiguration()
     {
         var value = options.Value;
-        Require(value.Seeds is { Count: > 0 }, nameof(value.Seeds), "is empty. Name one silo or more by its address and peer id, such as /ip4/10.0.0.1/tcp/4001/p2p/12D3Koo….");
+        Require(value.Seeds is { Count: > 0 }, nameof(value.Seeds), $"is empty. Name one silo or more. {SiloSeeds.Forms}");
         try
         {
-            ClusterPeers.Parse(value.Seeds);
+            ClusterPeers.Parse(SiloSeeds.Parse(value.Seeds).Addresses);
         }
         catch (FormatException error)
         {

@@ -161,6 +161,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<ReplicationManager>();
         services.AddSingleton<IReplicationManager>(provider => provider.GetRequiredService<ReplicationManager>());
         services.AddSingleton<RpcService, AdminService>();
+        services.AddSingleton<RpcService, ProofService>();
         services.AddSingleton<RpcService, JoinService>();
         services.AddSingleton<RpcService, DiscoveryService>();
         services.AddSingleton<SiloDiscovery>();

@@ -6,7 +6,9 @@ namespace Orleans.Configuration;
 public sealed class RaftAccessOptions
 {
     /// <summary>
-    /// Addresses of some silos with a replica, each with its peer id: <c>/ip4/10.0.0.1/tcp/4001/p2p/12D3Koo…</c>. The client gets the addresses of the other silos from the first one that answers.
+    /// Some silos with a replica: names such as <c>silos.example.org:4001</c>, or addresses with a peer id, such as
+    /// <c>/ip4/10.0.0.1/tcp/4001/p2p/12D3Koo…</c>. A silo at a name must prove the <see cref="AccessToken"/> before it receives a
+    /// request. The client gets the addresses of the other silos from the first one that answers.
     /// Name several silos, so that the client can start while some of them are down. Required.
     /// </summary>
     public IList<string> Seeds { get; set; } = [];

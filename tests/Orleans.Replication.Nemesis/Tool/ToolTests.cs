@@ -83,6 +83,17 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
     }
 
     [Fact]
+    public async Task A_name_and_the_token_are_enough()
+    {
+        string[] status = ["status", "--json", "--at", $"localhost:{fixture.Address.Split('/')[4]}"];
+        var run = (await ToolRun.StartAsync(OperatedSilo.Token, status)).Done();
+        Assert.Equal(fixture.Silo.PeerId, run.Json.GetProperty("peerId").GetString());
+        var wrong = await ToolRun.StartAsync("another token of a test", status);
+        Assert.Equal(1, wrong.ExitCode);
+        Assert.Contains("The silo has another AdminToken", wrong.Errors, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task An_unreachable_silo_causes_the_exit_code_for_a_retry()
     {
         var nowhere = $"/ip4/127.0.0.1/tcp/{LoopbackPorts.Take(1)[0]}/p2p/{fixture.Silo.PeerId}";

@@ -49,6 +49,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
 
     /// <summary>Null on a silo with replicas, which has <see cref="_silo"/>.</summary>
     private readonly Lazy<Libp2pTransport>? _own;
+    private readonly Lazy<NamedSilos?>? _named;
     private readonly ISiloTransport? _silo;
     private readonly RaftReplicationOptions? _replication;
     private readonly int _maxRequests;
@@ -67,6 +68,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
         _replication = replication?.Value;
         Watches = new(_replication is null ? 0 : WatchLimits.ShardsOf(_replication));
         _own = new(() => Libp2pTransport.CreateClient(_options.ConnectTimeout, _options.SilenceTimeout, _options.OrleansMessageBytes, loggers));
+        _named = new(() => NamedSilos.Of(_options.Seeds, Token, _options.RequestTimeout, time));
     }
 
     /// <summary>Creates the client of a silo that is a member of the cluster. It uses the transport of the silo. So it needs no token.</summary>
@@ -312,7 +314,26 @@ internal sealed partial class AccessClient : IAsyncDisposable
     private ISiloTransport Transport => _silo ?? _own!.Value;
 
     // The seeds are read after the options were validated.
-    private KnownMembers MembersOf(string group) => _members.GetOrAdd(group, static (_, options) => new KnownMembers(options.Seeds), _options);
+    private KnownMembers MembersOf(string group) =>
+        _members.GetOrAdd(group, static (_, client) => new KnownMembers(client.Seeds, client._named?.Value), this);
+
+    /// <summary>Searches for a silo by the names in the seeds, in the background. Null if there are no names.</summary>
+    private Task<SearchResult>? Search() => _named?.Value?.JoinAsync(_own!.Value, _stopping.Token);
+
+    /// <summary>Waits for a search, if the call knows no silo yet.</summary>
+    private async ValueTask FindFirstAsync(AccessCall call, AccessFailureList failures)
+    {
+        if (call.Members.Named is not { Found: null } || call.Members.InOrder().Count > 0 || Search() is not { } search)
+            return;
+        await ((Task)search).WaitAsync(call.Deadline.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (search.IsCompleted && await search.ConfigureAwait(false) is { Silo: null } result)
+        {
+            Problem = result.Problem;
+            failures.Add(
+                nameof(_options.Seeds),
+                new Failure { Kind = result.IsRefused ? FailureKind.NotAllowed : FailureKind.Unspecified, Message = result.Problem });
+        }
+    }
 
     private AccessCall Begin(string group, CancellationToken cancellationToken) =>
         new(group, MembersOf(group), new WaitLimit(_options.RequestTimeout, _time, _stopping.Token, cancellationToken), cancellationToken)
@@ -407,6 +428,8 @@ internal sealed partial class AccessClient : IAsyncDisposable
         var longest = TimeSpan.Zero;
         for (var pause = FirstPause; ; pause = pause < LongestPause ? pause * 2 : LongestPause)
         {
+            await FindFirstAsync(call, failures).ConfigureAwait(false);
+
             // A silo without a replica may report silos that were not known before. They are asked next.
             var asked = new HashSet<string> { PeerId };
             while (!IsOver()
@@ -425,6 +448,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
                 throw new ReplicationUnavailableException($"Group '{call.Group}' has moved to this silo. Nothing was written.");
             if (!failures.IsFinal && !IsOver())
             {
+                _ = Search();
                 await Task.Delay(pause * (0.5 + (Random.Shared.NextDouble() / 2)), _time, call.Deadline.Token)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
@@ -471,6 +495,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
         {
             members.Fail(peer);
             members.ToldAt = null;
+            _ = Search(); // All known addresses may be old, and each one costs a ConnectTimeout.
             call.Cancelled.ThrowIfCancellationRequested();
             if (exchange is { MayBeReceived: true } && request.Propose is { } write)
                 OnAnswerLost(peer, write, error, failures);

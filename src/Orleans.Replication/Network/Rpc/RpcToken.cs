@@ -31,6 +31,9 @@ internal sealed class RpcToken(string option, params IEnumerable<string?> values
     /// <summary>Whether there is a secret.</summary>
     public bool IsSet => _values.Length > 0;
 
+    /// <summary>True if the values belong to several options. Then their order says nothing about their age.</summary>
+    public bool IsUnion { get; init; }
+
     /// <summary>Creates the proof for one peer that this peer knows the secret.</summary>
     /// <param name="secret">The secret; null or empty for none.</param>
     /// <param name="self">This peer.</param>
@@ -43,7 +46,8 @@ internal sealed class RpcToken(string option, params IEnumerable<string?> values
     public bool IsProof(string received, string from, string self) => IndexOf(received, from, self) >= 0;
 
     /// <summary>True if a peer has proven a value other than the current one.</summary>
-    public bool IsProofOfPrevious(string received, string from, string self) => _values.Length > 1 && IndexOf(received, from, self) > 0;
+    public bool IsProofOfPrevious(string received, string from, string self) =>
+        _values.Length > 1 && !IsUnion && IndexOf(received, from, self) > 0;
 
     /// <summary>Creates the proof for an answer, with the value that the caller has proven. It may know no other.</summary>
     public string Answer(string received, string from, string self) =>
@@ -81,6 +85,12 @@ internal static class RpcTokens
 
     public static RpcToken AccessTokens(this RaftReplicationOptions options) =>
         new(nameof(options.AccessToken), options.AccessToken, options.PreviousAccessToken);
+
+    /// <summary>The tokens of the tool and of clients.</summary>
+    public static RpcToken TokensOfCallers(this RaftReplicationOptions options) => new(
+        $"{nameof(options.AdminToken)} or {nameof(options.AccessToken)}",
+        options.AdminToken, options.PreviousAdminToken, options.AccessToken, options.PreviousAccessToken)
+    { IsUnion = true };
 
     public static RpcToken AccessTokens(this RaftAccessOptions options) =>
         new(nameof(options.AccessToken), options.AccessToken, options.PreviousAccessToken);

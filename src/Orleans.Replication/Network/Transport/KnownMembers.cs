@@ -15,7 +15,13 @@ internal sealed class KnownMembers
     private HashSet<string> _latest = [];
     private string? _answeredLast;
 
-    public KnownMembers(IEnumerable<string> seeds) => _seeds = ClusterPeers.Parse(seeds).Addresses;
+    /// <param name="seeds">The seeds of the client.</param>
+    /// <param name="named">Finds silos by the names among the seeds; null if there are none.</param>
+    public KnownMembers(IEnumerable<string> seeds, NamedSilos? named = null) =>
+        (_seeds, Named) = (ClusterPeers.Parse(SiloSeeds.Parse(seeds).Addresses).Addresses, named);
+
+    /// <summary>Finds silos by name; null if all seeds have a peer id.</summary>
+    public NamedSilos? Named { get; }
 
     /// <summary>The time of the last answer with members, in the caller's clock; null when the caller should request them.</summary>
     public long? ToldAt { get; set; }
@@ -24,7 +30,7 @@ internal sealed class KnownMembers
     public bool HasOtherThan(string one, string other)
     {
         lock (_lock)
-            return _seeds.Keys.Concat(_learned.Keys).Any(peer => peer != one && peer != other);
+            return Peers().Any(peer => peer != one && peer != other);
     }
 
     /// <summary>The silos with all their addresses, in the order to ask them.</summary>
@@ -32,9 +38,12 @@ internal sealed class KnownMembers
     {
         lock (_lock)
         {
-            var peers = _seeds.Keys.Union(_learned.Keys).ToArray();
+            var peers = Peers().ToArray();
             Random.Shared.Shuffle(peers);
-            return [.. peers.OrderByDescending(peer => peer == _answeredLast).ThenByDescending(_latest.Contains).Select(peer => (peer, AddressesOf(peer)))];
+            var ordered = peers.OrderByDescending(peer => peer == _answeredLast)
+                .ThenByDescending(peer => Named?.IsFresh(peer))
+                .ThenByDescending(_latest.Contains);
+            return [.. ordered.Select(peer => (Peer: peer, Addresses: AddressesOf(peer))).Where(silo => silo.Addresses.Count > 0)];
         }
     }
 
@@ -78,6 +87,7 @@ internal sealed class KnownMembers
     /// <summary>Records that a member did not answer. It no longer comes first.</summary>
     public void Fail(string peer)
     {
+        Named?.Fail(peer);
         lock (_lock)
         {
             if (_answeredLast == peer)
@@ -85,6 +95,11 @@ internal sealed class KnownMembers
         }
     }
 
-    private IReadOnlyList<string> AddressesOf(string peer) =>
-        [.. _learned.GetValueOrDefault(peer, []).Union(_seeds.TryGetValue(peer, out var seed) ? seed : [])];
+    private IEnumerable<string> Peers() => _seeds.Keys.Union(_learned.Keys).Union(Named?.Found is { } found ? [found.Peer] : []);
+
+    private IReadOnlyList<string> AddressesOf(string peer)
+    {
+        IEnumerable<string> named = Named?.Found is { } found && found.Peer == peer ? [found.Address] : [];
+        return [.. named.Union(_learned.GetValueOrDefault(peer, [])).Union(_seeds.GetValueOrDefault(peer, []))];
+    }
 }

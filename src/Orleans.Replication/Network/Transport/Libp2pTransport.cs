@@ -59,10 +59,14 @@ internal sealed class Libp2pTransport : ISiloTransport
         return new Libp2pTransport(new Libp2pHost(settings, loggers));
     }
 
+    /// <summary>Starts the host of a client. Can be called again.</summary>
+    public async ValueTask StartClientAsync(CancellationToken cancellationToken) =>
+        await _host.Value.StartAsync(cancellationToken).ConfigureAwait(false);
+
     /// <summary>Starts the host of a client, and sets the addresses of a silo. Can be called again.</summary>
     public async ValueTask PrepareAsync(string peerId, IReadOnlyList<string> addresses, CancellationToken cancellationToken)
     {
-        await _host.Value.StartAsync(cancellationToken).ConfigureAwait(false);
+        await StartClientAsync(cancellationToken).ConfigureAwait(false);
         _host.Value.AddressBook.Set(Libp2p.PeerId.Parse(peerId), addresses.Select(address => Multiaddr.Parse(address)));
     }
 

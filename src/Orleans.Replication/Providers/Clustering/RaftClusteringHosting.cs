@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
@@ -70,7 +71,8 @@ public static partial class RaftReplicationExtensions
     }
 
     /// <summary>
-    /// Gets the gateways from the silos, over libp2p. The client creates its own identity, which the silos do not need to know. Each silo must enable
+    /// Gets the gateways from the silos, over libp2p. The client creates its own identity, which the silos do not need to know. The client needs the
+    /// <see cref="RaftGatewayListOptions.AccessToken"/>, unless its seeds have peer ids and each silo enables
     /// <see cref="RaftClusteringOptions.ServeGateways"/>.
     /// </summary>
     /// <param name="builder">The client.</param>
@@ -97,6 +99,7 @@ public static partial class RaftReplicationExtensions
         if (services.Any(descriptor => descriptor.ImplementationType == typeof(RaftGatewayListProvider)))
             return builder;
 
+        services.AddOptions<RaftGatewayListOptions>().PostConfigure<IServiceProvider>(UseAccessOptions);
         services.ConfigureFormatter<RaftGatewayListOptions>();
         services.AddTransient<IConfigurationValidator, RaftGatewayListOptionsValidator>();
         services.TryAddSingleton(TimeProvider.System);
@@ -114,6 +117,17 @@ public static partial class RaftReplicationExtensions
         builder.UseRaftClustering(seedMultiaddrs: []);
         configureOptions(builder.Services.AddOptions<RaftGatewayListOptions>());
         return builder;
+    }
+
+    /// <summary>A client writes its seeds and its token only once.</summary>
+    private static void UseAccessOptions(RaftGatewayListOptions options, IServiceProvider services)
+    {
+        var access = services.GetRequiredService<IOptions<RaftAccessOptions>>().Value;
+        var section = services.GetService<IConfiguration>()?.GetSection(RaftReplicationOptions.ConfigurationSection);
+        if (options.Seeds is null or [])
+            options.Seeds = [.. access.Seeds ?? []];
+        options.AccessToken ??= access.AccessToken ?? section?[nameof(access.AccessToken)];
+        options.PreviousAccessToken ??= access.PreviousAccessToken ?? section?[nameof(access.PreviousAccessToken)];
     }
 
     private static ClusterHandshake CreateHandshake(IServiceProvider services) => new(

@@ -36,7 +36,7 @@ public sealed class RaftAccessOptionsTests
         foreach (var (message, change) in new (string, Action<RaftAccessOptions>)[]
         {
             ("RaftAccessOptions.Seeds is empty. Name one silo or more", options => options.Seeds = []),
-            ("RaftAccessOptions.Seeds: '/ip4/127.0.0.1/tcp/4001' has no peer id.", options => options.Seeds = ["/ip4/127.0.0.1/tcp/4001"]),
+            ("RaftAccessOptions.Seeds: 'localhost' is not an address of a silo.", options => options.Seeds = ["localhost"]),
             ("RaftAccessOptions.AccessToken is missing. Write the AccessToken of the silos.", options => options.AccessToken = null),
             ("RaftAccessOptions.AccessToken has 5 characters. Write 16 to 1024", options => options.AccessToken = "short"),
             ("RaftAccessOptions.ClusterId has 0 characters. Write the ClusterId of the silos, 1 to 128", options => options.ClusterId = string.Empty),

@@ -31,6 +31,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
     private readonly ILoggerFactory _loggers;
     private readonly ILogger _logger;
     private readonly TimeProvider _time;
+    private readonly RpcToken _token;
     private readonly Lazy<KnownMembers> _members;
 
     /// <summary>Null when Orleans' connections do not use libp2p.</summary>
@@ -52,7 +53,11 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
         _loggers = loggers;
         _logger = loggers.CreateLogger(LogCategories.RaftGatewayListProvider);
         _access = connections?.Access;
-        _members = new(() => _access?.Members ?? new KnownMembers(_options.Seeds)); // After the options were validated.
+        _token = _access?.Token ?? new(nameof(_options.AccessToken), _options.AccessToken, _options.PreviousAccessToken);
+
+        // After the options were validated.
+        _members = new(() =>
+            _access?.Members ?? new KnownMembers(_options.Seeds, NamedSilos.Of(_options.Seeds, _token, _options.RequestTimeout, time)));
     }
 
     /// <inheritdoc/>
@@ -78,7 +83,9 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
         var transport = Libp2pTransport.CreateClient(_options.RequestTimeout, _options.RequestTimeout, maxMessageBytes: 0, _loggers);
         await using (transport.ConfigureAwait(false))
         {
-            if (await AskAsync(transport, failures, cancellationToken).ConfigureAwait(false) is { } list)
+            var list = await AskAsync(transport, failures, cancellationToken).ConfigureAwait(false)
+                ?? await SearchAndAskAsync(transport, failures, cancellationToken).ConfigureAwait(false);
+            if (list is not null)
                 Volatile.Write(ref _last, list);
             else if (_last is null)
                 throw NoGateways(string.Join(" ", failures));
@@ -87,6 +94,24 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
         }
 
         return [.. _last!.Gateways];
+    }
+
+    /// <summary>Finds a silo by the names in the seeds, and asks again. Returns null if there are no names.</summary>
+    private async Task<GatewayList?> SearchAndAskAsync(
+        Libp2pTransport transport, ConcurrentQueue<string> failures, CancellationToken cancellationToken)
+    {
+        if (_members.Value.Named is not { } named)
+            return null;
+        var result = await named.FindAsync(transport, cancellationToken).ConfigureAwait(false);
+        cancellationToken.ThrowIfCancellationRequested();
+        if (result.Silo is null)
+        {
+            failures.Enqueue(result.Problem);
+            return null;
+        }
+
+        failures.Clear();
+        return await AskAsync(transport, failures, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -141,11 +166,12 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
             await using (exchange.ConfigureAwait(false))
             {
                 var hello = new Hello { Version = Hello.CurrentVersion, Cluster = _cluster };
-                var reply = await exchange.AskAsync(_access?.Token, hello, new GatewayRequest(), either.Token).ConfigureAwait(false);
+                var reply = await exchange.AskAsync(_token, hello, new GatewayRequest(), either.Token).ConfigureAwait(false);
                 if (reply.Failure is { } failure)
                 {
-                    throw new InvalidDataException(failure.Kind == FailureKind.NotAllowed && _access is null
-                        ? $"The silo serves only clients with its {nameof(RaftReplicationOptions.AccessToken)}. Set {nameof(RaftClusteringOptions)}.{nameof(RaftClusteringOptions.ServeGateways)} on the silos."
+                    throw new InvalidDataException(failure.Kind == FailureKind.NotAllowed && !_token.IsSet
+                        ? $"The silo serves only clients with its {nameof(RaftReplicationOptions.AccessToken)}. "
+                            + $"Set {nameof(RaftClusteringOptions)}.{nameof(RaftClusteringOptions.ServeGateways)} on the silos, or give the token to the client."
                         : failure.Message);
                 }
 
@@ -160,6 +186,8 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
         }
         catch (Exception error) when (error is IOException or FormatException or InvalidDataException or OperationCanceledException)
         {
+            if (!cancellationToken.IsCancellationRequested)
+                _members.Value.Fail(member.Peer);
             failures.Enqueue($"{member.Addresses[0]}: {Explain(error)}");
             LogFailed(error, member.Peer);
             return null;
