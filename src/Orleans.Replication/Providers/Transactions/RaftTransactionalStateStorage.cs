@@ -52,7 +52,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
             : new TState();
         var metadata = serializer.Deserialize<TransactionalStateMetaData>(header.Metadata.Span) ?? throw new InvalidDataException($"The metadata of {name} is null.");
         var pending = new List<PendingTransactionState<TState>>();
-        foreach (var prepared in snapshot.ScanRange(TransactionStateTable.Prepared(key, 0), TransactionStateTable.EndOfPrepared(key)))
+        foreach (var prepared in snapshot.ScanRange(TransactionStateTable.Prepared(key, header.Committed), TransactionStateTable.EndOfPrepared(key)))
             pending.Add(await ToPendingAsync(prepared).ConfigureAwait(false));
         return new(VersionETag.Format(record.Version), committed, header.Committed, metadata, pending);
     }

@@ -70,7 +70,9 @@ internal sealed class TransactionStateTable() : ProviderTable<TransactionalChang
             if (!state.TryGet(Prepared(key, commit), out var prepared))
                 return CommandOutcome.Rejected();
             state.Put(Committed(key), FieldWriter.Record(prepared.Value.Length).Rest(PreparedState.Decode(prepared.Value).State.Span).ToArray());
-            Remove(Prepared(key, 0), After(key, commit), state);
+
+            // Earlier prepared states are gone. A scan from the start would step over all their deletions.
+            Remove(After(key, committed), After(key, commit), state);
             committed = commit;
         }
 
