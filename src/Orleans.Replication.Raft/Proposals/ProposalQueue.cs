@@ -62,6 +62,9 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     /// <summary>The number and the size of the waiting commands.</summary>
     public QueueSpace Waiting => _space;
 
+    /// <summary>The waiting commands that others may overtake. Only the current rounds use them.</summary>
+    public CostlyLanes Lanes { get; } = new();
+
     public void Start(Loops loops)
     {
         _loops = loops;
@@ -96,7 +99,7 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
             await ended!.Ended.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
-        while (_waiting.Reader.TryRead(out var left))
+        while (Lanes.TryRead(out var left) || _waiting.Reader.TryRead(out left))
             left.Refuse();
         await _announcement.DisposeAsync().ConfigureAwait(false);
         _stopping.Dispose();

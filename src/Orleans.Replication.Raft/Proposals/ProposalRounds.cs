@@ -21,6 +21,15 @@ internal sealed class ProposalRounds(
     private const long Idle = 0;
     private const long GivenUp = -1;
 
+    /// <summary>A command is costly if its records are this much larger than the command itself.</summary>
+    private const int CostlyBytes = 128 << 10;
+
+    /// <summary>Two commands for one record that each take this long are costly too.</summary>
+    private static readonly TimeSpan CostlyTime = TimeSpan.FromMilliseconds(2);
+
+    /// <summary>For this time after an ordinary command, costly commands leave room for the next one.</summary>
+    private static readonly TimeSpan SharedTime = TimeSpan.FromSeconds(3);
+
     /// <summary>An entry gets no more commands after this time, unless writing the last entry took much longer.</summary>
     private static readonly TimeSpan MaxGatherTime = TimeSpan.FromMilliseconds(100);
 
@@ -41,6 +50,12 @@ internal sealed class ProposalRounds(
 
     /// <summary>How long the last entry took from its append until it was applied, in ticks of the clock.</summary>
     private long _appendTicks;
+
+    /// <summary>How long the costly commands of the current entry ran, in ticks of the clock.</summary>
+    private long _costlyTicks;
+    private bool _hasCostly;
+    private long? _lastCheapAt;
+    private IProposal? _lastSlow;
 
     /// <inheritdoc cref="CommonRounds.Leave"/>
     private bool _isSlow;
@@ -72,7 +87,8 @@ internal sealed class ProposalRounds(
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         try
         {
-            while (poisoned is not null || await waiting.WaitToReadAsync(cancellationToken).ConfigureAwait(false))
+            while (poisoned is not null || (queue.Lanes.Any && !cancellationToken.IsCancellationRequested)
+                || await waiting.WaitToReadAsync(cancellationToken).ConfigureAwait(false))
             {
                 var leads = await PrepareAsync(cancellationToken).ConfigureAwait(false);
                 var round = leads ? await common.JoinAsync(_isSlow).ConfigureAwait(false) : 0;
@@ -125,8 +141,12 @@ internal sealed class ProposalRounds(
         {
             foreach (var proposal in poisoned is null ? taken : [.. taken, poisoned])
                 proposal.Refuse();
-            while (TryTake(long.MinValue, out var proposal))
-                proposal.Refuse();
+            while (queue.Lanes.TryRead(out var proposal) || waiting.TryRead(out proposal))
+            {
+                if (TryTake(proposal, long.MinValue))
+                    proposal.Refuse();
+            }
+
             return true;
         }
 
@@ -174,30 +194,85 @@ internal sealed class ProposalRounds(
         var reserve = Math.Max(_appendTicks / 2, Ticks(options.ProposalTimeout / 10));
         var resultAt = _hasBacklog ? now + _gatherTicks + _appendTicks + reserve : long.MinValue;
         _hasBacklog = false;
-        while (!_hasBacklog && TryTake(resultAt, out var proposal))
+
+        // A costly command goes first, so that the others cannot keep it waiting for ever.
+        var isTaken = TryTakeCostly(resultAt, out var proposal);
+        for (var isCostly = isTaken; isTaken || TryTakeNext(resultAt, out proposal, out isCostly); isTaken = false)
         {
+            var (began, built) = (time.GetTimestamp(), _evaluator!.BuiltBytes);
             if (!TryEvaluate(proposal))
                 return false;
-            _gatherTicks = time.GetTimestamp() - now;
-            _hasBacklog = _evaluator!.IsFull || _gatherTicks > maxTicks;
+            var ended = time.GetTimestamp();
+            if (!isCostly)
+                isCostly = Classify(proposal, ended - began, _evaluator.BuiltBytes - built, ended);
+            _costlyTicks += isCostly ? ended - began : 0;
+            _gatherTicks = ended - now;
+            _hasBacklog = _evaluator.IsFull || _gatherTicks > maxTicks;
+            if (_hasBacklog)
+                break;
         }
 
-        _hasBacklog &= waiting.TryPeek(out _);
+        _hasBacklog = queue.Lanes.Any || (_hasBacklog && waiting.TryPeek(out _));
+        (_costlyTicks, _hasCostly) = (0, false);
+        queue.Lanes.CloseEmpty();
         return true;
+    }
+
+    /// <summary>Opens a lane if a command was costly. One slow command is not enough: its thread may have been paused.</summary>
+    private bool Classify(IProposal proposal, long ticks, long builtBytes, long now)
+    {
+        var isSlow = ticks > Ticks(CostlyTime);
+        var isCostly = builtBytes - proposal.Encoded.Length >= CostlyBytes
+            || (isSlow && _lastSlow is not null && CostlyLanes.HaveOneRecord(_lastSlow, proposal));
+        if (isCostly)
+        {
+            queue.Lanes.Open(proposal);
+            _hasCostly = true;
+        }
+        else if (!isSlow)
+        {
+            _lastCheapAt = now;
+        }
+
+        if (isSlow)
+            _lastSlow = proposal.Encoded.Length < CostlyBytes ? proposal : null;
+        return isCostly;
     }
 
     private long Ticks(TimeSpan span) => (long)(span.TotalSeconds * time.TimestampFrequency);
 
-    private bool TryTake(long resultAt, out IProposal proposal)
+    /// <summary>
+    /// Takes an ordinary command if there is one. While the group has such commands, the costly ones of an entry may take only
+    /// half as long as writing an entry.
+    /// </summary>
+    private bool TryTakeNext(long resultAt, out IProposal proposal, out bool isCostly)
     {
+        isCostly = false;
         while (waiting.TryRead(out proposal!))
         {
-            queue.Waiting.Free(proposal.Encoded.Length);
-            if (proposal.TryTake(resultAt))
+            if (!queue.Lanes.TryAdd(proposal) && TryTake(proposal, resultAt))
                 return true;
         }
 
+        var mustYield = _hasCostly && _costlyTicks >= _appendTicks / 2 && _lastCheapAt is { } cheap && time.GetElapsedTime(cheap) < SharedTime;
+        return isCostly = !mustYield && TryTakeCostly(resultAt, out proposal);
+    }
+
+    private bool TryTakeCostly(long resultAt, out IProposal proposal)
+    {
+        while (queue.Lanes.TryRead(out proposal))
+        {
+            if (TryTake(proposal, resultAt))
+                return _hasCostly = true;
+        }
+
         return false;
+    }
+
+    private bool TryTake(IProposal proposal, long resultAt)
+    {
+        queue.Waiting.Free(proposal.Encoded.Length);
+        return proposal.TryTake(resultAt);
     }
 
     private bool TryEvaluate(IProposal proposal)

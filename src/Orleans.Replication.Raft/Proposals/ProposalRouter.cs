@@ -301,10 +301,16 @@ internal sealed class ForwardedProposals
     /// <summary>The commands that did not fit into the queue. They are the last ones of the request.</summary>
     private int _unqueued;
 
-    /// <summary>The commands that were skipped because of their time limit. They are the last ones in the queue.</summary>
+    /// <summary>The commands that were skipped because of their time limit.</summary>
     private int _late;
 
-    private ForwardedProposals(int count, long deadline) => (_open, _deadline) = (count, deadline);
+    /// <summary>
+    /// The commands after the last one that was taken. Only they can be reported as not written: a command may have overtaken
+    /// a late one (<see cref="CostlyLanes"/>). The sender repeats that one.
+    /// </summary>
+    private int _afterTaken;
+
+    private ForwardedProposals(int count, long deadline) => (_open, _afterTaken, _deadline) = (count, count, deadline);
 
     /// <summary>Adds commands to the queue.</summary>
     /// <returns>
@@ -320,7 +326,7 @@ internal sealed class ForwardedProposals
         var deadline = request.TimeLeftMs is > 0 and <= int.MaxValue ? queue.DeadlineIn(request.TimeLeftMs) : long.MaxValue;
         var all = new ForwardedProposals(commands.Count, deadline);
         var queued = 0;
-        while (queued < commands.Count && queue.TryEnqueue(new Item(all, commands[queued].Memory)))
+        while (queued < commands.Count && queue.TryEnqueue(new Item(all, commands[queued].Memory, commands.Count - queued - 1)))
             queued++;
         if (queued == 0)
             return new GroupResponse { Answer = commands.Count == 0 ? Answer.Ok : Answer.Busy };
@@ -336,12 +342,12 @@ internal sealed class ForwardedProposals
         {
             Answer = Volatile.Read(ref _accepted) > 0 ? Answer.Ok : _late > 0 ? Answer.Busy : Answer.NotLeader,
             Index = Volatile.Read(ref _committed),
-            Skipped = _late + _unqueued,
+            Skipped = _late > 0 ? _afterTaken : _unqueued,
             TooLate = _late > 0,
         });
     }
 
-    private sealed class Item(ForwardedProposals all, ReadOnlyMemory<byte> encoded) : IProposal
+    private sealed class Item(ForwardedProposals all, ReadOnlyMemory<byte> encoded, int following) : IProposal
     {
         public ReadOnlyMemory<byte> Encoded => encoded;
 
@@ -349,7 +355,11 @@ internal sealed class ForwardedProposals
         {
             // After the first late command, skip all others. The answer can name only the end of the request.
             if (all._late == 0 && all._deadline >= resultAt)
+            {
+                all._afterTaken = Math.Min(all._afterTaken, following);
                 return true;
+            }
+
             all._late++;
             all.Settle(1);
             return false;

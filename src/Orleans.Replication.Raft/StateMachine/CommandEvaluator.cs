@@ -59,6 +59,9 @@ internal sealed class CommandEvaluator
     /// <summary>True if the entry should get no more commands.</summary>
     public bool IsFull => _entry.WrittenCount >= _options.MaxBatchBytes || _builtBytes >= MaxBuiltBytes;
 
+    /// <summary>The size of the new values in the entry so far.</summary>
+    public long BuiltBytes => _builtBytes;
+
     /// <summary>Starts an entry. The last one must be ended, and all earlier entries in the log must be applied.</summary>
     public void Begin(DateTimeOffset now)
     {

@@ -1,0 +1,63 @@
+using System.Runtime.InteropServices;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.StateMachine;
+
+namespace Orleans.Replication.Raft.Proposals;
+
+/// <summary>
+/// The waiting commands of records whose last command was costly. Other commands overtake them, so that one busy record does not
+/// hold up its group. The commands of one record keep their order, and the records take turns. Not thread-safe.
+/// </summary>
+internal sealed class CostlyLanes
+{
+    private readonly Dictionary<byte[], Queue<IProposal>> _lanes = new(ByteKeyComparer.Instance);
+
+    /// <summary>Each lane that has commands, once.</summary>
+    private readonly Queue<Queue<IProposal>> _turns = [];
+
+    /// <summary>True if a command waits.</summary>
+    public bool Any => _turns.Count > 0;
+
+    /// <summary>Opens a lane for the record of a command, if it has none.</summary>
+    public void Open(IProposal costly) => CollectionsMarshal.GetValueRefOrAddDefault(_lanes, RecordOf(costly).ToArray(), out _) ??= [];
+
+    /// <summary>Adds a command to the lane of its record.</summary>
+    /// <returns>False if the record has no lane.</returns>
+    public bool TryAdd(IProposal proposal)
+    {
+        if (_lanes.Count == 0 || !_lanes.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(RecordOf(proposal), out var lane))
+            return false;
+        if (lane.Count == 0)
+            _turns.Enqueue(lane);
+        lane.Enqueue(proposal);
+        return true;
+    }
+
+    /// <summary>Removes the first command of the lane whose turn it is.</summary>
+    public bool TryRead(out IProposal proposal)
+    {
+        proposal = null!;
+        if (!_turns.TryDequeue(out var lane))
+            return false;
+        proposal = lane.Dequeue();
+        if (lane.Count > 0)
+            _turns.Enqueue(lane);
+        return true;
+    }
+
+    /// <summary>Closes the lanes without commands.</summary>
+    public void CloseEmpty()
+    {
+        foreach (var (record, lane) in _lanes)
+        {
+            if (lane.Count == 0)
+                _lanes.Remove(record);
+        }
+    }
+
+    /// <summary>True if two commands are for the same record.</summary>
+    public static bool HaveOneRecord(IProposal one, IProposal other) => RecordOf(one).SequenceEqual(RecordOf(other));
+
+    /// <summary>Equal keys of different tables share a lane, which does no harm.</summary>
+    private static ReadOnlySpan<byte> RecordOf(IProposal proposal) => CommandFormat.Decode(proposal.Encoded).Key.Span;
+}
