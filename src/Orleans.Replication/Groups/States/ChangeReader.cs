@@ -42,9 +42,10 @@ internal static class ChangeReader
 
     /// <summary>Converts a change for a watch of its state.</summary>
     /// <exception cref="UnreadableStateException">The state cannot be read as a <typeparamref name="TState"/>.</exception>
-    public static StateChange<TState> ToStateChange<TState>(in RecordedChange change, StateSerializer<TState> states) => new(
+    public static StateChange<TState> ToStateChange<TState>(
+        in RecordedChange change, ReadOnlyMemory<byte> key, StateSerializer<TState> states) => new(
         change.Kind,
-        change.State.IsEmpty ? states.CreateInitial() : states.Deserialize(change.State),
+        change.State.IsEmpty ? states.CreateInitial() : states.Read(key.Span, change.Version, change.State),
         change.Version,
         change.Timestamp,
         OriginFormat.Decode(change.Origin.Span));
@@ -52,8 +53,8 @@ internal static class ChangeReader
     /// <summary>Converts changes for a watch of one state.</summary>
     /// <exception cref="ReplicationConfigurationException">The state cannot be read as a <typeparamref name="TState"/>.</exception>
     public static IAsyncEnumerable<StateChange<TState>> ToStateChangesAsync<TState>(
-        IAsyncEnumerable<IReadOnlyList<RecordedChange>> changes, StateSerializer<TState> states, CancellationToken cancellationToken) =>
-        ConvertAsync(changes, change => ToStateChange(change, states), cancellationToken);
+        IAsyncEnumerable<IReadOnlyList<RecordedChange>> changes, byte[] key, StateSerializer<TState> states, CancellationToken cancellationToken) =>
+        ConvertAsync(changes, change => ToStateChange(change, key, states), cancellationToken);
 
     /// <summary>Converts changes for a watch of the group.</summary>
     /// <exception cref="ReplicationConfigurationException">A change has a format that this version does not know.</exception>

@@ -15,6 +15,9 @@ internal sealed class StateSerializer<TState>(Serializer<TState> serializer, IAc
 
     private readonly Func<TState> _create = CanActivate && !typeof(TState).IsValueType ? activators.GetActivator<TState>().Create : () => default!;
 
+    /// <summary>Null for a type whose objects cannot be shared, or cost less than a lookup.</summary>
+    private readonly DecodedStates<TState>? _decoded = Immutability.Of(typeof(TState)) && !typeof(TState).IsValueType ? new() : null;
+
     /// <summary>Creates the initial value of a state that does not exist yet. Returns a new object each time, so that callers do not share it.</summary>
     public TState CreateInitial() => _create();
 
@@ -32,6 +35,13 @@ internal sealed class StateSerializer<TState>(Serializer<TState> serializer, IAc
     /// <summary>Deserializes a record.</summary>
     /// <exception cref="UnreadableStateException">The record cannot be read as a <typeparamref name="TState"/>.</exception>
     public TState Deserialize(in ReadOnlySequence<byte> record) => DeserializeBody(StateFormat.Body(record));
+
+    /// <summary>Like <see cref="Deserialize"/>, but all readers of a version of an immutable state get the same object.</summary>
+    /// <param name="key">The key of the state (<see cref="StateKey"/>).</param>
+    /// <param name="version">The version of the record.</param>
+    /// <param name="record">The record. Its memory must never change.</param>
+    public TState Read(ReadOnlySpan<byte> key, long version, in ReadOnlySequence<byte> record) =>
+        _decoded is null ? Deserialize(record) : _decoded.Get(key, version, StateFormat.Body(record), this);
 
     /// <summary>Deserializes a record without its format byte.</summary>
     /// <exception cref="UnreadableStateException">The record cannot be read as a <typeparamref name="TState"/>.</exception>

@@ -12,19 +12,19 @@ internal sealed class KnownState<TState>(StateRecord record)
     /// <summary>The version; 0 if the state does not exist.</summary>
     public long Version { get; } = record.Version;
 
-    /// <summary>Returns a new object with the content of a record.</summary>
+    /// <summary>Returns the content of a record: a new object, unless its type is immutable.</summary>
     /// <exception cref="Tables.UnreadableStateException">The record cannot be read.</exception>
-    public static TState Decode(in StateRecord record, StateSerializer<TState> states) =>
-        record.Version == 0 ? states.CreateInitial() : states.Deserialize(record.Pieces);
+    public static TState Decode(byte[] key, in StateRecord record, StateSerializer<TState> states) =>
+        record.Version == 0 ? states.CreateInitial() : states.Read(key, record.Version, record.Pieces);
 
     /// <summary>Returns the same object each time.</summary>
     /// <exception cref="Tables.UnreadableStateException">The record cannot be read.</exception>
-    public TState GetValue(StateSerializer<TState> states)
+    public TState GetValue(byte[] key, StateSerializer<TState> states)
     {
         var content = Volatile.Read(ref _content);
         if (content is Decoded known)
             return known.Value;
-        var decoded = new Decoded(Decode((StateRecord)content, states));
+        var decoded = new Decoded(Decode(key, (StateRecord)content, states));
         return (Interlocked.CompareExchange(ref _content, decoded, content) as Decoded ?? decoded).Value;
     }
 

@@ -2,6 +2,8 @@ using System.Buffers;
 using System.Collections.Concurrent;
 using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.States;
@@ -23,6 +25,8 @@ internal sealed class OperationRunner(IServiceProvider services)
 
     /// <summary>See <see cref="OperationContext.Version"/>.</summary>
     public int Version { get; } = services.GetService<IOptions<RaftReplicationOptions>>()?.Value.OperationsVersion ?? 1;
+
+    public LargeStateAdvice Advice { get; } = new(services.GetService<ILogger<LargeStateAdvice>>() ?? NullLogger<LargeStateAdvice>.Instance);
 
     /// <summary>Runs an operation, and writes the state if it has changed.</summary>
     /// <param name="operation">The operation, serialized by Orleans as an object.</param>
@@ -47,6 +51,8 @@ internal sealed class OperationRunner(IServiceProvider services)
 
         if (!outcome.After.IsEmpty)
             states.Put(key, outcome.After.Span);
+        if (outcome.After.Length >= LargeStateAdvice.MinBytes)
+            Advice.Count(key, outcome.After.Length, context.Timestamp);
         large?.Keep(key, outcome.After.IsEmpty ? version : context.Index, outcome.State, Math.Max(outcome.After.Length, (int)before.Length));
         return CommandOutcome.Ok(outcome.Result);
     }

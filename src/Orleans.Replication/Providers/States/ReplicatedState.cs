@@ -112,7 +112,7 @@ internal sealed class ReplicatedState<TState>(
     /// <inheritdoc/>
     public IAsyncEnumerable<StateChange<TState>> WatchAsync(long? fromVersion, CancellationToken cancellationToken) => fromVersion < 0
         ? throw new ArgumentOutOfRangeException(nameof(fromVersion), fromVersion, "A version cannot be negative.")
-        : ChangeReader.ToStateChangesAsync(group.WatchStates(_key, GroupVersion.Of(fromVersion)), _states, cancellationToken);
+        : ChangeReader.ToStateChangesAsync(group.WatchStates(_key, GroupVersion.Of(fromVersion)), _key, _states, cancellationToken);
 
     /// <summary>
     /// Returns the memory of a payload to the pool, and throws when the command was refused. Must not be called when the proposal threw an exception, because the payload may still be in use.
@@ -184,7 +184,7 @@ internal sealed class ReplicatedState<TState>(
         var change = await group.ReadStateAtAsync(_key, new(version), cancellationToken).ConfigureAwait(false);
         try
         {
-            return ChangeReader.ToStateChange(change, _states);
+            return ChangeReader.ToStateChange(change, _key, _states);
         }
         catch (Exception error) when (RaftErrors.OfRead(error, group.Name) is { } translated)
         {
@@ -198,7 +198,7 @@ internal sealed class ReplicatedState<TState>(
         var known = IsShared || !group.HasReplica ? Remember(record) : null;
         try
         {
-            var value = IsShared && known!.Version == record.Version ? known.GetValue(_states) : KnownState<TState>.Decode(record, _states);
+            var value = IsShared && known!.Version == record.Version ? known.GetValue(_key, _states) : KnownState<TState>.Decode(_key, record, _states);
             return new(value, record.Version);
         }
         catch (Exception error) when (RaftErrors.OfRead(error, group.Name) is { } translated)
@@ -211,7 +211,7 @@ internal sealed class ReplicatedState<TState>(
     {
         try
         {
-            return known.GetValue(_states);
+            return known.GetValue(_key, _states);
         }
         catch (Exception error) when (RaftErrors.OfRead(error, group.Name) is { } translated)
         {

@@ -110,6 +110,8 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
             case StateCommandKind.Write:
                 Nesting.Check(StateFormat.Body(new ReadOnlySequence<byte>(step.Body)).FirstSpan, "The value of", key);
                 states.Put(key, step.Body.Span);
+                if (step.Body.Length >= LargeStateAdvice.MinBytes)
+                    operations.Advice.Count(key, step.Body.Length, context.Timestamp);
                 return CommandOutcome.Ok();
             default:
                 var exists = states.TryGet(key, out _);
