@@ -5,7 +5,7 @@ var root = new RootCommand(
     """
     Manages the replication groups of Orleans.Replication.
 
-    Commands for a running silo, over the network (--at): status, catalog, members, shards, incarnations, settings, raise-version, transfer, snapshot, backup.
+    Commands for a running silo, over the network (--at): status, catalog, members, shards, incarnations, settings, raise-version, transfer, snapshot, compact, backup.
     Commands for local files, while the silo is stopped: keygen, verify, restore, migrate, log dump, recover, quarantine undo.
 
     Exit codes: 0 done; 1 not done, see the message; 2 wrong arguments; 3 damage found; 4 the silo cannot be reached or is not ready: retry.
@@ -21,6 +21,7 @@ var root = new RootCommand(
     new RaiseVersionCommand(),
     new TransferCommand(),
     new SnapshotCommand(),
+    new CompactCommand(),
     new BackupCommand(),
     new VerifyCommand(),
     new RestoreCommand(),

@@ -301,6 +301,9 @@ public sealed partial class RaftGroup
     /// <returns>The log index of the snapshot; 0 if there is no data yet.</returns>
     public Task<long> TakeSnapshotAsync(CancellationToken cancellationToken = default) => Serving.TakeSnapshotAsync(cancellationToken);
 
+    /// <inheritdoc cref="Upkeep.SpaceReturn.RequestAsync"/>
+    internal Task<(long Before, long After)> CompactAsync(CancellationToken cancellationToken) => InService.CompactAsync(cancellationToken);
+
     /// <summary>
     /// Writes a backup of this replica's state: everything it has applied up to one log entry, including sessions and versions. The replica continues to serve. A backup does not
     /// need a quorum, but it may miss the newest writes. To include every acknowledged write, call <see cref="ReadBarrierAsync"/> first. Until the backup is written, the local

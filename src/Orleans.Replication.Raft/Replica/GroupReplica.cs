@@ -29,6 +29,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly SnapshotTaker _snapshotTaker;
+    private readonly SpaceReturn _space;
     private readonly ProposalRouter _router;
     private readonly LeaderTenure _tenure;
     private readonly Admission _admission;
@@ -110,6 +111,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         LeaderMembership = new LeaderMembership(options, node.Local.Id, Engine, Peers, node.ParseEndPoint);
         Membership = new MembershipRequests(options, node.Local.Id, Engine, Peers, LeaderMembership, time);
         _admission = new Admission(node, options, folder, Engine, Reads.WaitAsync, Peers, _roster.Of, Membership, logger, time);
+        _space = new SpaceReturn(options, Disk, State, _snapshotTaker, logger, checks);
         _loops =
         [
             ("roster", _roster.RunAsync),
@@ -119,6 +121,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             ("autopilot", new Autopilot(node, options, Engine, LeaderMembership, Membership, waiting, logger, checks).RunAsync),
             ("leader priority", new LeaderPreference(options, node.Local.Id, () => LeaderPriority, Engine, Peers, logger, checks).RunAsync),
             ("disk space", new DiskWatch(options, Disk, State, _snapshotTaker, retention, Engine, logger, checks).RunAsync),
+            ("return of space", _space.RunAsync),
             ("divergence", _divergence.RunAsync),
         ];
 
@@ -313,6 +316,9 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     /// <inheritdoc cref="RaftGroup.BackupAsync(Stream, CancellationToken)"/>
     public Task<RaftBackupInfo> BackupAsync(Stream destination, CancellationToken cancellationToken) =>
         new GroupBackup(_folder, Voters(), Options.Tables, Versions.Table, State, Snapshots, _time).WriteAsync(destination, cancellationToken);
+
+    /// <inheritdoc cref="SpaceReturn.RequestAsync"/>
+    public Task<(long Before, long After)> CompactAsync(CancellationToken cancellationToken) => _space.RequestAsync(cancellationToken);
 
     /// <inheritdoc cref="RaftGroup.TakeSnapshotAsync"/>
     public Task<long> TakeSnapshotAsync(CancellationToken cancellationToken) => _snapshotTaker.TakeAsync(cancellationToken);

@@ -101,11 +101,11 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
     /// the old files of the state. This is safe: the state on disk is newer than the snapshot. If there is no snapshot at the next start, a new one is taken.
     /// </summary>
     /// <returns>False if the snapshot was kept: there is enough space, the snapshot is in use, or deleting it would not free enough space.</returns>
-    public bool TryGiveUp(StateStore state)
+    public bool TryGiveUp(StateStore state, bool evenWithRoom = false)
     {
         lock (_gate)
         {
-            if (state.HasRoomToCopy || _current is not { IsDamaged: false } current || _leases.ContainsKey(current.Index))
+            if ((state.HasRoomToCopy && !evenWithRoom) || _current is not { IsDamaged: false } current || _leases.ContainsKey(current.Index))
                 return false;
             if (current.Parts.Where(part => !state.HasFile(part.Name)).Sum(part => part.Length) < state.BytesToCopy)
                 return false;

@@ -17,6 +17,7 @@ internal sealed partial class SnapshotTaker(
     private long _entries;
     private long _bytes;
     private int _ordered;
+    private bool _renews;
     private string? _failure;
     private long _compactedAt;
     private TimeSpan _compaction;
@@ -66,6 +67,13 @@ internal sealed partial class SnapshotTaker(
         return await order.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
+    /// <summary>Takes a snapshot now, even without a new entry, so that no snapshot keeps the files from before a merge.</summary>
+    public Task RenewAsync(CancellationToken cancellationToken)
+    {
+        _renews = true;
+        return TakeAsync(cancellationToken);
+    }
+
     public async ValueTask DisposeAsync()
     {
         if (_interval is { } interval)
@@ -108,7 +116,8 @@ internal sealed partial class SnapshotTaker(
     private long Take()
     {
         var last = snapshots.Current is { IsDamaged: false } current ? current.Index : 0;
-        if (last >= state.Position.Index)
+        var renews = Interlocked.Exchange(ref _renews, false);
+        if (last >= state.Position.Index && !(renews && snapshots.TryGiveUp(state, evenWithRoom: true)))
             return last;
         try
         {

@@ -25,19 +25,29 @@ internal sealed class Database
     /// <summary>A write buffer grows in steps of this size. With RocksDB's default of 1 MiB, 256 almost empty databases would use up <see cref="WriteBufferBytes"/>.</summary>
     private const ulong ArenaBlockBytes = 64 << 10;
 
+    /// <summary>The files that one database keeps open. They hold about 16 GiB; others are opened when they are read.</summary>
+    private const int MaxOpenFiles = 256;
+
+    /// <summary>A new file is merged at once if half of this many neighbouring entries are deletions, which slow down scans.</summary>
+    private const uint DeletionWindow = 8192;
+
     private static readonly TimeSpan CompactionCheckInterval = TimeSpan.FromMilliseconds(20);
 
-    private static readonly BlockBasedTableOptions Blocks = new BlockBasedTableOptions().SetBlockCache(Cache.CreateLru(BlockCacheBytes));
+    private static readonly BlockBasedTableOptions Blocks = CreateBlocks();
 
     /// <summary>Flushes the database with the largest buffer. By default, RocksDB flushes the one that writes. Then idle databases would keep the memory, and the others would write many small files.</summary>
     private static readonly IntPtr WriteBuffers = Native.Instance.rocksdb_write_buffer_manager_create_with_policy(WriteBufferBytes, allow_stall: 0, (int)WriteBufferManagerFlushPolicy.LargestAcrossDbs);
 
     private static readonly WriteOptions Unlogged = new WriteOptions().DisableWal(1);
 
+    /// <summary>Reads only the files (<c>kPersistedTier</c>).</summary>
+    private static readonly ReadOptions Persisted = new ReadOptions().SetReadTier(2);
+
     private readonly RocksDb _rocks;
     private readonly string _folder;
     private readonly Action<Exception>? _failed;
     private int _users = 1;
+    private volatile bool _isReplaced;
 
     private Database(RocksDb rocks, string folder, Action<Exception>? failed) => (_rocks, _folder, _failed) = (rocks, folder, failed);
 
@@ -52,6 +62,7 @@ internal sealed class Database
             .SetArenaBlockSize(ArenaBlockBytes)
             .SetBlockBasedTableFactory(Blocks)
             .SetMaxFileOpeningThreads(1)
+            .SetMaxOpenFiles(MaxOpenFiles)
             .SetKeepLogFileNum(2)
             .SetDisableAutoCompactions(mayCompact ? 0 : 1)
 
@@ -64,6 +75,7 @@ internal sealed class Database
 
         // Do not allocate space in advance. RocksDB releases such space when it closes on a full disk. The disk would then seem to have free space, and be full again after the database is opened.
         Native.Instance.rocksdb_options_set_allow_fallocate(options.Handle, 0);
+        Native.Instance.rocksdb_options_add_compact_on_deletion_collector_factory(options.Handle, DeletionWindow, DeletionWindow / 2);
         Native.Instance.rocksdb_options_set_write_buffer_manager(options.Handle, WriteBuffers);
         Platform.Current.BeforeDiskAccess(DiskAccess.Flush);
         return Guard(folder, () => new Database(Platform.Current.OpenDatabase(options, folder), folder, failed));
@@ -140,8 +152,41 @@ internal sealed class Database
     /// <summary>Releases one use. The owner must call this too.</summary>
     public void Release()
     {
-        if (Interlocked.Decrement(ref _users) == 0)
-            _rocks.Dispose();
+        if (Interlocked.Decrement(ref _users) != 0)
+            return;
+        _rocks.Dispose();
+        try
+        {
+            if (_isReplaced)
+                Directory.Delete(_folder, recursive: true);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The next start deletes the folder.
+        }
+    }
+
+    /// <summary>Like <see cref="Release"/>, for the owner. The folder is deleted after the last use.</summary>
+    public void Discard()
+    {
+        _isReplaced = true;
+        Release();
+    }
+
+    /// <summary>The last command whose changes are in the files. Later ones are only in memory.</summary>
+    public long FlushedCommands
+    {
+        get
+        {
+            try
+            {
+                return _rocks.Get(StateKeys.Position, readOptions: Persisted) is { } encoded ? AppliedPosition.Decode(encoded).Commands : 0;
+            }
+            catch (RocksDbException e)
+            {
+                throw Report(Failed("The state on disk cannot be read", e));
+            }
+        }
     }
 
     /// <exception cref="RaftStorageException">The data on disk has a wrong checksum.</exception>
@@ -250,6 +295,9 @@ internal sealed class Database
     /// <summary>The size of the database's files, in bytes.</summary>
     public long FileBytes => ReadNumber("rocksdb.total-sst-files-size");
 
+    /// <summary>Like <see cref="FileBytes"/>, without the files that only open scans still use.</summary>
+    public long LiveFileBytes => ReadNumber("rocksdb.live-sst-files-size");
+
     /// <summary>True if a merge has failed, usually because of a full disk. RocksDB then stops merging until the database is opened again.</summary>
     public bool HasStoppedMerging => ReadNumber("rocksdb.background-errors") > 0;
 
@@ -308,7 +356,8 @@ internal sealed class Database
     }
 
     /// <summary>Merges all files, so that the space of deleted and replaced records becomes free. Stops early if <paramref name="mayGoOn"/> returns false; this does no harm.</summary>
-    public void Compact(Func<bool> mayGoOn)
+    /// <returns>False if it has stopped early.</returns>
+    public bool Compact(Func<bool> mayGoOn)
     {
         var isEnded = 0;
         using (var ended = new ManualResetEvent(false))
@@ -321,12 +370,28 @@ internal sealed class Database
 
         if (isEnded == 1)
             Native.Instance.rocksdb_enable_manual_compaction(_rocks.Handle);
+        return isEnded == 0;
 
         void EndUnlessAllowed()
         {
             if (!mayGoOn() && Interlocked.Exchange(ref isEnded, 1) == 0)
                 Native.Instance.rocksdb_disable_manual_compaction(_rocks.Handle);
         }
+    }
+
+    /// <summary>
+    /// A bloom filter saves reading a file that lacks the key. Filters and indexes are split into small blocks and kept in the
+    /// cache, so that the memory does not grow with the data.
+    /// </summary>
+    private static BlockBasedTableOptions CreateBlocks()
+    {
+        const int BitsPerKey = 10;
+        const int TwoLevelIndex = 2;
+        var blocks = new BlockBasedTableOptions().SetBlockCache(Cache.CreateLru(BlockCacheBytes)).SetCacheIndexAndFilterBlocks(true);
+        Native.Instance.rocksdb_block_based_options_set_filter_policy(blocks.Handle, Native.Instance.rocksdb_filterpolicy_create_bloom_full(BitsPerKey));
+        Native.Instance.rocksdb_block_based_options_set_index_type(blocks.Handle, TwoLevelIndex);
+        Native.Instance.rocksdb_block_based_options_set_partition_filters(blocks.Handle, 1);
+        return blocks;
     }
 
     /// <summary>Without an upper bound, RocksDB would step over all deleted keys after the range, up to the next live one.</summary>

@@ -13,6 +13,9 @@ internal sealed class EntryApplier
 {
     private readonly record struct Done(EffectKind Kind, ulong Session, ulong Sequence, CommandResult Result);
 
+    /// <summary>A value up to this size counts as a deletion. A table may leave such a record to keep its version.</summary>
+    private const int MaxClearedBytes = 2;
+
     private readonly byte[] _group;
     private readonly StateStore _store;
     private readonly StateBatch _batch = new();
@@ -150,8 +153,14 @@ internal sealed class EntryApplier
     /// <returns>The new record; null if it was deleted.</returns>
     private StoredValue? Store(in EffectChange change, byte[] key, long version)
     {
-        var isLarge = change.Kind == EffectFormat.Difference || change.Bytes.Length >= SharedPieces.MinBytes;
-        var before = isLarge && Find(key) is { } found ? RecordFormat.ValueOf(found) : default;
+        if (change is { PreviousVersion: > 0, Kind: not EffectFormat.Difference, Bytes.Length: <= MaxClearedBytes })
+            _store.NoteCleared(key, change.PreviousVersion);
+
+        // A whole value can share memory with the former one. That saves nothing if the former one must be read from disk.
+        var found = change.Kind == EffectFormat.Difference ? Find(key)
+            : change.Bytes.Length >= SharedPieces.MinBytes ? FindInMemory(key)
+            : null;
+        var before = found is null ? default : RecordFormat.ValueOf(found);
         var value = change.Kind switch
         {
             EffectFormat.Deleted => null,
@@ -198,6 +207,8 @@ internal sealed class EntryApplier
     }
 
     private StoredValue? Find(byte[] key) => _batch.TryGet(key, out var changed) ? changed : _deferred.Build(key) ?? _store.Get(key);
+
+    private StoredValue? FindInMemory(byte[] key) => _batch.TryGet(key, out var value) || _store.TryGetFromMemory(key, out value) ? value : null;
 
     /// <summary>Stores the changes of an entry. Notifies the tables and the watches after the changes can be read.</summary>
     /// <param name="position">The position after the entry.</param>

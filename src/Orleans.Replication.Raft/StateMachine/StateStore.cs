@@ -27,12 +27,15 @@ internal sealed class StateStore : IDisposable
     private readonly string _folder;
     private readonly WriteBatch _writes = new();
     private readonly PendingChanges _pending = new();
+    private readonly LargeRecords _large = new();
 
     // Held while changes are added, and while they are written to the database. So the database always gets complete entries.
     private readonly Lock _giving = new();
     private volatile Database _database;
     private long _generation;
     private volatile bool _mayCompact = true;
+    private long _flushedCommands;
+    private long _clearedBytes;
 
     private StateStore(string folder, long generation)
     {
@@ -43,6 +46,7 @@ internal sealed class StateStore : IDisposable
         {
             Position = _database.Get(StateKeys.Position) is { } encoded ? AppliedPosition.Decode(encoded) : default;
             Digests.Load(_database, Position.Index);
+            _flushedCommands = Position.Commands;
         }
         catch
         {
@@ -104,20 +108,29 @@ internal sealed class StateStore : IDisposable
     /// <summary>Finds the value of one key.</summary>
     public StoredValue? Get(ReadOnlySpan<byte> key)
     {
-        if (_pending.TryGet(key, out var value))
+        if (TryGetFromMemory(key, out var value))
             return value;
 
         // If the value is not in the pending changes any more, it is in the database.
+        var writes = _large.Writes;
         var database = AcquireAsItIs();
         try
         {
-            return database.Get(key);
+            value = database.Get(key);
         }
         finally
         {
             database.Release();
         }
+
+        if (value is { Length: >= LargeRecords.MinBytes })
+            _large.Add(key, value, writes);
+        return value;
     }
+
+    /// <summary>Like <see cref="Get"/>. Returns false if only the database knows the value.</summary>
+    public bool TryGetFromMemory(ReadOnlySpan<byte> key, out StoredValue? value) =>
+        _pending.TryGet(key, out value) || (value = _large.Find(key)) is not null;
 
     /// <summary>Returns all entries whose key starts with <paramref name="prefix"/>, sorted by key.</summary>
     public IEnumerable<KeyValuePair<byte[], byte[]>> Scan(ReadOnlyMemory<byte> prefix) => Read(database => database.Scan(prefix));
@@ -153,7 +166,8 @@ internal sealed class StateStore : IDisposable
             batch.Set(StateKeys.Position.ToArray(), encoded);
             batch.Set(StateKeys.Digest.ToArray(), Digests.Current.Encode());
             var keys = batch.Keys.Concat(deferred.Keys).Order(ByteKeyComparer.Instance);
-            _database.Import(Path.Combine(_folder, ImportName), keys.Select(key => (key, deferred.Build(key) ?? batch.Changes[key])));
+            using (_large.Suspend())
+                _database.Import(Path.Combine(_folder, ImportName), keys.Select(key => (key, deferred.Build(key) ?? batch.Changes[key])));
             Position = position;
         }
     }
@@ -172,6 +186,26 @@ internal sealed class StateStore : IDisposable
 
     /// <summary>The size of the state on disk, in bytes.</summary>
     public long FileBytes => Ask(database => database.FileBytes);
+
+    /// <inheritdoc cref="Database.LiveFileBytes"/>
+    public long LiveFileBytes => Ask(database => database.LiveFileBytes);
+
+    /// <summary>An estimate of the bytes in the files that were cleared since the start, or since the last merge of all files.</summary>
+    public long ClearedBytes => Interlocked.Read(ref _clearedBytes);
+
+    /// <summary>Call this before a record is deleted or emptied. A record that has never reached a file costs no read.</summary>
+    public void NoteCleared(byte[] key, long version)
+    {
+        if (version <= Volatile.Read(ref _flushedCommands) && Get(key) is { } stored && RecordFormat.VersionOf(stored) == version)
+            Interlocked.Add(ref _clearedBytes, key.Length + stored.Length);
+    }
+
+    /// <summary>Finds out which records are in the files by now.</summary>
+    public void NoteFlushed()
+    {
+        if (Volatile.Read(ref _flushedCommands) != Position.Commands)
+            Volatile.Write(ref _flushedCommands, Ask(database => database.FlushedCommands));
+    }
 
     /// <summary>True if RocksDB may merge the state's files automatically. This needs disk space.</summary>
     public bool MayCompact
@@ -230,18 +264,24 @@ internal sealed class StateStore : IDisposable
             database.Release();
         }
 
-        return Database.ReadPosition(folder);
+        var position = Database.ReadPosition(folder);
+        Volatile.Write(ref _flushedCommands, position.Commands);
+        return position;
     }
 
     /// <summary>Merges the state's files, so that the space of deleted and replaced records becomes free. Stops early if <paramref name="mayGoOn"/> returns false; this does no harm.</summary>
     /// <exception cref="IOException">The disk is full.</exception>
-    public void Compact(Func<bool> mayGoOn)
+    /// <returns>False if it has stopped early.</returns>
+    public bool Compact(Func<bool> mayGoOn)
     {
         var database = Acquire();
         try
         {
             RequireRoom();
-            database.Compact(mayGoOn);
+            var cleared = ClearedBytes;
+            var isComplete = database.Compact(mayGoOn);
+            Interlocked.Add(ref _clearedBytes, isComplete ? -cleared : 0);
+            return isComplete;
         }
         finally
         {
@@ -264,7 +304,8 @@ internal sealed class StateStore : IDisposable
         lock (_giving)
         {
             replaced = _database;
-            _database = Database.Open(target, OnFailed);
+            using (_large.Suspend())
+                _database = Database.Open(target, OnFailed);
             _pending.Clear();
             _generation = next;
             _mayCompact = true;
@@ -272,7 +313,7 @@ internal sealed class StateStore : IDisposable
             Digests.Load(_database, position.Index);
         }
 
-        replaced.Release();
+        replaced.Discard();
     }
 
     public void Dispose()
@@ -291,6 +332,7 @@ internal sealed class StateStore : IDisposable
             // Drop changes that the database has refused, because the database will be closed.
             lock (_giving)
                 _pending.Clear();
+            _large.Suspend();
             _database.Release();
             _writes.Dispose();
         }
@@ -374,6 +416,7 @@ internal sealed class StateStore : IDisposable
         _writes.Put(StateKeys.Digest, Digests.Current.Encode());
         _writes.Put(StateKeys.Position, position);
         _database.Write(_writes);
+        _large.Follow(_pending);
         _pending.Clear();
     }
 

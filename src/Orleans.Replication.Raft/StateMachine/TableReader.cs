@@ -116,6 +116,9 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
     private long _commandIndex;
     private long _heldBytes;
 
+    /// <summary>The last record that the command has read from the store. Most commands read their record two or three times.</summary>
+    private (byte[]? Key, StoredValue? Value) _lastRead;
+
     /// <summary>The maximum size of the old and the new values that one command writes. All of them are in memory together.</summary>
     public long MaxHeldBytes { get; init; } = HeapBudget.HeapBytes / 2;
 
@@ -128,7 +131,7 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
     /// <summary>Starts a command. Its index becomes the version of the records that it writes.</summary>
     public void Begin(long commandIndex)
     {
-        (_commandIndex, _heldBytes) = (commandIndex, 0);
+        (_commandIndex, _heldBytes, _lastRead) = (commandIndex, 0, default);
         _before.Clear();
     }
 
@@ -159,7 +162,7 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
     /// <summary>Writes a record with the given version.</summary>
     public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long version)
     {
-        byte[] full = [.. prefix, .. key];
+        var full = FullKeyOf(key);
         var current = FindFull(full);
         _heldBytes += value.Length + (_before.ContainsKey(full) ? 0 : current?.Length ?? 0);
         if (_heldBytes > MaxHeldBytes)
@@ -175,7 +178,7 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
 
     public void Delete(ReadOnlySpan<byte> key)
     {
-        byte[] full = [.. prefix, .. key];
+        var full = FullKeyOf(key);
         if (FindFull(full) is not { } current)
             return;
         if (!_before.TryAdd(full, RecordFormat.Encode(RecordFormat.VersionOf(current), [])) && _before[full] is null)
@@ -192,7 +195,18 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
         return FindFull(full[..length]);
     }
 
-    private StoredValue? FindFull(ReadOnlySpan<byte> full) => batch.TryGet(full, out var changed) ? changed : store.Get(full);
+    private StoredValue? FindFull(ReadOnlySpan<byte> full)
+    {
+        if (batch.TryGet(full, out var changed))
+            return changed;
+        if (!full.SequenceEqual(_lastRead.Key))
+            _lastRead = (full.ToArray(), store.Get(full));
+        return _lastRead.Value;
+    }
+
+    /// <summary>Returns the full key of a record. Reuses that of the last read.</summary>
+    private byte[] FullKeyOf(ReadOnlySpan<byte> key) =>
+        _lastRead.Key is { } last && last.AsSpan(prefix.Length).SequenceEqual(key) ? last : [.. prefix, .. key];
 
     /// <summary>Later changes of the command do not affect the result. Stored records are read only when they are needed.</summary>
     private IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> Merge(

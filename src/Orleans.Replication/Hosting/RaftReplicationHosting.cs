@@ -158,6 +158,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<StallWatch>());
         SameSettings.AddTo(services);
         services.AddSingleton<ProvenPeers>();
+        services.AddSingleton<ClusterCompaction>();
         services.AddSingleton<ReplicationManager>();
         services.AddSingleton<IReplicationManager>(provider => provider.GetRequiredService<ReplicationManager>());
         services.AddSingleton<RpcService, AdminService>();

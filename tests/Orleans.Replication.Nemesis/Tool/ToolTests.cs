@@ -62,6 +62,14 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
     }
 
     [Fact]
+    public async Task Compact_reports_each_silo_and_refuses_an_unknown_group()
+    {
+        var silo = Assert.Single((await ToolRun.StartAsync(["compact", .. Remote, "--json"])).Done().Json.GetProperty("silos").EnumerateArray());
+        Assert.True(silo.GetProperty("groups").GetInt32() == 1 && silo.GetProperty("bytesAfter").GetInt64() > 0);
+        Assert.Equal(2, (await ToolRun.StartAsync(["compact", .. Remote, "--group", "other"])).ExitCode);
+    }
+
+    [Fact]
     public async Task The_error_for_an_unknown_group_lists_the_groups_of_the_silo()
     {
         var run = await ToolRun.StartAsync(["snapshot", .. Remote, "--group", "other"]);

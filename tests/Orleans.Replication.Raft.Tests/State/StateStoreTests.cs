@@ -89,8 +89,10 @@ public sealed class StateStoreTests
             iter: 40);
 
     /// <summary>The waiting changes are written to the database during reads. No reader may get an older value than before.</summary>
-    [Fact]
-    public async Task A_read_never_returns_an_older_value_than_before()
+    [Theory]
+    [InlineData(0)]
+    [InlineData(LargeRecords.MinBytes)]
+    public async Task A_read_never_returns_an_older_value_than_before(int padding)
     {
         using var folder = new TemporaryState();
         var state = folder.State;
@@ -111,13 +113,34 @@ public sealed class StateStoreTests
         for (var index = 1L; index <= 20_000; index++)
         {
             var batch = new StateBatch();
-            batch.Set(KeyOf(0), RecordFormat.Encode(index, BitConverter.GetBytes(index)));
+            batch.Set(KeyOf(0), RecordFormat.Encode(index, [.. BitConverter.GetBytes(index), .. new byte[padding]]));
             state.Commit(batch, new AppliedPosition(index, 1, index, default));
             Volatile.Write(ref committed, index);
         }
 
         await stop.CancelAsync();
         await Task.WhenAll(readers);
+    }
+
+    [Fact]
+    public void A_large_record_is_read_from_disk_once_and_a_replaced_state_is_deleted()
+    {
+        using var folder = new TemporaryState();
+        var (state, copy) = (folder.State, Path.Combine(folder.Folder, "copy"));
+        state.Checkpoint(copy);
+        Commit(state, 1, [(0, 100_000)], []);
+        using (new PinnedState(state.Acquire()))
+        {
+            Assert.Same(state.Get(KeyOf(0)), state.Get(KeyOf(0)));
+            state.Install(copy);
+            Assert.Null(state.Get(KeyOf(0)));
+            Assert.Equal(2, CountDatabases());
+        }
+
+        Assert.Equal(1, CountDatabases());
+
+        int CountDatabases() => Directory.GetFiles(folder.Folder, "LOCK", SearchOption.AllDirectories)
+            .Count(path => !path.StartsWith(copy, StringComparison.Ordinal));
     }
 
     /// <summary>A record that changes often is written to the database only once for several entries. A large change is written at once.</summary>

@@ -20,7 +20,8 @@ namespace Orleans.Replication.Cluster.Administration;
 /// </summary>
 internal sealed partial class AdminService(
     IReplicationHost host, ReplicationManager manager, IOptions<RaftReplicationOptions> options, ILoggerFactory loggers, ShardBalancer? shards = null,
-    CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null)
+    CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
+    ClusterCompaction? compaction = null)
     : RpcService<AdminRequest, AdminResponse>
 {
     private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
@@ -57,6 +58,8 @@ internal sealed partial class AdminService(
                 return new AdminResponse { Status = Describe(group) };
             case AdminRequest.KindOneofCase.Catalog when catalog is not null:
                 return new AdminResponse { Catalog = await catalog.AnswerAsync(request.Catalog, cancellationToken).ConfigureAwait(false) };
+            case AdminRequest.KindOneofCase.Compact when compaction is not null:
+                return new AdminResponse { Compact = await compaction.AnswerAsync(call, request.Compact, cancellationToken).ConfigureAwait(false) };
             case AdminRequest.KindOneofCase.Transfer:
                 await manager.TransferLeadershipAsync(group, request.Transfer.To.Length == 0 ? null : request.Transfer.To, cancellationToken).ConfigureAwait(false);
                 return Done();

@@ -1,0 +1,81 @@
+using Google.Protobuf;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Raft;
+using Hello = Orleans.Replication.Network.Rpc.Hello;
+
+namespace Orleans.Replication.Cluster.Administration;
+
+/// <summary>Merges the files of the replicas on all silos, one silo at a time, so that the others keep their speed.</summary>
+internal sealed class ClusterCompaction(IReplicationHost host, ISiloTransport transport, TimeProvider time)
+{
+    /// <summary>A merge can take hours, so the caller receives empty responses meanwhile.</summary>
+    private static readonly TimeSpan SignOfLife = TimeSpan.FromSeconds(1);
+
+    private static readonly TimeSpan MaxSilence = TimeSpan.FromSeconds(60);
+
+    public async Task<CompactReply> AnswerAsync(RpcCall<AdminResponse> call, CompactRequest request, CancellationToken cancellationToken)
+    {
+        var compacting = CompactAsync(request, cancellationToken);
+        while (await Task.WhenAny(compacting, Task.Delay(SignOfLife, time, CancellationToken.None)).ConfigureAwait(false) != compacting)
+            await call.SendAsync(new AdminResponse { Chunk = ByteString.Empty }).ConfigureAwait(false);
+        return await compacting.ConfigureAwait(false);
+    }
+
+    private async Task<CompactReply> CompactAsync(CompactRequest request, CancellationToken cancellationToken)
+    {
+        var reply = new CompactReply { Silos = { await CompactHereAsync(request.Group, cancellationToken).ConfigureAwait(false) } };
+        var others = request.OnlyHere ? [] : host.GetGroup(ReplicationGroups.Default).GetStatus().Members;
+        foreach (var silo in others.Where(silo => silo.Id != host.PeerId))
+            reply.Silos.Add(await AskAsync(silo.Id, request.Group, cancellationToken).ConfigureAwait(false));
+        return reply;
+    }
+
+    private async Task<SiloCompaction> CompactHereAsync(string name, CancellationToken cancellationToken)
+    {
+        var result = new SiloCompaction { Silo = host.PeerId };
+        var groups = host.Groups.Where(group => name.Length == 0 || group.Name == name || group.Replica?.Options.Set == name);
+        foreach (var merge in groups.Select(group => MergeAsync(group, cancellationToken)).ToList())
+        {
+            try
+            {
+                var (before, after) = await merge.ConfigureAwait(false);
+                (result.Groups, result.BytesBefore, result.BytesAfter) = (result.Groups + 1, result.BytesBefore + before, result.BytesAfter + after);
+            }
+            catch (Exception error) when (error is RaftException or IOException)
+            {
+                result.Problem = error.Message;
+            }
+        }
+
+        return result;
+
+        static async Task<(long Before, long After)> MergeAsync(RaftGroup group, CancellationToken cancellationToken) =>
+            await group.CompactAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task<SiloCompaction> AskAsync(string silo, string group, CancellationToken cancellationToken)
+    {
+        using var silence = new CancellationTokenSource(MaxSilence, time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(silence.Token, cancellationToken);
+        try
+        {
+            var exchange = await transport.OpenAsync<AdminResponse>(silo, either.Token).ConfigureAwait(false);
+            await using var closing = exchange.ConfigureAwait(false);
+            var request = new AdminRequest { Compact = new() { Group = group, OnlyHere = true } };
+            var response = await exchange.AskAsync(null, new Hello { Version = Hello.CurrentVersion }, request, either.Token).ConfigureAwait(false);
+            while (response.KindCase == AdminResponse.KindOneofCase.Chunk)
+            {
+                silence.CancelAfter(MaxSilence);
+                response = await exchange.NextAsync(either.Token).ConfigureAwait(false);
+            }
+
+            return response.Compact?.Silos.FirstOrDefault() ?? new() { Silo = silo, Problem = response.Failure?.Message ?? "Unknown answer." };
+        }
+        catch (Exception error) when (error is IOException or InvalidDataException or ObjectDisposedException or OperationCanceledException)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            return new() { Silo = silo, Problem = $"It does not answer: {error.Message}" };
+        }
+    }
+}
