@@ -1,29 +1,32 @@
 using System.CommandLine;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Backups;
 
 namespace Orleans.Replication.Cli;
 
-/// <summary><c>restore</c>: creates a group or a shard set from a backup, on one member.</summary>
+/// <summary><c>restore</c>: gives a stopped silo a backup, or creates its share of it for known voters.</summary>
 internal sealed class RestoreCommand : OperatorCommand
 {
+    private const string OneGroup = "The backup is partial: it has only this group. Further groups and shard sets need their own restore.";
+
     private readonly Argument<string> _path = new("PATH") { Description = "The backup: a file, or the folder of a shard set. It is verified before anything is changed." };
 
     private readonly Option<DirectoryInfo> _data = new("--data")
     {
-        Description = "The data folder of the silo. The silo must be stopped. The identity.key in this folder defines the member; 'keygen' creates it.",
+        Description = "The data folder of the silo. The silo must be stopped. With --voters, its identity.key defines the member; 'keygen' creates it.",
         HelpName = "DIR",
         Required = true,
     };
 
     private readonly Option<string[]> _voters = new("--voters", "--silos")
     {
-        Description = "The voters of the restored group, including this silo: 1, 3 or 5 peer ids, or addresses that end with a peer id. For a shard set: all silos, in any number. Must be the same on every member.",
+        Description = "Only for a part of a cluster. The voters of the restored group, including this silo: 1, 3 or 5 peer ids, or addresses that end with a peer id. For a shard set: all silos, in any number. Must be the same on every member.",
         HelpName = "PEERS",
-        Required = true,
         AllowMultipleArgumentsPerToken = true,
     };
 
+    private readonly Option<string?> _group = new("--group") { Description = "Restores only this group of a cluster's backup. Needs --voters.", HelpName = "NAME" };
     private readonly Option<string?> _cluster = new("--cluster") { Description = "The cluster id of the restored group. Default: the cluster id in the backup.", HelpName = "NAME" };
     private readonly Option<string?> _incarnation = new("--incarnation")
     {
@@ -36,7 +39,10 @@ internal sealed class RestoreCommand : OperatorCommand
     public RestoreCommand() : base(
         "restore",
         """
-        Creates a group from a backup, on one member. Stop all voters. Run the command on each of them, with the same backup and the same voters. Then start them.
+        Gives a new or stopped silo the backup of a cluster. Run the command on every silo, with the same backup. Then start them with their usual settings: they found the cluster
+        with it. The setting RestoreFrom does the same.
+
+        With --voters, creates the groups in the backup at once. Stop all voters. Run the command on each of them, with the same backup and the same voters. Then start them.
 
         For a shard set, stop all silos, and run the command on each of them with the same --silos. Each silo gets its share of the shards.
 
@@ -47,7 +53,7 @@ internal sealed class RestoreCommand : OperatorCommand
         """)
     {
         Arguments.Add(_path);
-        foreach (var option in (Option[])[_data, _voters, _cluster, _incarnation, _replace])
+        foreach (var option in (Option[])[_data, _voters, _group, _cluster, _incarnation, _replace])
             Options.Add(option);
     }
 
@@ -55,6 +61,15 @@ internal sealed class RestoreCommand : OperatorCommand
     {
         var data = arguments.GetRequiredValue(_data).FullName;
         var path = Path.GetFullPath(arguments.GetRequiredValue(_path));
+        if (arguments.GetResult(_voters) is null)
+        {
+            if (((Option[])[_group, _cluster, _incarnation]).FirstOrDefault(option => arguments.GetResult(option) is not null) is { } extra)
+                throw new ArgumentException($"{extra.Name} needs --voters. Without it, the silos restore the whole backup, with their own ClusterId.");
+            var given = await new BackupDeposit(path, data).RunAsync(arguments.GetValue(_replace), cancellationToken).ConfigureAwait(false);
+            report.Write(given, people => Describe(people, given));
+            return ExitCodes.Done;
+        }
+
         var options = new RaftRestoreOptions
         {
             DataDirectory = data,
@@ -71,15 +86,32 @@ internal sealed class RestoreCommand : OperatorCommand
             return ExitCodes.Done;
         }
 
-        var restored = await RaftBackup.RestoreAsync(path, options, cancellationToken).ConfigureAwait(false);
-        report.Write(restored, people =>
+        var backup = await BackupArchive.OpenAsync(path, cancellationToken).ConfigureAwait(false);
+        var groups = await new VotersRestore(backup, options).RunAsync(arguments.GetValue(_group), cancellationToken).ConfigureAwait(false);
+        report.Write(groups[^1], people =>
         {
-            people.Line($"Restored group '{restored.Backup.Group}' in {restored.Folder}, up to log entry {restored.Backup.Index}.");
-            if (restored.MovedTo is { } aside)
-                people.Line($"The previous group folder is now {aside}.");
-            people.Line($"The incarnation is {restored.Incarnation}. Check that it is the same on every voter before you start them.");
+            foreach (var restored in groups)
+            {
+                people.Line($"Restored group '{restored.Backup.Group}' in {restored.Folder}, up to log entry {restored.Backup.Index}.");
+                if (restored.MovedTo is { } aside)
+                    people.Line($"The previous group folder is now {aside}.");
+            }
+
+            if (backup.Manifest is null)
+                people.Line(OneGroup);
+            people.Line($"The incarnation is {groups[^1].Incarnation}. Check that it is the same on every voter before you start them.");
         });
         return ExitCodes.Done;
+    }
+
+    private static void Describe(Report people, DepositedBackup given)
+    {
+        people.Line($"Verified {given.Groups.Count} group(s), and copied the backup to {given.File}.");
+        if (given.IsPartial)
+            people.Line(OneGroup);
+        if (given.MovedTo is { } aside)
+            people.Line($"The previous data is now in {aside}.");
+        people.Line("Do the same on every silo, then start them with their usual settings.");
     }
 
     private static void Describe(Report people, SetRestoreResult restored)

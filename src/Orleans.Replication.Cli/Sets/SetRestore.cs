@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text;
+using Orleans.Replication.Cluster.Restores;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Model;
@@ -37,7 +38,7 @@ internal sealed class SetRestore(string folder, RaftRestoreOptions options)
 
         RequireNoOtherShards(backup);
         var incarnation = options.Incarnation ?? Incarnation.Of(Encoding.UTF8.GetBytes(string.Concat(backup.Checksums)), _silos);
-        var shards = Enumerable.Range(0, backup.Count).Select(i => (Name: SetBackup.GroupOf(backup.Set, i), Voters: VotersOf(i, backup.Replicas))).ToList();
+        var shards = Enumerable.Range(0, backup.Count).Select(i => (Name: SetBackup.GroupOf(backup.Set, i), Voters: ClusterRestore.VotersOf(_silos, i, backup.Replicas))).ToList();
         var pending = shards.FindAll(shard => !IsDone(shard.Name, shard.Voters, cluster, incarnation));
 
         // A silo that was started before its restore may have received replicas of restored shards. Their groups count on them.
@@ -81,7 +82,7 @@ internal sealed class SetRestore(string folder, RaftRestoreOptions options)
         var prefix = backup.Set + ".";
         foreach (var name in (groups.Exists ? groups.GetDirectories() : []).Select(group => group.Name).Where(name => name.StartsWith(prefix, StringComparison.Ordinal)))
         {
-            if (int.TryParse(name.AsSpan(prefix.Length), CultureInfo.InvariantCulture, out var shard) && shard >= backup.Count && GroupFolder.FindRestored(_data, name) is not { Epoch: null, LogBegun: false })
+            if (int.TryParse(name.AsSpan(prefix.Length), CultureInfo.InvariantCulture, out var shard) && shard >= backup.Count && GroupFolder.FindRestored(_data, name) is not { IsUnopened: true })
             {
                 throw new RaftStorageException(
                     $"The backup has only {backup.Count} shards, but this silo has shard '{name}'. Nothing was restored. Use a backup of the current set, or restore into empty data folders.");
@@ -89,17 +90,10 @@ internal sealed class SetRestore(string folder, RaftRestoreOptions options)
         }
     }
 
-    /// <summary>Assigns the replicas to the silos in turn. The first voters of a group are an odd number; the silos add a missing replica later.</summary>
-    private List<string> VotersOf(int shard, int replicas)
-    {
-        var count = (Math.Min(replicas, _silos.Count) - 1) | 1;
-        return [.. Enumerable.Range(shard * count, count).Select(i => _silos[i % _silos.Count]).Order(StringComparer.Ordinal)];
-    }
-
     /// <summary>True if an earlier run has restored the shard in the same way, and the replica has never taken part in its group.</summary>
     /// <remarks>A name from the operator does not identify the backup, so the folder could have other data.</remarks>
-    private bool IsDone(string group, List<string> voters, string cluster, string incarnation) =>
-        options.Incarnation is null && GroupFolder.FindRestored(_data, group) is { Epoch: null, LogBegun: false } found
+    private bool IsDone(string group, IReadOnlyList<string> voters, string cluster, string incarnation) =>
+        options.Incarnation is null && GroupFolder.FindRestored(_data, group) is { IsUnopened: true } found
         && (found.Incarnation, found.Cluster, found.Member) == (incarnation, cluster, options.Member) && found.Voters.SequenceEqual(voters);
 }
 

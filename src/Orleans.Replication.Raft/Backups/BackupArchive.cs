@@ -29,6 +29,9 @@ internal sealed class BackupArchive
         Groups = groups;
     }
 
+    /// <summary>The path of the file.</summary>
+    public string FilePath => _path;
+
     /// <summary>Describes the backup of a cluster; null if the file has a single group.</summary>
     public ClusterBackupInfo? Manifest { get; }
 

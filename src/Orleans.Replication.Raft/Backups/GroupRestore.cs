@@ -1,7 +1,5 @@
 using System.Globalization;
 using Orleans.Replication.Raft.Model;
-using Orleans.Replication.Raft.Snapshots;
-using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Raft.Backups;
@@ -12,20 +10,49 @@ namespace Orleans.Replication.Raft.Backups;
 /// </summary>
 internal sealed class GroupRestore(string path, RaftRestoreOptions options)
 {
+    private const string WorkPrefix = "restoring-";
+
+    /// <summary>Verifies the group's part of the file, and unpacks it into a folder. Default: the first group.</summary>
+    public Func<string, CancellationToken, Task<BackupFile.Unpacked>> Unpack { get; init; } =
+        (folder, cancellationToken) => BackupFile.UnpackAsync(path, folder, cancellationToken);
+
+    /// <inheritdoc cref="NewHistory.Now"/>
+    public DateTimeOffset? Now { get; init; }
+
+    /// <inheritdoc cref="NewHistory.Edit"/>
+    public RecordEdits? Edit { get; init; }
+
+    /// <inheritdoc cref="MembersFile.IsImplied"/>
+    public bool IsImplied { get; init; }
+
+    /// <summary>Creates a temporary folder on the file system of the groups.</summary>
+    public static string CreateWorkFolder(string dataDirectory)
+    {
+        var folder = Path.Combine(dataDirectory, WorkPrefix + Guid.NewGuid().ToString("N"));
+        PrivateFile.CreateFolder(folder);
+        return folder;
+    }
+
+    /// <summary>Deletes the temporary folders of killed processes. No other restore may run in the data folder.</summary>
+    public static void DeleteWorkFolders(string dataDirectory)
+    {
+        foreach (var folder in Directory.GetDirectories(dataDirectory, WorkPrefix + "*"))
+            Directory.Delete(folder, recursive: true);
+    }
+
     public async Task<RaftRestoreResult> RunAsync(CancellationToken cancellationToken)
     {
-        Validate();
+        Validate(options);
         DataFolderVersion.RequireKnown(options.DataDirectory);
         var groups = GroupFolder.GroupsIn(options.DataDirectory);
         PrivateFile.CreateFolder(options.DataDirectory);
         PrivateFile.CreateFolder(groups);
-        var making = Path.Combine(options.DataDirectory, "restoring-" + Guid.NewGuid().ToString("N"));
+        var making = CreateWorkFolder(options.DataDirectory);
         var state = Path.Combine(making, "state", "1");
-        PrivateFile.CreateFolder(making);
         Directory.CreateDirectory(state);
         try
         {
-            var unpacked = await BackupFile.UnpackAsync(path, state, cancellationToken).ConfigureAwait(false);
+            var unpacked = await Unpack(state, cancellationToken).ConfigureAwait(false);
             if (unpacked is not { Verification: { IsWhole: true, Backup: { } info }, Digest: { } digest })
                 throw new RaftStorageException($"The backup '{path}' is damaged, and nothing was restored from it: {string.Join(' ', unpacked.Verification.Problems)}");
             if (info.Index == 0)
@@ -44,7 +71,8 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
         }
     }
 
-    private void Validate()
+    /// <exception cref="ArgumentException">An option is invalid.</exception>
+    public static void Validate(RaftRestoreOptions options)
     {
         Require(options.Voters.Count is 1 or 3 or 5, $"{options.Voters.Count} voters are given. Use 1, 3 or 5.");
         Require(options.Voters.Distinct(StringComparer.Ordinal).Count() == options.Voters.Count, "The list of voters contains the same id twice.");
@@ -54,15 +82,10 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
 
     private void Build(string making, string state, RaftBackupInfo info, string incarnation)
     {
-        // Do not restore the group's former members, or the records about the former cluster's processes. With them, the restored cluster would join the original one.
-        Database.Forget(state, [StateKeys.Position.ToArray(), .. info.ClusterTables.Select(StateKeys.Table)]);
-        DurableFile.SyncTree(state);
+        var snapshot = Path.Combine(making, "snapshots", info.Index.ToString("D20", CultureInfo.InvariantCulture));
+        var now = Now ?? (options.Voters.Count == 1 ? TimeProvider.System.GetUtcNow() : null);
+        new NewHistory(info.Group, info.ClusterTables) { Taken = info.Created, Now = now, Edit = Edit }.Begin(state, snapshot);
         DurableFile.WriteText(Path.Combine(making, "state", "current"), "1");
-        var snapshots = Path.Combine(making, "snapshots");
-        Directory.CreateDirectory(snapshots);
-        var snapshot = Path.Combine(snapshots, info.Index.ToString("D20", CultureInfo.InvariantCulture));
-        DurableFile.CopyFolder(state, snapshot);
-        SnapshotManifest.Of(info.Group, info.Index, info.Term, SnapshotStore.ReadParts(snapshot, before: null)).Write(snapshot);
 
         // SAFETY 12: as in a new group, this member does not vote until all voters have agreed to found the restored group. If only this member was restored again, it catches up instead.
         var voters = options.Voters.Order(StringComparer.Ordinal).ToList();
@@ -73,6 +96,7 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
             FirstTerm = info.Term + 1,
             Incarnation = incarnation,
             Base = info.Index,
+            IsImplied = IsImplied,
             Origin = FolderOrigin.Create(options.DataDirectory, info.Incarnation),
         }.Write(Path.Combine(making, "members"));
         DurableFile.SyncFolder(making);
@@ -87,7 +111,7 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
         using (GroupFolder.TakeLock(target))
         {
             var isEmpty = !Directory.EnumerateDirectories(target).Any() && !File.Exists(Path.Combine(target, "members"));
-            if (!isEmpty && !replace)
+            if (!isEmpty && !replace && ReadMembers(target) is not { IsImplied: true, IsUnopened: true })
             {
                 throw new RaftStorageException(
                     $"'{target}' contains data, and nothing was restored. Use an empty data folder, or allow this command to move the existing one (--replace).");
@@ -117,11 +141,13 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
     }
 
     /// <summary>Returns the incarnation of a group's folder; null if it has none, or is missing or damaged.</summary>
-    public static string? ReadIncarnation(string target)
+    public static string? ReadIncarnation(string target) => ReadMembers(target)?.Incarnation;
+
+    private static MembersFile? ReadMembers(string target)
     {
         try
         {
-            return MembersFile.Read(Path.Combine(target, "members"))?.Incarnation;
+            return MembersFile.Read(Path.Combine(target, "members"));
         }
         catch (RaftStorageException)
         {

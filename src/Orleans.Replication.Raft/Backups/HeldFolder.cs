@@ -76,61 +76,25 @@ internal sealed class HeldFolder : IDisposable
 }
 
 /// <summary>
-/// Turns the survivor of a lost majority into a group with one member. All entries in its log are kept, because they may have been acknowledged. The group gets a new incarnation
-/// and a new term, so its entries are never confused with those of the former group.
-/// </summary>
-internal static class GroupRecovery
-{
-    /// <exception cref="RaftStorageException">The folder is damaged, or there is nothing to recover. Nothing was changed.</exception>
-    public static RaftRecovery Run(HeldFolder folder, CancellationToken cancellationToken)
-    {
-        var found = new FolderCheck(folder).Run(cancellationToken);
-        if (!found.IsWhole)
-        {
-            throw new RaftStorageException(
-                $"'{folder.Path}' is damaged. Nothing was changed. Use another survivor, or a backup. {string.Join(' ', found.Problems)}");
-        }
-
-        var members = MembersFile.Read(folder.Members)!;
-        var voters = ConfigurationOnDisk.FindVoters(folder, members);
-        if (voters is [var only] && only == members.Member)
-            throw new RaftStorageException($"'{folder.Path}' belongs to a group with only one voter. There is nothing to recover.");
-        if (!members.LogBegun && members.Base == 0)
-            throw new RaftStorageException($"'{folder.Path}' belongs to a member that has no log yet. There is nothing to recover.");
-        if (!voters.Contains(members.Member))
-            throw new RaftStorageException($"'{folder.Path}' belongs to member '{members.Member}', which is not a voter. The voters are {string.Join(", ", voters)}.");
-
-        var log = folder.ReadLog(members);
-        var term = Math.Max(log.Vote?.Term ?? 0, members.FirstTerm) + 1;
-        var last = log.Entries is [.., var entry] ? entry.Index : folder.NewestSnapshot;
-        var incarnation = Incarnation.New();
-        File.Copy(folder.Members, $"{folder.Members}.before-{incarnation}", overwrite: false);
-        DurableFile.SyncFile($"{folder.Members}.before-{incarnation}");
-        members = members with { Origin = FolderOrigin.Create(folder.DataDirectory, members.Incarnation ?? string.Empty), HasServed = false };
-        (members with { Voters = [members.Member], Addresses = null, Admitted = true, Genesis = null, Incarnation = incarnation, RecoveredAt = last, FirstTerm = term }).Write(folder.Members);
-        return new RaftRecovery(members.Member, incarnation, voters, last, term, Math.Max(0, last - Math.Max(log.Committed, folder.NewestSnapshot)));
-    }
-}
-
-/// <summary>
-/// Finds the voters of a group on a stopped member. Uses the last configuration in the log after the newest snapshot. If there is none, uses the configuration in the snapshot or
+/// Finds the members of a group on a stopped member. Uses the last configuration in the log after the newest snapshot. If there is none, uses the configuration in the snapshot or
 /// in the state, or else the first voters.
 /// </summary>
 internal static class ConfigurationOnDisk
 {
-    /// <returns>The ids of the voters, sorted.</returns>
+    /// <returns>The ids of the voters and of all members, sorted.</returns>
     /// <exception cref="RaftStorageException">An entry or the state cannot be read.</exception>
-    public static IReadOnlyList<string> FindVoters(HeldFolder folder, MembersFile members)
+    public static (IReadOnlyList<string> Voters, IReadOnlyList<string> All) FindMembers(HeldFolder folder, MembersFile members)
     {
         // Only the ids are needed. Only the transport can parse the addresses.
         var format = new ConfigurationFormat(folder.Group, static _ => string.Empty, static address => new DnsEndPoint(address, 0));
         var found = FindLogged(folder, members, format) ?? AppliedConfiguration.Decode(Database.Read(NewestState(folder), StateKeys.Configuration.ToArray()), format);
         return found is { } logged && logged.Index > members.RecoveredAt
-            ? [.. logged.Configuration.Voters.Select(voter => voter.Id).Order(StringComparer.Ordinal)]
-            : members.Voters;
+            ? ([.. logged.Configuration.Voters.Select(voter => voter.Id)], [.. logged.Configuration.Members.Select(member => member.Id)])
+            : (members.Voters, members.Voters);
     }
 
-    private static string NewestState(HeldFolder folder) => folder.SnapshotFolders.OrderBy(snapshot => snapshot.Index).Select(snapshot => snapshot.Path).LastOrDefault()
+    /// <summary>Returns the newest snapshot, or else the state.</summary>
+    public static string NewestState(HeldFolder folder) => folder.SnapshotFolders.OrderBy(snapshot => snapshot.Index).Select(snapshot => snapshot.Path).LastOrDefault()
         ?? Path.Combine(folder.State, File.ReadAllText(Path.Combine(folder.State, "current")));
 
     private static LoggedConfiguration? FindLogged(HeldFolder folder, MembersFile members, ConfigurationFormat format)

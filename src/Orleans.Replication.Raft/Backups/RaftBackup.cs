@@ -33,7 +33,8 @@ public static class RaftBackup
     /// <summary>
     /// Restores a group from a backup on one member, which must be stopped. The group starts with the state of the backup, the given voters, and a new incarnation, so members of
     /// the former group cannot connect to it. Records that describe the former cluster are not restored (<see cref="RaftBackupInfo.ClusterTables"/>). Before any voter starts,
-    /// restore the same backup with the same list of voters on every voter.
+    /// restore the same backup with the same list of voters on every voter. New versions are above all that the source has
+    /// issued. Of the backup of a whole cluster, this restores only the group <c>default</c>.
     /// </summary>
     /// <param name="path">The path of the backup. The backup is verified first.</param>
     /// <param name="options">The settings of the restored group.</param>

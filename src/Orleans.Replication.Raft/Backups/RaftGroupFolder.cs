@@ -22,7 +22,7 @@ public static class RaftGroupFolder
     /// <summary>
     /// Recovers a group from one survivor, after a majority of its voters was lost permanently. The survivor becomes the only voter, and keeps everything in its log. Data that
     /// only the lost members had is lost, even if it was acknowledged. The group gets a new incarnation. Former members that come back are refused; they can join again only with
-    /// empty folders.
+    /// empty folders. The survivor can be a voter or a learner. New versions are above all that the former group has issued.
     /// </summary>
     /// <param name="dataDirectory">
     /// <see cref="RaftNodeOptions.DataDirectory"/> of the survivor. If there are several survivors, choose the one whose last log entry has the highest term, and among those the
@@ -38,7 +38,7 @@ public static class RaftGroupFolder
         if (!acceptDataLoss)
             throw new ArgumentException("A recovery can lose acknowledged writes that only the lost members have. Confirm that you accept this loss.", nameof(acceptDataLoss));
         using var held = HeldFolder.Take(dataDirectory, group);
-        return GroupRecovery.Run(held, cancellationToken);
+        return new GroupRecovery(held, clusterTables: []).Run(cancellationToken);
     }
 
     /// <summary>Returns the first voters of a group: the address of each, or the id of one whose address is unknown. They may have been replaced since.</summary>

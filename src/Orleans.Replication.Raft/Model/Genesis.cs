@@ -52,6 +52,10 @@ internal static class Incarnation
     /// <summary>Creates a new random incarnation.</summary>
     public static string New() => Convert.ToHexStringLower(Platform.Current.RandomBytes(8));
 
+    /// <summary>Creates a new incarnation that keeps the part of another one before its last '-'. That part names a backup.</summary>
+    public static string After(string? former) =>
+        $"{former?[..(former.LastIndexOf('-') + 1)]}{New()}" is { Length: <= MaxChars } name ? name : New();
+
     /// <summary>Calculates an incarnation from a backup and the voters. So all members that restore the same backup for the same voters get the same incarnation.</summary>
     public static string Of(byte[] backupDigest, IEnumerable<string> voters)
     {

@@ -117,7 +117,7 @@ internal static class FoundingRules
         if (members.Count + silent.Count >= majority)
             return DescribeSilence(group, silent, reports);
         return $"Of {voters.Count} voters, only {(members.Count == 0 ? "0" : string.Join(" and ", members))} still {(members.Count == 1 ? "has" : "have")} the data of group '{group}', and {majority} are needed. "
-            + "Bring back a lost data folder. If that is impossible, run 'orleans-replication recover' on a voter that has the data.";
+            + "Bring back a lost data folder. If that is impossible, run 'orleans-replication recover' on a voter or a learner that has the data.";
     }
 
     private static string DescribeSilence(string group, List<string> silent, IReadOnlyList<FounderReport> reports)

@@ -35,6 +35,7 @@ internal sealed class CommandEvaluator
     private long _builtBytes;
     private DateTimeOffset _time;
     private long _commands;
+    private VersionGaps? _gaps;
 
     public CommandEvaluator(RaftGroupOptions options, SettingsTable settings, VersionTable versions, StateStore store)
     {
@@ -69,7 +70,9 @@ internal sealed class CommandEvaluator
         _builtBytes = 0;
         _entry.ResetWrittenCount();
         _time = now > position.Time ? now : position.Time;
-        _commands = position.Commands;
+        if (_gaps is not { PendingLead: null })
+            _gaps = VersionGaps.Decode(_store.Get(StateKeys.Gaps)?.Whole() ?? default);
+        _commands = _gaps.BeforeEntry(position.Commands, _time, _versions.Current)?.End ?? position.Commands;
         EntryFormat.WriteHeader(_entry, _group, new EntryHeader(_time, position.LastCommands));
     }
 

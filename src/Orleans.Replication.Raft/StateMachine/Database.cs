@@ -101,26 +101,6 @@ internal sealed class Database
         return count;
     });
 
-    /// <summary>Deletes all keys with one of these prefixes from a database that no process has open. Keeps the applied position.</summary>
-    public static void Forget(string folder, IReadOnlyList<byte[]> prefixes) => Guard(folder, () =>
-    {
-        var database = Open(folder);
-        try
-        {
-            using var batch = new WriteBatch();
-            foreach (var (key, _) in prefixes.SelectMany(prefix => database.Scan(prefix)).Where(entry => !entry.Key.AsSpan().SequenceEqual(StateKeys.Position)))
-                batch.Delete(key.AsSpan());
-            database.Write(batch);
-            database.Flush();
-        }
-        finally
-        {
-            database.Release();
-        }
-
-        return true;
-    });
-
     /// <summary>Reads a value from a checkpoint, without changing the checkpoint.</summary>
     public static byte[]? Read(string folder, byte[] key) => Guard(folder, () =>
     {

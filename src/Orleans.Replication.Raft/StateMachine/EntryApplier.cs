@@ -29,6 +29,7 @@ internal sealed class EntryApplier
 
     /// <summary>The size of the values that the current entry has built from differences, and that the batch keeps.</summary>
     private long _builtBytes;
+    private VersionGaps _gaps = VersionGaps.None;
 
     public EntryApplier(RaftGroupOptions options, SettingsTable settings, VersionTable versions, StateStore store)
     {
@@ -79,6 +80,12 @@ internal sealed class EntryApplier
 
         var (commands, time) = (position.Commands, header.Time);
         var isRaised = false;
+        if (_gaps.BeforeEntry(commands, time, _versions.Current) is { } gaps)
+        {
+            _batch.Set(StateKeys.Gaps.ToArray(), gaps.Encode());
+            (commands, isRaised) = (gaps.End, true);
+        }
+
         while (ReadEffect(ref cursor, commands + 1, time))
         {
             commands++;
@@ -240,9 +247,11 @@ internal sealed class EntryApplier
     {
         // The versions come first: no other table may read records of a newer layout.
         _versions.Load(new TableReader(_store, StateKeys.Table(VersionTable.TableName)));
+        _gaps = VersionGaps.Decode(_store.Get(StateKeys.Gaps)?.Whole() ?? default);
         foreach (var (name, table) in _tables)
         {
             table.Reset();
+            (table as IWatchedTable)?.Skip(_gaps);
             table.Load(new TableReader(_store, StateKeys.Table(name)));
         }
 

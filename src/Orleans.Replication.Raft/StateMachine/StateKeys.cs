@@ -6,7 +6,7 @@ namespace Orleans.Replication.Raft.StateMachine;
 /// <summary>
 /// The layout of the state's keys, which are sorted by their bytes. <c>0x00</c>: the applied position. <c>0x00 0x01</c>: the group's members. <c>0x00 0x02</c>: the hash of all
 /// changes. <c>0x00 0x03 index</c>: the hash at an earlier index. <c>0x01 session</c>: a session. <c>0x02 session sequence</c>: a result. <c>0x10 length table key</c>: a record.
-/// Numbers in keys are big endian, so that they are sorted correctly.
+/// <c>0x00 0x04</c>: the skipped versions. Numbers in keys are big endian, so that they are sorted correctly.
 /// </summary>
 internal static class StateKeys
 {
@@ -28,6 +28,9 @@ internal static class StateKeys
 
     /// <summary>The prefix of the hashes at earlier indexes.</summary>
     public static ReadOnlySpan<byte> Marks => [PositionMark, 0x03];
+
+    /// <summary>The versions that restores and recoveries have skipped (<see cref="Model.VersionGaps"/>).</summary>
+    public static ReadOnlySpan<byte> Gaps => [PositionMark, 0x04];
 
     public static ReadOnlySpan<byte> Sessions => [SessionMark];
 

@@ -38,7 +38,7 @@ internal sealed class GroupFolder : IDisposable
     public bool IsAdmitted => _members.Admitted;
 
     /// <summary>True if this member could found the group: it is one of the first voters in its settings, and has never been part of the group.</summary>
-    public bool MayFound => IsNew(_members) && _members.Voters.Contains(_members.Member);
+    public bool MayFound => _members.IsNew && _members.Voters.Contains(_members.Member);
 
     /// <summary>True if the log may contain entries that this member has acknowledged.</summary>
     public bool IsLogBegun => _members.LogBegun;
@@ -94,11 +94,13 @@ internal sealed class GroupFolder : IDisposable
                 members.Write(MembersPath(path));
             }
 
+            if (members.IsRecovering)
+                throw new RaftStorageException($"'orleans-replication recover' was interrupted in '{path}'. Run it again.");
             RequireSame(path, "cluster", members.Cluster, node.ClusterId);
             RequireSame(path, "group", members.Group, group.Name);
             RequireSame(path, "member", members.Member, node.Local.Id);
 
-            if (group.Genesis is { } decided && IsNew(members) && decided.Includes(new Founder(members.Member, members.Folder))
+            if (group.Genesis is { } decided && members.IsNew && decided.Includes(new Founder(members.Member, members.Folder))
                 && voters.SequenceEqual(decided.Founders.Select(founder => founder.Member)))
             {
                 members = members with { Voters = voters, Addresses = addresses, Genesis = decided, Incarnation = decided.Incarnation, Admitted = true };
@@ -172,7 +174,7 @@ internal sealed class GroupFolder : IDisposable
             members.Write(MembersPath(path));
         }
 
-        return new FounderReport(members.Member, IsNew(members) ? FounderState.Ready : FounderState.Member) { Folder = members.Folder, Restored = members.Incarnation ?? string.Empty };
+        return new FounderReport(members.Member, members.IsNew ? FounderState.Ready : FounderState.Member) { Folder = members.Folder, Restored = members.Incarnation ?? string.Empty };
     }
 
     /// <summary>Creates a group's folder with an agreed id (<see cref="RaftGroupOptions.Genesis"/>), unless it exists.</summary>
@@ -323,7 +325,7 @@ internal sealed class GroupFolder : IDisposable
     {
         try
         {
-            return MembersFile.Read(MembersPath(PathOf(dataDirectory, group))) is { } members && IsNew(members) ? new Founder(members.Member, members.Folder) : null;
+            return MembersFile.Read(MembersPath(PathOf(dataDirectory, group))) is { } members && members.IsNew ? new Founder(members.Member, members.Folder) : null;
         }
         catch (RaftStorageException)
         {
@@ -393,9 +395,6 @@ internal sealed class GroupFolder : IDisposable
                 : throw new RaftStorageException($"The address of voter '{id}', one of the group's first voters, is unknown. Add this voter to {nameof(RaftGroupOptions.Voters)} again."));
         }
     }
-
-    /// <summary>True if the member has never been part of the group. A restored backup does not matter.</summary>
-    private static bool IsNew(MembersFile members) => members is { Admitted: false, LogBegun: false, Replaced: false } and ({ Incarnation: null } or { Base: > 0 });
 
     /// <summary>True if a group's folder contains no data, except in quarantine.</summary>
     private static bool IsEmpty(string path) => Directory.EnumerateDirectories(path).All(Quarantine.IsQuarantine);

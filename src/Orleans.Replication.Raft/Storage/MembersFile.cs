@@ -80,6 +80,22 @@ internal sealed partial record MembersFile(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool HasServed { get; init; }
 
+    /// <summary>True while a recovery changes the folder. If it stays true, the recovery was interrupted.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsRecovering { get; init; }
+
+    /// <summary>True if the group was restored together with <c>default</c>. Until it is opened, its own backup may replace it.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool IsImplied { get; init; }
+
+    /// <summary>True if the member has never been part of the group. A restored backup does not matter.</summary>
+    [JsonIgnore]
+    public bool IsNew => this is { Admitted: false, LogBegun: false, Replaced: false } and ({ Incarnation: null } or { Base: > 0 });
+
+    /// <summary>True if the folder has never voted or acknowledged an entry, also as the only voter.</summary>
+    [JsonIgnore]
+    public bool IsUnopened => this is { Epoch: null, LogBegun: false };
+
     /// <summary>The XxHash3 of the file's text, calculated with 0 as the checksum. So it also covers fields that newer software has added.</summary>
     [JsonPropertyOrder(-1)]
     public ulong Checksum { get; init; }

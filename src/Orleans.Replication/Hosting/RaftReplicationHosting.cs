@@ -9,6 +9,7 @@ using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Joining;
+using Orleans.Replication.Cluster.Restores;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
@@ -166,6 +167,8 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<RpcService, JoinService>();
         services.AddSingleton<RpcService, DiscoveryService>();
         services.AddSingleton<SiloDiscovery>();
+        services.AddSingleton<RpcService, RestoreService>();
+        services.AddSingleton<FoundingRestore>();
         services.AddSingleton<RpcService, AccessService>();
         services.AddSingleton<JoinClient>();
         services.AddSingleton<IConfigurationValidator, RaftReplicationOptionsValidator>();

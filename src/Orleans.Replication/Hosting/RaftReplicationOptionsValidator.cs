@@ -30,6 +30,8 @@ internal sealed class RaftReplicationOptionsValidator(IOptions<RaftReplicationOp
     {
         var value = options.Value;
         RequireDataDirectory(value);
+        if (!string.IsNullOrWhiteSpace(value.RestoreFrom))
+            Parse($"{nameof(value.RestoreFrom)} is {SettingText.Show(value.RestoreFrom)}", () => TypedPath.Resolve(value.RestoreFrom));
         ValidateAddresses(value);
         ValidateDiscovery(value);
         ValidateNames(value);

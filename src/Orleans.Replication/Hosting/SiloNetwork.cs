@@ -6,6 +6,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Joining;
+using Orleans.Replication.Cluster.Restores;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
@@ -26,6 +27,7 @@ internal sealed class SiloNetwork(
     IReplicationHost replication,
     SiloDiscovery discovery,
     JoinClient joining,
+    FoundingRestore restore,
     KnownSilos silos,
     SettingDoubts doubts,
     TimeProvider time,
@@ -37,7 +39,7 @@ internal sealed class SiloNetwork(
     private RpcHost? _rpc;
     private ITimer? _following;
 
-    /// <summary>Starts the transport, and finds the founders of the cluster. Does not wait for peers otherwise. Call <see cref="DisposeAsync"/> afterwards, also after a failure.</summary>
+    /// <summary>Starts the transport, finds the founders of the cluster, and restores a backup with them. Does not wait for peers otherwise. Call <see cref="DisposeAsync"/> afterwards, also after a failure.</summary>
     /// <exception cref="ReplicationConfigurationException">The identity, an address or the list of peers is invalid.</exception>
     public async Task<ReplicationEndpoints> StartAsync(CancellationToken cancellationToken)
     {
@@ -47,6 +49,7 @@ internal sealed class SiloNetwork(
         var searches = options.Value.Discovery.Count > 0;
         if (!joins && !searches)
             RequireMembership(self, peers);
+        discovery.Restores = restore.Open();
 
         // Offer the protocols before peers can connect. Otherwise the transport would answer that it does not support them.
         _rpc = new RpcHost([.. services], replication, silos.MayConnect, transport, time, loggers.CreateLogger(LogCategories.RpcHost));
@@ -71,6 +74,8 @@ internal sealed class SiloNetwork(
         silos.Follow(voters);
         if (searches)
             discovery.Follow(() => silos.Missing);
+        if (discovery.Restores)
+            await restore.RunAsync([.. voters.Select(voter => voter.Id)], cancellationToken).ConfigureAwait(false);
         return new ReplicationEndpoints(
             own,
             voters,

@@ -26,6 +26,7 @@ internal static class LogCategories
     public const string JoinService = "Orleans.Replication.Joining.JoinService";
     public const string JournalProtocolServices = "Orleans.Replication.Journals.JournalProtocolServices";
     public const string GroupActivations = "Orleans.Replication.Placement.GroupActivations";
+    public const string Restore = "Orleans.Replication.Restore";
     public const string RpcHost = "Orleans.Replication.Rpc.RpcHost";
     public const string ShardBalancer = "Orleans.Replication.Shards.ShardBalancer";
     public const string ShardReplicas = "Orleans.Replication.Shards.ShardReplicas";

@@ -153,6 +153,19 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     public IList<string> CatalogChanges { get; set; } = [];
 
     /// <summary>
+    /// The path of a backup with which new silos found their cluster. Give every silo the same backup. The setting acts only
+    /// at the founding: a silo with data ignores it, and a silo that loses its disk gets the current data from its peers. A
+    /// new silo does not start if it reaches a cluster that was founded otherwise. Default: none; an empty text is none too.
+    /// </summary>
+    public string? RestoreFrom { get; set; }
+
+    /// <summary>
+    /// The further groups and shard sets that start empty on purpose, because the backup to restore has only the group
+    /// <c>default</c>. Without their names here, such a backup is refused. Must be the same on every silo. Default: none.
+    /// </summary>
+    public IList<string> RestoreWithout { get; set; } = [];
+
+    /// <summary>
     /// Maximum time that a starting silo waits until its replicas have all acknowledged writes. After this time the silo logs a warning and becomes active. Calls then wait for the replicas, or
     /// fail because the group is unavailable. Default: 30 s; zero: do not wait.
     /// </summary>

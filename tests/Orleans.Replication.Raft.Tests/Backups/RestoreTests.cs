@@ -140,7 +140,7 @@ public sealed class RestoreTests
 
     /// <summary>Returns the state without the data about the group itself, because the restored group is a new one.</summary>
     private static Dictionary<string, string> Content(string folder) => BackupFolder.ReadState(folder)
-        .Where(entry => !StateKeys.IsFormerGroup(Convert.FromHexString(entry.Key))).ToDictionary();
+        .Where(entry => !StateKeys.IsOfGroup(Convert.FromHexString(entry.Key))).ToDictionary();
 
     internal static async Task<long> WriteAsync(TestMember member)
     {

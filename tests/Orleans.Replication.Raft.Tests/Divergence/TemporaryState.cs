@@ -27,7 +27,13 @@ internal sealed class TemporaryState : IDisposable
     public void ForgetDigests()
     {
         State.Dispose();
-        Database.Forget(Path.Combine(_folder, "1"), [StateKeys.Position.ToArray()]);
+        var database = Database.Open(Path.Combine(_folder, "1"));
+        using var batch = new RocksDbSharp.WriteBatch();
+        foreach (var (key, _) in database.Scan(StateKeys.Position.ToArray()).Where(entry => StateKeys.IsFormerGroup(entry.Key)))
+            batch.Delete(key.AsSpan());
+        database.Write(batch);
+        database.Flush();
+        database.Release();
         State = StateStore.Open(_folder);
     }
 

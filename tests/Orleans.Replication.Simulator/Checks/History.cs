@@ -18,6 +18,12 @@ internal sealed class History(Simulation sim, string group)
     /// <summary>The highest number that a client has received. A call that begins now must not return an older one.</summary>
     public long Seen { get; private set; }
 
+    /// <summary>The highest version of all writes, also of those that a restore has lost.</summary>
+    public long HighestVersion { get; private set; }
+
+    /// <summary>The version of the first write after the last <see cref="Restore"/>; 0 before that write.</summary>
+    public long FirstNewVersion { get; private set; }
+
     /// <summary>The number of disks that must have flushed a write before it is applied: the smallest possible majority.</summary>
     public int MinCopies { get; set; } = 1;
 
@@ -85,12 +91,13 @@ internal sealed class History(Simulation sim, string group)
     public void Restore(long commands)
     {
         _applied.RemoveAll(write => write.Version > commands);
-        Seen = Last;
+        (Seen, FirstNewVersion) = (Last, 0);
     }
 
     private void Append(Mark mark, long version)
     {
         _applied.Add((mark.Id, version));
+        (HighestVersion, FirstNewVersion) = (Math.Max(HighestVersion, version), FirstNewVersion == 0 ? version : FirstNewVersion);
         if (!_numbers.TryAdd(mark.Id, mark.Number))
             Fail(Rules.ExactlyOnce, $"Write {mark.Id} has the numbers {_numbers[mark.Id]} and {mark.Number}.");
         if (_refused.Contains(mark.Id))

@@ -40,6 +40,9 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
     /// <summary>The settings of the next start.</summary>
     public SiloSettings Settings { get; set; } = SiloSettings.Right;
 
+    /// <summary>The backup that the next start is given.</summary>
+    public string? RestoreFrom { get; set; }
+
     public bool IsStopping => _stopping is { IsDead: false };
 
     /// <summary>What the last process knows about the identities of the groups; nothing before the first one.</summary>
@@ -202,7 +205,11 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
             .AddSingleton<ISiloEnvironment>(new SimulatedEnvironment(cluster.Names, process))
             .AddSingleton<IClaimSource>(new SimulatedClaims(settings, cluster.Layout))
             .AddSingleton(new Serialization.Serializer(null!)) // Only operations on states use it.
-            .AddRaftReplication(options => cluster.Configure(options, machine));
+            .AddRaftReplication(options =>
+            {
+                cluster.Configure(options, machine);
+                options.RestoreFrom = RestoreFrom;
+            });
         foreach (var (name, history) in cluster.Histories)
             services.AddReplicatedTable(name, (_, _) => new LedgerTable(history, machine, () => cluster.HasOther(this, name)));
         var provider = services.BuildServiceProvider();

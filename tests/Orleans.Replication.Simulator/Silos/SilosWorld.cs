@@ -39,7 +39,12 @@ internal sealed class SilosWorld
     private bool SurvivesLostDisk => _cluster.Layout is { Voters: > 1, Replicas: > 1 } or { Voters: > 1, Shards: 0 };
 
     [World("silos", share: 1)]
-    public static Task RunAsync(Simulation sim) => sim.Chance(0.35) ? MistakesWorld.RunAsync(sim) : new SilosWorld(sim).RunAsync();
+    public static Task RunAsync(Simulation sim) => sim.Dice.NextDouble() switch
+    {
+        < 0.35 => MistakesWorld.RunAsync(sim),
+        < 0.5 => RestoreWorld.RunAsync(sim),
+        _ => new SilosWorld(sim).RunAsync(),
+    };
 
     private async Task RunAsync()
     {

@@ -67,7 +67,13 @@ internal sealed partial class SiloDiscovery(
 
     /// <summary>The report of this silo, which other silos receive.</summary>
     public Offer Offer =>
-        new() { Founders = _own, Disk = _disk, Addresses = { SiloEndPoint.Announce(transport) }, Cluster = DescribeCluster?.Invoke() };
+        new() { Founders = _own, Disk = _disk, Addresses = { SiloEndPoint.Announce(transport) }, Cluster = DescribeCluster?.Invoke(), Restores = Restores };
+
+    /// <summary>True if this silo was given a backup. It founds a cluster only with silos that were given one too.</summary>
+    public bool Restores { get; set; }
+
+    /// <summary>The other silos that have reported that they were given a backup.</summary>
+    public IEnumerable<string> RestoringSilos => _offers.Where(other => other.Value.Offer.Restores).Select(other => other.Key);
 
     /// <summary>Returns the cluster of this silo, for its reports; null while it is not a member.</summary>
     public Func<ClusterReport?>? DescribeCluster { get; set; }
@@ -159,6 +165,9 @@ internal sealed partial class SiloDiscovery(
         return [.. addresses.Concat(_offers.Values.Where(other => other.Offer.Founders?.IsSettled == true).SelectMany(other => other.Offer.Addresses)).Distinct()];
     }
 
+    /// <summary>Lets the next start look for a cluster anew. Only for a silo without data that is about to stop.</summary>
+    public void ForgetFounders() => File.Delete(Path.Combine(options.Value.DataDirectory, FileName));
+
     /// <summary>Starts to search for members that are not connected.</summary>
     /// <param name="missing">Returns the number of these members.</param>
     public void Follow(Func<int> missing) => _following = loops.Run("discovery", stop => FollowAsync(missing, stop), _stopping.Token);
@@ -182,7 +191,8 @@ internal sealed partial class SiloDiscovery(
         {
             if (!_isReady)
                 return null;
-            Learn(peer, offer);
+            if (!DiffersInBackup(offer))
+                Learn(peer, offer);
             return Offer;
         }
     }
@@ -191,6 +201,9 @@ internal sealed partial class SiloDiscovery(
     /// <remarks>Reports can overtake each other. The list on one disk never goes back, so the later list stays.</remarks>
     private void Learn(string peer, Offer offer) => _offers.AddOrUpdate(
         peer, (offer, time.GetTimestamp()), (_, known) => (IsLater(known.Offer, offer) ? known.Offer : offer, time.GetTimestamp()));
+
+    /// <summary>Otherwise, the founders could start an empty cluster while other silos have the backup.</summary>
+    private bool DiffersInBackup(Offer other) => other.Restores != Restores && other.Founders?.IsSettled != true && _own?.IsSettled != true;
 
     private static bool IsLater(Offer one, Offer other) => one.Disk.Length > 0 && one.Disk == other.Disk
         && other.Founders?.IsSettled != true
@@ -338,6 +351,8 @@ internal sealed partial class SiloDiscovery(
                 return $"{endPoint} ({failure.Message})";
             if (!_secret.IsProof(reply.Token, peer, transport.PeerId))
                 return $"{endPoint} (it does not know the {nameof(RaftReplicationOptions.ClusterSecret)})";
+            if (DiffersInBackup(reply.Offer ?? new Offer()))
+                return $"{endPoint} (only {(Restores ? "this" : "that")} silo has a backup to restore; give every silo the same one)";
             Learn(peer, reply.Offer ?? new Offer());
             if (reply.Offer?.Cluster is { } other)
                 Met?.Invoke(peer, other, true);

@@ -47,7 +47,7 @@ internal sealed partial class IdentityKeeper(
         while (true)
         {
             await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false);
-            CheckReplicas();
+            await CheckReplicasAsync(cancellationToken).ConfigureAwait(false);
             await RecordAsync(cancellationToken).ConfigureAwait(false);
         }
     }
@@ -111,9 +111,10 @@ internal sealed partial class IdentityKeeper(
             LogReplaced(group.Name, next.Incarnation, next.Kind, recorded.Incarnation);
     }
 
-    private void CheckReplicas()
+    private async Task CheckReplicasAsync(CancellationToken cancellationToken)
     {
         var problems = new Dictionary<string, string>();
+        ClusterFolders? folders = null;
         foreach (var group in identities.Default is { IsServing: true } ? host.Groups : [])
         {
             if (group.Name == ReplicationGroups.Default || group.Started is not { Incarnation: { } own } replica)
@@ -122,11 +123,22 @@ internal sealed partial class IdentityKeeper(
                 ? shards.IncarnationOf(group.Name)
                 : identities.Find(group.Name)?.Incarnation ?? own;
             if (used is not null && used != own)
-                problems[group.Name] = GroupIdentities.DescribeOther(group.Name, own, used);
+            {
+                // A restored group may wait long for its silos. No alarm must advise moving a folder that the cluster will use.
+                if (replica.Members is { HasServed: false, Origin: not null })
+                    folders ??= await survey.AskAllAsync(cancellationToken).ConfigureAwait(false);
+                var recorded = identities.Find(group.Name) is { } found && found.Incarnation == used ? found : new(used, OriginKind.Founded);
+                if (folders?.MayReplace(group.Name, recorded, hasLeader: false, own) != true)
+                    problems[group.Name] = GroupIdentities.DescribeOther(group.Name, own, used);
+            }
             else if (identities.RefuseShard(group) is { } refusal)
+            {
                 problems[group.Name] = refusal;
+            }
             else if (used is not null && group.IsServing)
+            {
                 replica.MarkServed();
+            }
         }
 
         foreach (var group in _differsSince.Keys.Except(problems.Keys).ToList())

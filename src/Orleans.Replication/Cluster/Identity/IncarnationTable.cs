@@ -64,6 +64,15 @@ internal sealed class IncarnationTable(GroupIdentities? identities) : ProviderTa
     public static void Register(IServiceCollection services) => GroupTables.Register(
         services, (provider, group) => new IncarnationTable(group == ReplicationGroups.Default ? provider.GetService<GroupIdentities>() : null));
 
+    public static byte[] Key(string group) => FieldWriter.Key().Text(group).ToKey();
+
+    /// <summary>Decodes a record.</summary>
+    public static GroupIdentity Decode(ReadOnlyMemory<byte> record)
+    {
+        var reader = FieldReader.Record(record);
+        return Read(ref reader);
+    }
+
     /// <summary>Creates the command that replaces the record with this version; 0 for none.</summary>
     public static Command Write(string group, GroupIdentity identity, long version)
     {
@@ -76,7 +85,7 @@ internal sealed class IncarnationTable(GroupIdentities? identities) : ProviderTa
                 writer.Text(text);
         }
 
-        return new(TableName, FieldWriter.Key().Text(group).ToKey(), writer.ToArray(), version);
+        return new(TableName, Key(group), writer.ToArray(), version);
     }
 
     public override void Changed(in RecordChange change)
@@ -124,9 +133,6 @@ internal sealed class IncarnationTable(GroupIdentities? identities) : ProviderTa
         return [.. texts];
     }
 
-    private void Publish(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> value, long version)
-    {
-        var reader = FieldReader.Record(value);
-        identities?.Set(FieldReader.Key(key).Text(), Read(ref reader), version);
-    }
+    private void Publish(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> value, long version) =>
+        identities?.Set(FieldReader.Key(key).Text(), Decode(value), version);
 }

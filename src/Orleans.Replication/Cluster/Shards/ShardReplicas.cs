@@ -54,11 +54,13 @@ internal sealed partial class ShardReplicas(
     private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan StartCheckInterval = TimeSpan.FromMilliseconds(20);
 
+    private static readonly TimeSpan JoinPatience = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan RetryDelay = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan PrepareRetryDelay = TimeSpan.FromMinutes(1);
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.ShardReplicas);
     private readonly CancellationTokenSource _stopping = new();
+    private readonly long _createdAt = time.GetTimestamp();
     private readonly Dictionary<string, long> _versions = [];
     private readonly ConcurrentDictionary<string, long> _failedAt = [];
     private readonly Dictionary<string, Task> _changes = [];
@@ -150,8 +152,13 @@ internal sealed partial class ShardReplicas(
     [
         .. _shards.Where(shard => shard.Value.Genesis is not null && host.Find(shard.Key) is null)
             .Where(shard => shard.Value.Silos.Contains(host.PeerId) || GroupFolder.Exists(options.Value.DataDirectory, shard.Key))
-            .Select(shard => shard.Key).Order(StringComparer.Ordinal),
+            .Where(shard => !AwaitsSilo(shard.Key)).Select(shard => shard.Key).Order(StringComparer.Ordinal),
     ];
+
+    /// <summary>True while the silos of a restored shard are joining the cluster. That is no error directly after the start.</summary>
+    private bool AwaitsSilo(string name) => time.GetElapsedTime(_createdAt) < JoinPatience
+        && GroupFolder.FindRestored(options.Value.DataDirectory, name) is { Admitted: false, Genesis: null } restored
+        && !restored.Voters.All(host.GetGroup(ReplicationGroups.Default).IsMember);
 
     /// <summary>Returns the names of the replicas to open. While many of the opened replicas have no leader yet, waits for a moment: hundreds of groups that start together would only delay each other.</summary>
     private async IAsyncEnumerable<string> PaceAsync(List<string> missing)

@@ -21,6 +21,10 @@ internal static class HistoryReader
 
         // Read the state after the history, so that the state cannot be older than the history.
         var exists = states.TryGet(key, out var record);
+
+        // The state may be older than the lost one that the watcher has seen. The versions of a watch still rise.
+        if (history.Gaps.EndOfGapAt(after) is { } end)
+            return [new(Math.Max(end, exists ? record.Version : view.Published), StateChangeKind.Compacted, 0, default, exists ? record.Pieces : default)];
         return IsComplete(view, exists ? record.Version : 0, after) ? view.Changes : [Compacted(exists, record, view)];
     }
 
@@ -32,6 +36,8 @@ internal static class HistoryReader
             var view = history.ReadAround(key, version);
             if (version > view.Published)
                 return new(null, view.Floor, view.Published, IsAhead: true);
+            if (history.Gaps.EndOfGapAt(version) is not null)
+                return new(null, view.Floor, view.Published);
             if (view.Last is not null)
                 return new(view.Last, view.Floor, view.Published);
             if (view.Next is { } next)

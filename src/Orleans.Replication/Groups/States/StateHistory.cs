@@ -1,5 +1,6 @@
 using System.Buffers;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.StateMachine;
 
 namespace Orleans.Replication.Groups.States;
@@ -62,6 +63,9 @@ internal sealed class StateHistory
                 return _published;
         }
     }
+
+    /// <summary>The versions of lost histories. A watcher that has one of them may have seen any state.</summary>
+    public VersionGaps Gaps { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); } = VersionGaps.None;
 
     private long HeldBytes => _keptBytes + ((long)_all.Count * OverheadBytes);
 

@@ -101,6 +101,10 @@ internal sealed class GroupFeed(RaftGroup group, StateHistory history, long afte
             return NextCompacted();
 
         var view = history.ReadAll(Position);
+
+        // Any state may have gone back since a version of a lost history. So all are reported, each with its own version.
+        if (history.Gaps.EndOfGapAt(Position) is not null)
+            (Position, view) = (0, history.ReadAll(0));
         if (Position >= view.Floor || Position > view.Published)
         {
             // Advance the position even without changes. Then these versions can never count as missed.

@@ -5,6 +5,7 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Providers.States;
@@ -13,7 +14,7 @@ namespace Orleans.Replication.Providers.States;
 /// The replicated states of grains, one record for each state. Only the leader runs an operation, and the log contains the new state. So silos with different builds store the same bytes, and
 /// application code cannot stop a replica. If the leader is lost before the commit, the next leader may run the operation again.
 /// </summary>
-internal sealed class StatesTable(OperationRunner operations) : ProviderTable<StateCommand>(TableName), IStatesTable, IKeysInPayload
+internal sealed class StatesTable(OperationRunner operations) : ProviderTable<StateCommand>(TableName), IStatesTable, IWatchedTable, IKeysInPayload
 {
     /// <summary>The table's name.</summary>
     public const string TableName = IStatesTable.TableName;
@@ -60,6 +61,9 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
 
     /// <inheritdoc/>
     public override void Reset() => History.Reset();
+
+    /// <inheritdoc/>
+    public void Skip(VersionGaps gaps) => History.Gaps = gaps;
 
     /// <inheritdoc/>
     public override void Applied(long lastCommand) => History.Publish(lastCommand);
