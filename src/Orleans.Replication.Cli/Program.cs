@@ -6,6 +6,7 @@ var root = new RootCommand(
     Manages the replication groups of Orleans.Replication.
 
     Commands for a running silo, over the network (--at): status, catalog, members, shards, incarnations, settings, raise-version, transfer, snapshot, compact, backup.
+    Commands for the data of grains: state list, state get, state put, state delete, usage, export, import.
     Commands for local files, while the silo is stopped: keygen, verify, restore, migrate, log dump, recover, quarantine undo.
 
     Exit codes: 0 done; 1 not done, see the message; 2 wrong arguments; 3 damage found; 4 the silo cannot be reached or is not ready: retry.
@@ -14,6 +15,10 @@ var root = new RootCommand(
     new KeygenCommand(),
     new StatusCommand(),
     new CatalogCommand(),
+    new StateCommands(),
+    new UsageCommand(),
+    new ExportCommand(),
+    new ImportCommand(),
     new MembersCommand(),
     new ShardsCommand(),
     new IncarnationsCommand(),

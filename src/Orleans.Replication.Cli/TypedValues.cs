@@ -7,15 +7,15 @@ namespace Orleans.Replication.Cli;
 
 /// <summary>
 /// Makes all options and arguments accept the forms of a silo's configuration (<see cref="SettingText"/>, <see cref="TypedPath"/>).
-/// The type selects the form, so a new option needs no parser.
+/// The type selects the form, so a new option needs no parser. A text with a parser of its own keeps it.
 /// </summary>
 internal static class TypedValues
 {
     public static void AddTo(Command command)
     {
-        foreach (var option in command.Options)
+        foreach (var option in command.Options.Where(option => option is not Option<string> { CustomParser: not null }))
             AddTo(option);
-        foreach (var argument in command.Arguments.OfType<Argument<string>>())
+        foreach (var argument in command.Arguments.OfType<Argument<string>>().Where(argument => argument.CustomParser is null))
         {
             argument.CustomParser = One<string>(
                 argument.Name, argument.Validators.Count > 0 ? SettingText.Clean : argument.Name is "PATH" or "FILE" ? Resolve : Required);

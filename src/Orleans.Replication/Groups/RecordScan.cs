@@ -29,6 +29,9 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     /// <summary>Records up to this version are reported without their values.</summary>
     public long ValuesAfter { get; init; }
 
+    /// <summary>Values up to this size are reported also before <see cref="ValuesAfter"/>.</summary>
+    public int SmallBytes { get; init; }
+
     /// <summary>True to read data that has left the group. Only for members of the cluster.</summary>
     public bool PastFences { get; init; }
 
@@ -72,7 +75,8 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
             foreach (var (key, stored) in range.MaxRecords == 0 ? rows : rows.Take(range.MaxRecords))
             {
                 var value = stored.Value;
-                var record = new ScannedRecord(key, stored.Version, stored.Version > ValuesAfter ? value : default, value.Length);
+                var isWanted = stored.Version > ValuesAfter || value.Length <= SmallBytes;
+                var record = new ScannedRecord(key, stored.Version, isWanted ? value : default, value.Length);
 
                 // Values that are left out count a little too, so that no page takes long to read.
                 var size = key.Length + Math.Max(record.Value.Length, value.Length / 16) + OverheadBytes;

@@ -19,8 +19,7 @@ internal sealed class GrainClaims(IReadOnlySet<string> providers, IServiceProvid
     private const string DefaultStateName = "state";
 
     public IEnumerable<CatalogEntry> Of(Type grainClass, string grainType) =>
-        from state in grainClass.GetConstructors().SelectMany(constructor => constructor.GetParameters()).Select(OfParameter)
-            .Concat(OfBase(grainClass))
+        from state in StatesOf(grainClass)
         where state.Place is not null
         group state by state.Name into same
         select new CatalogEntry
@@ -36,6 +35,20 @@ internal sealed class GrainClaims(IReadOnlySet<string> providers, IServiceProvid
                 same.Where(state => DataNames.KindOf(state.Place!) == DataNames.States).Select(_ => typeof(Serializer).ToString()).Distinct(),
             },
         };
+
+    /// <summary>Returns the type of the values of a state, or of the events of a journal.</summary>
+    /// <returns>Null for an unknown state, and where Orleans stores a class of its own around the state.</returns>
+    public Type? TypeOf(Type grainClass, string place, string stateName) =>
+        StatesOf(grainClass).FirstOrDefault(state => state.Place == place && state.Name == stateName).Declared switch
+        {
+            { GenericTypeArguments: [_, var events] } => DataNames.KindOf(place) == DataNames.Journals ? events : null,
+            { GenericTypeArguments: [var state] } declared => DataNames.KindOf(place) == DataNames.Storage
+                && declared.GetGenericTypeDefinition() == typeof(ITransactionalState<>) ? null : state,
+            _ => null,
+        };
+
+    private IEnumerable<State> StatesOf(Type grainClass) => grainClass.GetConstructors()
+        .SelectMany(constructor => constructor.GetParameters()).Select(OfParameter).Concat(OfBase(grainClass));
 
     private State OfParameter(ParameterInfo parameter) => parameter.GetCustomAttributes().OfType<IFacetMetadata>().FirstOrDefault() switch
     {

@@ -177,6 +177,7 @@ public static partial class RaftReplicationExtensions
         BuiltInTables.AddTo(services);
         ClaimSource.AddCatalog(services);
         services.AddSingleton<CatalogCommands>();
+        DeclaredStates.AddDataRequests(services);
 
         services.AddSingleton<ShardReplicas>();
         services.AddSingleton<IServedShards>(provider => provider.GetRequiredService<ShardReplicas>());

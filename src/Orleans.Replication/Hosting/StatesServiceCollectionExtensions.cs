@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
 using Orleans.Metadata;
+using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Hosting.Health;
@@ -23,6 +24,8 @@ internal static class StatesServiceCollectionExtensions
         services.TryAddSingleton(TimeProvider.System);
         services.TryAddSingleton<OperationRunner>();
         services.TryAddSingleton<DataRoutes>();
+        services.TryAddSingleton<StateListing>();
+        services.TryAddSingleton<IStateListing>(provider => provider.GetRequiredService<StateListing>());
         services.TryAddSingleton(typeof(StateSerializer<>));
         services.AddSingleton<IReplicationGroup>(provider => new ReplicationGroup(ReplicationGroups.Default, provider));
         services.AddKeyedSingleton<IReplicationGroup>(KeyedService.AnyKey, (provider, name) => new ReplicationGroup((string)name!, provider));

@@ -21,7 +21,7 @@ namespace Orleans.Replication.Cluster.Administration;
 internal sealed partial class AdminService(
     IReplicationHost host, ReplicationManager manager, IOptions<RaftReplicationOptions> options, ILoggerFactory loggers, ShardBalancer? shards = null,
     CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
-    ClusterCompaction? compaction = null)
+    ClusterCompaction? compaction = null, IDataRequests? data = null)
     : RpcService<AdminRequest, AdminResponse>
 {
     private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
@@ -34,6 +34,11 @@ internal sealed partial class AdminService(
         Administrators = options.Value.Administrators.Select(ClusterPeers.ParseId).ToHashSet(),
         Token = options.Value.AdminTokens(),
     };
+
+    /// <remarks>A line of an import can have the largest state twice: as JSON, and in base64.</remarks>
+    public override int MaxRequestBytes => (4 * options.Value.MaxCommandBytes) + (4 << 20);
+
+    public override long MaxHeldBytes => base.MaxHeldBytes + (3L * MaxRequestBytes);
 
     public override string KindOf(AdminRequest request) => request.KindCase.ToString();
 
@@ -50,6 +55,8 @@ internal sealed partial class AdminService(
 
         if (request.KindCase == AdminRequest.KindOneofCase.Folders && incarnations is not null)
             return new AdminResponse { Folders = incarnations.DescribeFolders() };
+        if (request.Data is not null && data is not null)
+            return new AdminResponse { Data = await data.AnswerAsync(call, request.Data, cancellationToken).ConfigureAwait(false) };
         LogRequest(request.KindCase, group, call.Peer);
         call.MayHaveChanged = true;
         switch (request.KindCase)

@@ -25,13 +25,14 @@ internal static class AccessScans
     {
         if (request.Ranges.Count > AccessProtocol.MaxRanges)
             throw new ArgumentException($"A scan can read at most {AccessProtocol.MaxRanges} ranges, not {request.Ranges.Count}.");
-        if (request.Paged is null || !isMember)
+        if (request.Paged is null || !(isMember || request.Table == States.IStatesTable.TableName))
             IRemoteTable.Require(group, request.Table);
         if (request.Paged is { } paged)
         {
             var scan = new RecordScan(request.Table, [.. request.Ranges.Select(Decode)])
             {
                 ValuesAfter = paged.ValuesAfter,
+                SmallBytes = paged.SmallBytes,
                 PastFences = paged.PastFences && isMember,
             };
             await foreach (var page in scan.RunAsync(group, cancellationToken).ConfigureAwait(false))

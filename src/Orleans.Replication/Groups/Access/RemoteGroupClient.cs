@@ -118,7 +118,7 @@ internal sealed class RemoteGroupClient(
         {
             Table = scan.Table,
             Ranges = { scan.Ranges.Select(Encode) },
-            Paged = new() { ValuesAfter = scan.ValuesAfter, PastFences = scan.PastFences },
+            Paged = new() { ValuesAfter = scan.ValuesAfter, SmallBytes = scan.SmallBytes, PastFences = scan.PastFences },
         };
         await foreach (var reply in access.StreamAsync(group, request, cancellationToken).ConfigureAwait(false))
             yield return AccessScans.Decode(reply);

@@ -108,7 +108,7 @@ internal sealed class DataRange
     }
 
     /// <summary>Returns the different values of the field after a prefix, with one seek for each.</summary>
-    private static IEnumerable<byte[]> FieldsAfter(byte[] prefix, IStateReader table)
+    public static IEnumerable<byte[]> FieldsAfter(byte[] prefix, IStateReader table)
     {
         for (var first = prefix; table.ScanRange(first, null).Select(row => row.Key.ToArray()).FirstOrDefault() is { } key;)
         {

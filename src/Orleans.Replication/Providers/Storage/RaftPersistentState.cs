@@ -7,7 +7,7 @@ namespace Orleans.Replication.Providers.Storage;
 
 /// <summary>
 /// A grain's persistent state in a Raft group. Unlike with Orleans' own class, the grain is activated even when its record is unreadable. The grain receives the exception when it uses the state, and
-/// can clear the state. Only the grain itself can clear it.
+/// can clear the state.
 /// </summary>
 internal sealed class RaftPersistentState<TState> : IPersistentState<TState>, ILifecycleObserver, IGrainMigrationParticipant
 {
@@ -36,7 +36,8 @@ internal sealed class RaftPersistentState<TState> : IPersistentState<TState>, IL
     public string? Etag => _stored.Etag;
 
     /// <inheritdoc/>
-    public bool RecordExists => Readable().RecordExists;
+    /// <remarks>An unreadable record exists too. So a grain that only asks this at its activation can still clear it.</remarks>
+    public bool RecordExists => _unreadable is not null || _stored.RecordExists;
 
     /// <inheritdoc/>
     public Task ReadStateAsync() => ReadStateAsync(CancellationToken.None);
@@ -121,7 +122,9 @@ internal sealed class RaftPersistentState<TState> : IPersistentState<TState>, IL
             return _stored;
 
         // With an exception in the reason, Orleans would fail the calls that arrive meanwhile, also one that clears the state.
-        _activation.Deactivate(new(DeactivationReasonCode.ApplicationError, "The state cannot be read."));
+        // It is queued, so that a failing OnActivateAsync gives its reason first. Otherwise callers would not see the cause.
+        _activation.Scheduler.QueueAction(
+            () => _activation.Deactivate(new(DeactivationReasonCode.ApplicationError, "The state cannot be read.")));
         throw _unreadable;
     }
 }

@@ -1,0 +1,92 @@
+using System.CommandLine;
+using System.Globalization;
+using System.Text;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Model;
+using Spectre.Console;
+
+namespace Orleans.Replication.Cli;
+
+/// <summary>What the commands for the data of grains share: their files, their request and their output.</summary>
+internal static class DataFiles
+{
+    /// <summary>The name of the standard input or output.</summary>
+    public const string Standard = "-";
+
+    /// <summary>Creates an argument for a path or <see cref="Standard"/>.</summary>
+    public static Argument<string> PathArgument(string description) => Verbatim("FILE", description);
+
+    /// <summary>Creates an argument that keeps its text, because spaces and quotes can be a part of a key.</summary>
+    public static Argument<string> Verbatim(string name, string description) =>
+        new(name) { Description = description, CustomParser = result => result.Tokens[0].Value };
+
+    /// <inheritdoc cref="Verbatim"/>
+    public static Option<string?> VerbatimOption(string name, string helpName, string description) =>
+        new(name) { Description = description, HelpName = helpName, CustomParser = result => result.Tokens[^1].Value };
+
+    /// <exception cref="ArgumentException">The text is not a path.</exception>
+    public static string Resolve(string text)
+    {
+        try
+        {
+            return text == Standard ? text : TypedPath.Resolve(text);
+        }
+        catch (FormatException error)
+        {
+            throw new ArgumentException($"FILE is {SettingText.Show(text)}. {error.Message}", error);
+        }
+    }
+
+    public static string TemporaryName(string? scratch) =>
+        Path.Combine(scratch ?? Path.GetTempPath(), $"orleans-replication-{Guid.NewGuid():N}");
+
+    /// <summary>Creates a new file that only its owner can read.</summary>
+    public static FileStream CreatePrivate(string path, FileOptions more = FileOptions.None)
+    {
+        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, Options = more };
+        if (!OperatingSystem.IsWindows())
+            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+        return new FileStream(path, options);
+    }
+
+    /// <summary>Sends a request, and writes the lines of its answer to <paramref name="destination"/>.</summary>
+    /// <exception cref="AdminException">The silo refused or failed, or the connection was lost.</exception>
+    public static async Task<DataReply> AskDataAsync(
+        this AdminClient client, DataRequest request, Stream? destination, CancellationToken cancellationToken)
+    {
+        request.PatienceMilliseconds = (uint)Math.Min(client.Timeout.TotalMilliseconds, 60_000);
+        var response = await client.AskAsync(new() { Data = request }, ReplicationGroups.Default, destination, cancellationToken).ConfigureAwait(false);
+        return response.Data;
+    }
+
+    /// <summary>Replaces the characters that a terminal would act on, or that would start another line or column.</summary>
+    public static string Printable(string text)
+    {
+        if (!text.Any(IsSpecial))
+            return text;
+        var printable = new StringBuilder();
+        foreach (var character in text)
+            _ = IsSpecial(character) ? printable.Append(CultureInfo.InvariantCulture, $"\\u{(int)character:x4}") : printable.Append(character);
+        return printable.ToString();
+
+        static bool IsSpecial(char character) => char.IsControl(character) || character is >= '\u2028' and <= '\u202e' or >= '\u2066' and <= '\u2069';
+    }
+
+    /// <summary>True if the standard error is a terminal.</summary>
+    public static bool ShowsProgress => !Console.IsErrorRedirected;
+
+    /// <summary>Runs work that reports how much of <paramref name="total"/> is done. A terminal shows a bar meanwhile.</summary>
+    public static Task WithProgressAsync(string title, long total, Func<Action<long>, Task> work)
+    {
+        if (!ShowsProgress)
+            return work(_ => { });
+        return AnsiConsole.Create(new() { Out = new AnsiConsoleOutput(Console.Error), Interactive = InteractionSupport.Yes }).Progress()
+            .Columns(new TaskDescriptionColumn(), new ProgressBarColumn(), new PercentageColumn(), new RemainingTimeColumn())
+            .AutoClear(true)
+            .StartAsync(context =>
+            {
+                var bar = context.AddTask(title, maxValue: Math.Max(total, 1));
+                return work(done => bar.Value = done);
+            });
+    }
+}

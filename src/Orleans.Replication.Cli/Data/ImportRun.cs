@@ -1,0 +1,93 @@
+using Orleans.Replication.Cluster.Messages;
+
+namespace Orleans.Replication.Cli;
+
+/// <summary>Sends a file to a silo once, to check it or to write it. A few batches are on their way at the same time.</summary>
+/// <param name="template">The request without its lines.</param>
+/// <param name="fromLine">The line from which entries are sent.</param>
+internal sealed class ImportRun(AdminClient client, ImportFile file, ImportRequest template, long fromLine)
+{
+    /// <summary>A silo serves four requests of a peer at a time, and may still count one that has just ended.</summary>
+    private const int MaxRunning = 3;
+
+    private readonly Queue<(LineBatch Batch, Task<DataReply> Reply)> _running = [];
+    private bool _skipsEntry;
+
+    /// <summary>All entries before this line were answered.</summary>
+    public long ResumeLine { get; private set; } = fromLine;
+
+    /// <summary>The number of these entries.</summary>
+    public long Entries { get; private set; }
+
+    public CountedEntries Existing { get; } = new();
+
+    public CountedEntries Untyped { get; } = new();
+
+    public HashSet<string> Groups { get; } = [];
+
+    /// <summary>The answer to the last batch.</summary>
+    public DataReply Last { get; private set; } = new();
+
+    /// <exception cref="ArgumentException">A line is invalid.</exception>
+    /// <exception cref="AdminException">The silo has refused a line, or has failed.</exception>
+    public async Task RunAsync(Action<long> progressed, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await foreach (var batch in file.ReadAsync(ResumeLine, cancellationToken).ConfigureAwait(false))
+            {
+                // The batches of one entry are written in their order.
+                while (_running.Count >= (batch.PartsBefore > 0 ? 1 : MaxRunning))
+                    await EndOldestAsync().ConfigureAwait(false);
+                _running.Enqueue((batch, batch.PartsBefore > 0 && _skipsEntry ? Task.FromResult(Skip(batch)) : SendAsync(batch, cancellationToken)));
+                progressed(batch.Position);
+            }
+
+            await EndAllAsync().ConfigureAwait(false);
+        }
+        catch (ArgumentException)
+        {
+            // The silo may have found an error in an earlier line.
+            await EndAllAsync().ConfigureAwait(false);
+            throw;
+        }
+        finally
+        {
+            await Task.WhenAll(_running.Select(one => (Task)one.Reply)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    private static void Add(CountedEntries sum, CountedEntries? more)
+    {
+        if (sum.Count == 0 && more is not null)
+            (sum.First, sum.FirstLine) = (more.First, more.FirstLine);
+        sum.Count += more?.Count ?? 0;
+    }
+
+    private DataReply Skip(LineBatch batch) => new()
+    {
+        Import = new() { SkipsRest = batch.IsOpen, Existing = new() { Count = batch.Entries, FirstLine = ResumeLine, First = "a journal" } },
+    };
+
+    private Task<DataReply> SendAsync(LineBatch batch, CancellationToken cancellationToken) => client.AskDataAsync(
+        new() { Import = new(template) { Lines = batch.Lines, FirstLine = batch.FirstLine, PartsBefore = batch.PartsBefore } },
+        destination: null,
+        cancellationToken);
+
+    private async Task EndAllAsync()
+    {
+        while (_running.Count > 0)
+            await EndOldestAsync().ConfigureAwait(false);
+    }
+
+    private async Task EndOldestAsync()
+    {
+        var (batch, answer) = _running.Peek();
+        Last = await answer.ConfigureAwait(false);
+        _running.Dequeue();
+        (ResumeLine, Entries, _skipsEntry) = (batch.ResumeLine, Entries + batch.Entries, template.Writes && Last.Import.SkipsRest);
+        Add(Existing, Last.Import.Existing);
+        Add(Untyped, Last.Import.Untyped);
+        Groups.UnionWith(Last.Import.Groups);
+    }
+}

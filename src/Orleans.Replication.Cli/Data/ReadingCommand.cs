@@ -1,0 +1,78 @@
+using System.CommandLine;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Data;
+using Orleans.Replication.Raft.Backups;
+
+namespace Orleans.Replication.Cli;
+
+/// <summary>A command that reads entries from a running cluster, or from a backup.</summary>
+internal abstract class ReadingCommand : DataCommand
+{
+    private readonly Option<FileInfo?> _from = new("--from") { Description = "Reads a backup file, and needs no silo.", HelpName = "BACKUP" };
+    private readonly Option<string?> _type = DataFiles.VerbatimOption("--type", "TYPE", "Only this grain type, as in a grain id.");
+    private readonly Option<string?> _prefix = DataFiles.VerbatimOption("--prefix", "TEXT", "Only grains whose key starts with this text.");
+    private readonly Option<string?> _name = DataFiles.VerbatimOption("--name", "NAME", "Only states and reminders with this name.");
+
+    protected ReadingCommand(string name, string description, bool hasFilter) : base(name, description)
+    {
+        foreach (var option in (Option[])[Provider, .. hasFilter ? (Option[])[_type, _prefix, _name] : [], _from, Scratch])
+            Options.Add(option);
+    }
+
+    /// <summary>Writes the lines of a request.</summary>
+    /// <returns>The number of entries.</returns>
+    protected delegate Task<long> Source(ReadDataRequest request, Stream destination);
+
+    protected sealed override async Task<int> RunAsync(ParseResult arguments, Report report, CancellationToken cancellationToken)
+    {
+        if (arguments.GetValue(_from) is not { } file)
+            return await base.RunAsync(arguments, report, cancellationToken).ConfigureAwait(false);
+        var archive = await BackupArchive.OpenAsync(file.FullName, cancellationToken).ConfigureAwait(false);
+        using var backup = new BackupData(archive, DataFiles.TemporaryName(arguments.GetValue(Scratch)?.FullName));
+        if (!backup.IsWhole)
+            Note(arguments, $"This backup has only the group '{archive.Groups[0]}'. Data in other groups and shards is not in it.");
+        var export = new EntryExport(await backup.OpenAsync(cancellationToken).ConfigureAwait(false), services: null);
+        return await ReadAsync((request, to) => export.WriteAsync(request, to, cancellationToken), arguments, report).ConfigureAwait(false);
+    }
+
+    protected sealed override Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken) =>
+        ReadAsync(
+            async (request, to) => (await client.AskDataAsync(new() { Read = request }, to, cancellationToken).ConfigureAwait(false)).Entries,
+            arguments,
+            report);
+
+    protected abstract Task<int> ReadAsync(Source source, ParseResult arguments, Report report);
+
+    /// <summary>Returns a request with the filter in the options.</summary>
+    protected ReadDataRequest RequestOf(DataForm form, ParseResult arguments)
+    {
+        var request = new ReadDataRequest
+        {
+            Form = form,
+            Provider = arguments.GetValue(Provider) ?? "",
+            GrainType = arguments.GetValue(_type) is "" ? throw new ArgumentException("--type is empty.") : arguments.GetValue(_type) ?? "",
+            KeyPrefix = arguments.GetValue(_prefix) ?? "",
+        };
+        if (arguments.GetValue(_name) is { } name)
+            request.Name = name;
+        return request;
+    }
+}
+
+/// <summary>Passes each line that is written to it to a method.</summary>
+internal sealed class LineSink(Action<ReadOnlyMemory<byte>> receive) : MemoryStream
+{
+    public override ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
+    {
+        while (buffer.Span.IndexOf((byte)'\n') is >= 0 and var end)
+        {
+            Write(buffer.Span[..(end + 1)]);
+            receive(GetBuffer().AsMemory(0, (int)Length));
+            SetLength(0);
+            buffer = buffer[(end + 1)..];
+        }
+
+        Write(buffer.Span);
+        return default;
+    }
+}

@@ -1,0 +1,73 @@
+using System.CommandLine;
+using Orleans.Replication.Cluster.Messages;
+
+namespace Orleans.Replication.Cli;
+
+/// <summary>A command that writes the entries in a file, after it has checked all of them.</summary>
+internal abstract class WritingCommand : DataCommand
+{
+    private readonly Option<bool> _unchecked = new("--unchecked") { Description = "Also stores values that the grain could not read." };
+
+    private readonly Option<string[]> _map = new("--map")
+    {
+        Description = "Stores the entries of one provider in another one of the same kind. Can be repeated.",
+        HelpName = "FROM=TO",
+    };
+
+    private ImportFile? _file;
+
+    protected WritingCommand(string name, string description) : base(name, description)
+    {
+        foreach (var option in (Option[])[_map, _unchecked, Scratch])
+            Options.Add(option);
+    }
+
+    protected ImportFile Input => _file!;
+
+    protected abstract string PathOf(ParseResult arguments);
+
+    /// <summary>Reads a pipe to its end before it connects, because the other command may take long.</summary>
+    protected sealed override async Task<int> RunAsync(ParseResult arguments, Report report, CancellationToken cancellationToken)
+    {
+        _file = await ImportFile.OpenAsync(DataFiles.Resolve(PathOf(arguments)), arguments.GetValue(Scratch)?.FullName, cancellationToken)
+            .ConfigureAwait(false);
+        await using (_file.ConfigureAwait(false))
+            return await base.RunAsync(arguments, report, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns a request with the options that both commands have.</summary>
+    protected ImportRequest RequestOf(ParseResult arguments)
+    {
+        var request = new ImportRequest { Unchecked = arguments.GetValue(_unchecked) };
+        foreach (var pair in arguments.GetValue(_map) ?? [])
+        {
+            if (pair.Split('=', 2) is not [var from, var to] || from.Split('/')[0] != to.Split('/')[0] || !request.Providers.TryAdd(from, to))
+                throw new ArgumentException($"--map is '{pair}'. Write two providers of one kind, such as storage/Default=storage/orders, once.");
+        }
+
+        return request;
+    }
+
+    /// <summary>Runs a step that writes nothing, and adds that to its errors.</summary>
+    protected static async Task CheckAsync(Func<Task> check)
+    {
+        try
+        {
+            await check().ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is AdminException or ArgumentException)
+        {
+            var message = error.Message.Replace(" The request may still have an effect.", "", StringComparison.Ordinal);
+            throw new AdminException((error as AdminException)?.ExitCode ?? ExitCodes.WrongArguments, $"{message} Nothing was written.", error);
+        }
+    }
+
+    protected static void NoteUntyped(ParseResult arguments, CountedEntries untyped)
+    {
+        if (untyped.Count > 0)
+        {
+            Note(arguments, $"Entries whose values were not checked, because no grain class on the silo declares them: {untyped.Count:N0}. "
+                + $"The first is in line {untyped.FirstLine}: {untyped.First}.");
+        }
+    }
+}

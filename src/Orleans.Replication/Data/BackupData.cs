@@ -1,0 +1,83 @@
+using System.Runtime.CompilerServices;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Storage;
+
+namespace Orleans.Replication.Data;
+
+/// <summary>Reads the entries in a backup file. Verifies and unpacks only the groups that are read, and opens one at a time.</summary>
+internal sealed class BackupData(BackupArchive archive, string scratch) : IDisposable
+{
+    private (string Group, PinnedState State)? _open;
+
+    /// <summary>False if the file has only one group of its cluster.</summary>
+    public bool IsWhole => archive.Manifest is not null;
+
+    /// <exception cref="RaftStorageException">The backup is damaged.</exception>
+    public async Task<EntryReader> OpenAsync(CancellationToken cancellationToken)
+    {
+        var group = IsWhole ? ReplicationGroups.Default : archive.Groups[0];
+        var state = await UnpackAsync(group, cancellationToken).ConfigureAwait(false);
+        var catalog = CatalogTable.Read(state.Table(CatalogTable.TableName));
+        var map = DataMap.Of(catalog);
+        return new(IsWhole ? map : new(catalog, map.Service, [.. ProvidersIn(state, group)]), ScanAsync);
+    }
+
+    public void Dispose()
+    {
+        _open?.State.Dispose();
+        _open = null;
+        if (Directory.Exists(scratch))
+            Directory.Delete(scratch, recursive: true);
+    }
+
+    /// <summary>The backup of one group may have no catalog, so the providers are taken from its keys.</summary>
+    private static IEnumerable<DataProvider> ProvidersIn(PinnedState state, string only)
+    {
+        var place = only.LastIndexOf('.') is > 0 and var end && only[(end + 1)..].All(char.IsAsciiDigit) ? only[..end] : only;
+        return
+            from layout in RecordLayout.All
+            from name in layout.Kind switch
+            {
+                DataNames.States => [place],
+                DataNames.Reminders => [""],
+                _ => NamesIn(state.Table(layout.Table)),
+            }
+            select new DataProvider(DataNames.Of(layout.Kind, name), layout, place, [only]);
+    }
+
+    private static IEnumerable<string> NamesIn(IStateReader table) =>
+        DataRange.FieldsAfter([], table).Select(name => System.Text.Encoding.UTF8.GetString(name));
+
+    private async IAsyncEnumerable<RecordPage> ScanAsync(string group, RecordScan scan, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        foreach (var page in scan.Read(await UnpackAsync(group, cancellationToken).ConfigureAwait(false)))
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            yield return page;
+        }
+    }
+
+    private async ValueTask<PinnedState> UnpackAsync(string group, CancellationToken cancellationToken)
+    {
+        if (_open is { } open && open.Group == group)
+            return open.State;
+        _open?.State.Dispose();
+        _open = null;
+        var folder = Path.Combine(scratch, group);
+        if (!Directory.Exists(folder))
+        {
+            PrivateFile.CreateFolder(scratch);
+            PrivateFile.CreateFolder(folder);
+            var found = (await archive.UnpackAsync(group, folder, cancellationToken).ConfigureAwait(false)).Verification;
+            if (!found.IsWhole)
+                throw new RaftStorageException($"The backup of group '{group}' is damaged: {string.Join(' ', found.Problems)}");
+        }
+
+        _open = (group, PinnedState.Open(folder));
+        return _open.Value.State;
+    }
+}

@@ -1,0 +1,193 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using Orleans.Core.Internal;
+using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Model;
+using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Raft;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Data;
+
+/// <summary>Answers <c>orleans-replication state</c>, <c>usage</c>, <c>export</c> and <c>import</c>.</summary>
+internal sealed partial class DataRequests(
+    StateListing listing, DataRoutes routes, TimeProvider time, ILoggerFactory loggers, IServiceProvider services)
+    : IDataRequests
+{
+    /// <summary>The clocks of two silos that work together differ by less.</summary>
+    private static readonly TimeSpan ClockMargin = TimeSpan.FromMinutes(1);
+
+    private static readonly TimeSpan DeactivationTimeout = TimeSpan.FromSeconds(5);
+
+    /// <summary>The kinds of names in the catalog that mark a move from or to another library's store.</summary>
+    private static readonly string[] StoreMoves = ["move-in", "move-out"];
+
+    private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Data);
+
+    public async Task<DataReply> AnswerAsync(RpcCall<AdminResponse> call, DataRequest request, CancellationToken cancellationToken)
+    {
+        var answer = new PatientAnswer(call, TimeSpan.FromMilliseconds(request.PatienceMilliseconds));
+        return await answer.WaitAsync(RunAsync(call, request, answer, cancellationToken)).ConfigureAwait(false);
+    }
+
+    private async Task<DataReply> RunAsync(
+        RpcCall<AdminResponse> call, DataRequest request, PatientAnswer answer, CancellationToken cancellationToken)
+    {
+        // Work that never waits must not keep the caller from receiving signs of life.
+        await Task.Yield();
+        if (request.Usage is not null)
+            return new() { Usage = await services.GetRequiredService<DataUsage>().MeasureAsync(cancellationToken).ConfigureAwait(false) };
+        var reader = await listing.OpenAsync(cancellationToken).ConfigureAwait(false);
+        var writer = new EntryWriter(reader, routes, services.GetRequiredService<IReplicationHost>()
+            .GetGroup(ReplicationGroups.Default).Settings.MaxCommandBytes, time);
+        call.MayHaveChanged = request.KindCase != DataRequest.KindOneofCase.Read;
+        switch (request.KindCase)
+        {
+            case DataRequest.KindOneofCase.Read:
+                LogRead(call.Peer, request.Read.Form);
+                var destination = new ChunkStream(answer.SendAsync);
+                await using (destination.ConfigureAwait(false))
+                {
+                    var export = new EntryExport(reader, services);
+                    return new() { Entries = await export.WriteAsync(request.Read, destination, cancellationToken).ConfigureAwait(false) };
+                }
+
+            case DataRequest.KindOneofCase.Import:
+                return await ImportAsync(call.Peer, request.Import, reader, writer, cancellationToken).ConfigureAwait(false);
+            case DataRequest.KindOneofCase.Raise:
+                LogImport(call.Peer, request.Raise.Groups);
+                foreach (var group in request.Raise.Groups)
+                    await RaiseAsync(group, request.Raise, writer, cancellationToken).ConfigureAwait(false);
+                return new();
+            case DataRequest.KindOneofCase.Delete:
+                return await DeleteAsync(call.Peer, request.Delete, reader, writer, cancellationToken).ConfigureAwait(false);
+            default:
+                throw new RpcException(FailureKind.Invalid, "This silo's version does not know the request. Update the silo.");
+        }
+    }
+
+    private async Task<DataReply> ImportAsync(
+        string peer, ImportRequest request, EntryReader reader, EntryWriter writer, CancellationToken cancellationToken)
+    {
+        var entries = await new LineDecoder(reader.Map, request, writer.MaxBytes, services).DecodeAsync(cancellationToken).ConfigureAwait(false);
+        var reply = new DataReply { Import = await new EntryImport(request, reader, writer).RunAsync(entries, cancellationToken).ConfigureAwait(false) };
+        if (request is { Writes: true, HasEtag: true } && entries is [{ Head: not null } put])
+            await ChangedAsync(peer, "replaced", put.Id, reply, cancellationToken).ConfigureAwait(false);
+        return reply;
+    }
+
+    /// <summary>A raise ends the history that watches read, so a group that is ahead already is left alone.</summary>
+    private async Task RaiseAsync(string group, RaiseRequest request, EntryWriter writer, CancellationToken cancellationToken)
+    {
+        var source = new DateTimeOffset(request.TimeTicks, TimeSpan.Zero);
+        var now = await routes.ClientOf(group).ScanAsync(new(DataNames.States, []), cancellationToken).FirstAsync(cancellationToken).ConfigureAwait(false);
+        if (now.Counter < request.Counter || (now.Time < source && source > time.GetUtcNow() - ClockMargin))
+            await writer.CreateLoad(group).RaiseAsync(request.Counter, source, cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task<DataReply> DeleteAsync(
+        string peer, DeleteRequest request, EntryReader reader, EntryWriter writer, CancellationToken cancellationToken)
+    {
+        var grain = reader.Map.ParseGrain(request.Grain);
+        var filter = new StateFilter { Provider = request.Provider.Length > 0 ? request.Provider : null, Name = request.HasName ? request.Name : null };
+        var found = await reader.ReadAsync(filter, grain, withValues: false, cancellationToken).Where(record => record.Part is null)
+            .ToListAsync(cancellationToken).ConfigureAwait(false);
+        if (found.Count > 1)
+            throw new ArgumentException($"The grain has {string.Join(", and ", found.Take(10).Select(one => one.Entry))}. Add the name, or --provider.");
+        if (found is not [var (entry, layout, _, head)])
+            throw new RpcException(FailureKind.Rejected, $"{grain} has no such state. Nothing was deleted.");
+
+        var place = new EntryPlace(layout, reader.Map.Find(entry.Provider)!.GroupOf(grain), head.Key.ToArray());
+
+        var isInOtherStore = !layout.Tombstone.IsEmpty && StoreMoves.Any(kind => reader.Map.Catalog.Find(DataNames.Of(kind, entry.Provider)) is not null);
+        if (isInOtherStore && layout.IsCleared(head.Value))
+            throw new RpcException(FailureKind.Rejected, $"{entry} is cleared. Its record stays, because another store may still have the state.");
+
+        // Unlike a load, the provider's own command also runs on a full disk.
+        var isDeleted = (isInOtherStore || layout.KeepsTombstone(services, DataNames.Split(entry.Provider).Name)) && !layout.IsCleared(head.Value)
+            ? (await routes.ClientOf(place.Group).ProposeAsync(new(layout.Table, place.Head, layout.Tombstone, request.Etag), cancellationToken)
+                .ConfigureAwait(false)).Status == CommandStatus.Ok
+            : head.Version == request.Etag && await writer.ReplaceAsync(place, [], null, request.Etag, cancellationToken).ConfigureAwait(false);
+        if (!isDeleted)
+            throw EntryImport.Conflict(entry, (await writer.FindAsync(place, cancellationToken).ConfigureAwait(false))?.Version ?? 0, request.Etag);
+        var reply = new DataReply();
+        await ChangedAsync(peer, "deleted", entry, reply, cancellationToken).ConfigureAwait(false);
+        return reply;
+    }
+
+    /// <summary>Deactivates the grain, because it has a copy of the former value. Without that, its next write would fail.</summary>
+    private async Task ChangedAsync(string peer, string change, EntryId entry, DataReply reply, CancellationToken cancellationToken)
+    {
+        LogChanged(peer, change, entry);
+        reply.Changed = entry.ToString();
+        if (DataNames.KindOf(entry.Provider) is DataNames.States or DataNames.Reminders)
+            return;
+        try
+        {
+            var grains = services.GetRequiredService<IGrainFactory>();
+            var grain = grains.GetGrain(entry.Grain);
+            if (await grains.GetGrain<IManagementGrain>(0).GetActivationAddress(grain, cancellationToken).AsTask()
+                .WaitAsync(DeactivationTimeout, time, cancellationToken).ConfigureAwait(false) is not null)
+            {
+                await grain.AsReference<IGrainManagementExtension>().DeactivateOnIdle(cancellationToken).AsTask()
+                    .WaitAsync(DeactivationTimeout, time, cancellationToken).ConfigureAwait(false);
+            }
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // For example, no silo has the grain class, or the grain is busy.
+            LogNotDeactivated(error, entry.Grain);
+            reply.MayBeActive = true;
+        }
+    }
+
+    [LoggerMessage(Level = LogLevel.Information, Message = "{Peer} reads stored data: {Form}.")]
+    private partial void LogRead(string peer, DataForm form);
+
+    [LoggerMessage(Level = LogLevel.Warning, Message = "{Peer} imports data into {Groups}.")]
+    private partial void LogImport(string peer, IEnumerable<string> groups);
+
+    [LoggerMessage(Level = LogLevel.Warning, Message = "{Peer} has {Change} {Entry}.")]
+    private partial void LogChanged(string peer, string change, EntryId entry);
+
+    [LoggerMessage(Level = LogLevel.Debug, Message = "Could not deactivate {Grain} after an operator has changed its state.")]
+    private partial void LogNotDeactivated(Exception error, GrainId grain);
+
+    /// <summary>Sends the chunks of an answer, and empty ones while there are none. So the caller's time limit measures silence.</summary>
+    private sealed class PatientAnswer(RpcCall<AdminResponse> call, TimeSpan patience)
+    {
+        private static readonly TimeSpan MinInterval = TimeSpan.FromMilliseconds(100);
+
+        private readonly Lock _lock = new();
+        private Task _sending = Task.CompletedTask;
+
+        public ValueTask SendAsync(AdminResponse response)
+        {
+            lock (_lock)
+                return new(_sending = SendAfterAsync(_sending, response));
+        }
+
+        public async Task<DataReply> WaitAsync(Task<DataReply> work)
+        {
+            while (true)
+            {
+                await ((Task)work.WaitAsync(patience / 3 > MinInterval ? patience / 3 : MinInterval))
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                if (work.IsCompleted)
+                    return await work.ConfigureAwait(false);
+
+                // If the caller is gone, the work is cancelled too.
+                await SendAsync(new() { Chunk = Google.Protobuf.ByteString.Empty }).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            }
+        }
+
+        private async Task SendAfterAsync(Task before, AdminResponse response)
+        {
+            await before.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await call.SendAsync(response).ConfigureAwait(false);
+        }
+    }
+}

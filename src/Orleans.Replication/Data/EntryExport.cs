@@ -1,0 +1,96 @@
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Data;
+
+/// <summary>Writes the lines of <c>state list</c>, <c>state get</c> and <c>export</c>, from a cluster or from a backup.</summary>
+/// <param name="services">The silo's services; null in the tool.</param>
+internal sealed class EntryExport(EntryReader reader, IServiceProvider? services)
+{
+    private readonly StateTypes _types = new(reader.Map, services);
+
+    /// <returns>The number of entries.</returns>
+    /// <exception cref="ArgumentException">The request has an unknown provider, or an invalid grain id.</exception>
+    public async Task<long> WriteAsync(ReadDataRequest request, Stream destination, CancellationToken cancellationToken)
+    {
+        var filter = new StateFilter
+        {
+            Provider = request.Provider.Length > 0 ? request.Provider : null,
+            GrainType = request.GrainType.Length > 0 ? GrainType.Create(request.GrainType) : default(GrainType?),
+            KeyPrefix = request.KeyPrefix,
+            Name = request.HasName ? request.Name : null,
+        };
+        var grain = request.Form == DataForm.Get ? reader.Map.ParseGrain(request.Grain) : default(GrainId?);
+        using var lines = new LineWriter(destination);
+        if (request.Form == DataForm.Export)
+            await lines.WriteAsync(new StartLine(reader.Map.Service, DateTimeOffset.UtcNow), cancellationToken).ConfigureAwait(false);
+        var entries = request.Form is DataForm.List or DataForm.Count
+            ? await ListAsync(filter, request, lines, cancellationToken).ConfigureAwait(false)
+            : await WriteValuesAsync(filter, grain, lines, cancellationToken).ConfigureAwait(false);
+        if (request.Form == DataForm.Export)
+            await lines.WriteAsync(new EndLine(entries, reader.Counter, reader.Time), cancellationToken).ConfigureAwait(false);
+        await lines.FlushAsync(cancellationToken).ConfigureAwait(false);
+        return entries;
+    }
+
+    private async Task<long> ListAsync(StateFilter filter, ReadDataRequest request, LineWriter lines, CancellationToken cancellationToken)
+    {
+        if (request.Form == DataForm.Count)
+            return await reader.ReadAsync(filter, null, withValues: false, cancellationToken).LongCountAsync(cancellationToken).ConfigureAwait(false);
+        var entries = 0L;
+        await foreach (var state in reader.ListAsync(filter, cancellationToken).ConfigureAwait(false))
+        {
+            await lines.WriteAsync(RecordLine.Of(state), cancellationToken).ConfigureAwait(false);
+            if (++entries == request.Limit)
+                break;
+        }
+
+        return entries;
+    }
+
+    /// <summary>A head is read first and written last. So an import never sees an entry before all its parts.</summary>
+    private async Task<long> WriteValuesAsync(StateFilter filter, GrainId? grain, LineWriter lines, CancellationToken cancellationToken)
+    {
+        var (head, parts, entries) = (default(EntryRecord?), 0L, 0L);
+        await foreach (var found in reader.ReadAsync(filter, grain, withValues: true, cancellationToken).ConfigureAwait(false))
+        {
+            if (found.Part is not null)
+            {
+                await lines.WriteAsync(WithValue(new(found.Entry) { Part = found.Part }, found), cancellationToken).ConfigureAwait(false);
+                parts++;
+                continue;
+            }
+
+            if (head is { } complete)
+                await lines.WriteAsync(HeadLine(complete, parts), cancellationToken).ConfigureAwait(false);
+            (head, parts, entries) = (found, 0, entries + 1);
+        }
+
+        if (head is { } last)
+            await lines.WriteAsync(HeadLine(last, parts), cancellationToken).ConfigureAwait(false);
+        return entries;
+    }
+
+    private RecordLine HeadLine(in EntryRecord head, long parts)
+    {
+        var line = new RecordLine(head.Entry) { ETag = head.Record.Version, Parts = head.Layout.HasParts ? parts : null };
+        return head.Layout.IsCleared(head.Record.Value) ? line with { IsCleared = true }
+            : head.Layout.CreateHead(parts) is not null ? line
+            : WithValue(line, head);
+    }
+
+    private RecordLine WithValue(RecordLine line, in EntryRecord found)
+    {
+        var record = found.Record.Value;
+        var start = Math.Min(found.Layout.ValueStart(found.Part, record), record.Length);
+        if (start < 0)
+            return line with { Bytes = record };
+        var (json, isExact) = _types.FormatOf(found.Layout, found.Entry).ToJson(record[start..]);
+        return line with
+        {
+            Json = json,
+            Bytes = isExact ? default(ReadOnlyMemory<byte>?) : record[start..],
+            Frame = record.Span[..start].SequenceEqual(found.Layout.Frame) ? default(ReadOnlyMemory<byte>?) : record[..start],
+        };
+    }
+}

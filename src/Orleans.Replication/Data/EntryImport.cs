@@ -1,0 +1,125 @@
+using System.Collections.Concurrent;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Raft.Model;
+
+namespace Orleans.Replication.Data;
+
+/// <summary>Checks or writes one batch of <c>import</c> or <c>state put</c>. The silo keeps nothing between batches.</summary>
+internal sealed class EntryImport(ImportRequest request, EntryReader reader, EntryWriter writer)
+{
+    /// <summary>The number of entries with parts that are written at the same time.</summary>
+    private const int MaxParallel = 16;
+
+    private const int MaxKeysAtOnce = 512;
+
+    /// <summary>A scan request has at most this many bytes of keys, also with the smallest <c>MaxCommandBytes</c>.</summary>
+    private const int MaxKeyBytesAtOnce = 16 << 10;
+
+    private static readonly Comparer<ReadOnlyMemory<byte>> ByBytes =
+        Comparer<ReadOnlyMemory<byte>>.Create(static (one, other) => one.Span.SequenceCompareTo(other.Span));
+
+    private readonly ConcurrentBag<DecodedEntry> _existing = [];
+
+    public static RpcException Conflict(EntryId entry, long found, long expected) => new(
+        FailureKind.Rejected,
+        found == 0
+            ? $"{entry} does not exist, but the etag {expected} was given. To create it, use --etag none."
+            : $"{entry} has the etag {found}, but {(expected == 0 ? "none" : VersionETag.Format(expected))} was given. "
+                + "Look at it with 'state get', and use its current etag.");
+
+    /// <exception cref="RpcException">An entry does not have the etag of the request.</exception>
+    public async Task<ImportReply> RunAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
+    {
+        if (request.Writes)
+            await WriteAsync(entries, cancellationToken).ConfigureAwait(false);
+        else if (!request.Overwrites)
+            await FindExistingAsync(entries, cancellationToken).ConfigureAwait(false);
+
+        var reply = new ImportReply
+        {
+            Existing = Count(_existing.Where(entry => entry.Head is not null)),
+            Untyped = Count(entries.Where(entry => entry is { Head: not null, Format.KnowsType: false, Place.Layout.IsContiguous: true })),
+            Groups = { entries.Select(entry => entry.Place.Group).Distinct() },
+            SkipsRest = _existing.Any(entry => entry.Head is null),
+        };
+        if (request.HasEtag && entries is [var only] && (request.Writes ? only.Head is not null || reply.SkipsRest : only.PartsBefore == 0))
+        {
+            reply.Etag = (await writer.FindAsync(only.Place, cancellationToken).ConfigureAwait(false))?.Version ?? 0;
+            if (request.Writes ? !_existing.IsEmpty : reply.Etag != request.Etag)
+                throw Conflict(only.Id, reply.Etag, request.Etag);
+        }
+
+        return reply;
+    }
+
+    private static CountedEntries Count(IEnumerable<DecodedEntry> entries) => entries.MinBy(entry => entry.Line) is { } first
+        ? new() { Count = entries.Count(), FirstLine = first.Line, First = first.Id.ToString() }
+        : new();
+
+    private async Task FindExistingAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
+    {
+        foreach (var same in entries.GroupBy(entry => (entry.Place.Group, entry.Place.Layout.Table)))
+        {
+            var (group, table) = same.Key;
+            var heads = same.OrderBy(entry => (ReadOnlyMemory<byte>)entry.Place.Head, ByBytes).ToList();
+
+            // In an empty cluster, one seek answers for all.
+            var all = new RecordRange(heads[0].Place.Head, RecordRange.Key(heads[^1].Place.Head).End);
+            if (await reader.SeekAsync(group, table, all, cancellationToken).ConfigureAwait(false) is null)
+                continue;
+            foreach (var some in heads.Chunk(Math.Clamp(MaxKeyBytesAtOnce / heads.Max(entry => entry.Place.Head.Length), 1, MaxKeysAtOnce)))
+            {
+                var scan = EntryReader.WithoutValues(table, [.. some.Select(entry => RecordRange.Key(entry.Place.Head))]);
+                var found = await reader.ScanAsync(group, scan, cancellationToken).Select(record => record.Key)
+                    .ToListAsync(cancellationToken).ConfigureAwait(false);
+                foreach (var entry in some.Where(entry => found.BinarySearch(entry.Place.Head, ByBytes) >= 0))
+                    _existing.Add(entry);
+            }
+        }
+    }
+
+    private async Task WriteAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
+    {
+        var limits = new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken };
+        var single = entries.Where(entry => !entry.Place.Layout.HasParts).GroupBy(entry => entry.Place.Group);
+        await Parallel.ForEachAsync(single, limits, LoadAsync).ConfigureAwait(false);
+        await Parallel.ForEachAsync(entries.Where(entry => entry.Place.Layout.HasParts), limits, WriteWithPartsAsync).ConfigureAwait(false);
+    }
+
+    /// <summary>Writes entries of one record each, many in a command.</summary>
+    private async ValueTask LoadAsync(IGrouping<string, DecodedEntry> entries, CancellationToken cancellationToken)
+    {
+        // Memory is equal only to itself, so an entry that the file has twice has two keys here.
+        var byKey = entries.ToDictionary(entry => (ReadOnlyMemory<byte>)entry.Place.Head);
+        var load = writer.CreateLoad(entries.Key, skipped => _existing.Add(byKey[skipped.Key]));
+        foreach (var entry in entries.OrderBy(entry => entry.Place.Layout.Table, StringComparer.Ordinal))
+        {
+            var record = new LoadedRecord(entry.Place.Head, entry.Head, 0, request.Overwrites ? null : request.Etag);
+            await load.AddAsync(entry.Place.Layout.Table, record, 0, cancellationToken).ConfigureAwait(false);
+        }
+
+        await load.FlushAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    private async ValueTask WriteWithPartsAsync(DecodedEntry entry, CancellationToken cancellationToken)
+    {
+        var place = entry.Place;
+        bool isWritten;
+        if (entry.PartsBefore > 0)
+        {
+            var count = entry.PartsBefore + entry.Parts.Count;
+            isWritten = await writer.ContinueAsync(place, entry.Parts, entry.Head, count, cancellationToken).ConfigureAwait(false);
+        }
+        else
+        {
+            var expected = request.Overwrites ? (await writer.FindAsync(place, cancellationToken).ConfigureAwait(false))?.Version : request.Etag;
+            isWritten = await writer.ReplaceAsync(place, entry.Parts, entry.Head, expected ?? 0, cancellationToken).ConfigureAwait(false);
+        }
+
+        if (!isWritten)
+            _existing.Add(entry);
+    }
+}

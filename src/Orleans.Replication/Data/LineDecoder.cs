@@ -1,0 +1,152 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Raft.Model;
+
+namespace Orleans.Replication.Data;
+
+/// <summary>An entry in a batch of lines, or the share of a large entry.</summary>
+/// <param name="Line">The number of its first line in the batch.</param>
+/// <param name="PartsBefore">The number of its parts in earlier batches.</param>
+internal sealed record DecodedEntry(long Line, EntryId Id, EntryPlace Place, ValueFormat Format, long PartsBefore)
+{
+    public List<LoadedRecord> Parts => field ??= [];
+
+    /// <summary>Null if the entry continues in the next batch.</summary>
+    public ReadOnlyMemory<byte>? Head { get; set; }
+}
+
+/// <summary>Turns a batch of lines into records, and refuses what a grain could not read. The tool has checked their order.</summary>
+internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxBytes, IServiceProvider services)
+{
+    private readonly StateTypes _types = new(map, services);
+
+    private bool AsksGrains => !request.Writes && !request.Unchecked;
+
+    /// <exception cref="ArgumentException">A line is invalid. The message has its number.</exception>
+    public async Task<List<DecodedEntry>> DecodeAsync(CancellationToken cancellationToken)
+    {
+        var (entries, open, bytes) = (new List<DecodedEntry>(), default(DecodedEntry), 0L);
+        var rest = request.Lines.Memory;
+        for (var number = request.FirstLine; !rest.IsEmpty; number++)
+        {
+            var text = rest[..(rest.Span.IndexOf((byte)'\n') is >= 0 and var end ? end + 1 : rest.Length)];
+            rest = rest[text.Length..];
+            try
+            {
+                if (DataLine.Parse(text) is not RecordLine line)
+                    continue;
+                if (open is null)
+                    entries.Add(open = Begin(line, number, entries.Count == 0 ? request.PartsBefore : 0));
+                var (layout, head) = (open.Place.Layout, open.Place.Head);
+                var value = await EncodeAsync(open, line, cancellationToken).ConfigureAwait(false);
+                var record = new LoadedRecord(line.Part is null ? head : layout.PartKey(head, line.Part), value);
+                bytes = layout.IgnoresLooseParts ? record.Bytes + head.Length : bytes + record.Bytes;
+                if (bytes > maxBytes)
+                    throw new FormatException($"It needs {bytes} bytes in one command, and the limit is {maxBytes}. Raise MaxCommandBytes.");
+                if (line.Part is not null)
+                    open.Parts.Add(record);
+                else
+                    (open.Head, open, bytes) = (value, null, 0);
+            }
+            catch (Exception error) when (error is FormatException or ArgumentException)
+            {
+                throw new ArgumentException($"Line {number}: {error.Message}", error);
+            }
+        }
+
+        return entries;
+    }
+
+    private DecodedEntry Begin(RecordLine line, long number, long partsBefore)
+    {
+        var id = line.Id;
+        var declared = map.FindDeclaration(id.Grain, id.Name);
+        var name = id.Provider.Length > 0 ? request.Providers.GetValueOrDefault(id.Provider, id.Provider)
+            : declared is { Places: [var only] } && map.Find(only) is { Layout.HasParts: false } ? only
+            : throw new FormatException($"It needs a 'provider', because the catalog does not tell where {id.Grain} keeps '{id.Name}'.");
+        var provider = map.Find(name) ?? throw new FormatException($"{map.Unknown(name)} To use another one, add --map {name}=PROVIDER.");
+        id = id with { Provider = map.FindDeclared(provider, id.Grain, id.Name) ?? name };
+        if (AsksGrains && declared is not null && DataRange.HasGrains(name))
+            RequireReadable(id, declared);
+        var place = new EntryPlace(provider.Layout, provider.GroupOf(id.Grain), provider.Layout.HeadKey(id, map.Service));
+        return new(number, id, place, _types.FormatOf(provider.Layout, id), partsBefore);
+    }
+
+    private void RequireReadable(EntryId id, CatalogEntry declared)
+    {
+        if (!declared.Places.Contains(id.Provider))
+        {
+            throw new FormatException(
+                $"The grain would not see {id}, because it uses {string.Join(" and ", declared.Places)}. Add --map "
+                + $"{id.Provider}=PROVIDER to store it there, or --unchecked to store it as it is.");
+        }
+
+        if (!services.GetRequiredService<IDeclaredStates>().HasClass(id.Grain.Type))
+        {
+            throw new FormatException(
+                $"This silo cannot check {id}, because it does not have the grain class. Use a silo that has it, or add --unchecked.");
+        }
+    }
+
+    private async ValueTask<ReadOnlyMemory<byte>> EncodeAsync(DecodedEntry entry, RecordLine line, CancellationToken cancellationToken)
+    {
+        var layout = entry.Place.Layout;
+        var hasValue = !line.Json.IsEmpty || line.Bytes is not null;
+        if (line.IsCleared)
+        {
+            return !layout.Tombstone.IsEmpty && !hasValue
+                ? layout.Tombstone
+                : throw new FormatException("'cleared' is only for grain storage, and for a line without a value.");
+        }
+
+        if (line.Part is null && layout.CreateHead(line.Parts ?? 0) is { } created)
+            return hasValue ? throw new FormatException("The values of this provider belong on lines with a 'part'.") : created;
+        if (layout.ValueStart(line.Part, default) < 0)
+        {
+            return line is { Bytes: { } whole, Json.IsEmpty: true }
+                ? Valid(layout, line, whole, start: -1)
+                : throw new FormatException("This record has no JSON form. Keep the 'base64' of its export, and write no 'value'.");
+        }
+
+        if (!hasValue)
+            throw new FormatException("It has neither 'value' nor 'base64'.");
+        var value = line.Bytes ?? entry.Format.FromJson(line.Json);
+        var frame = line.Frame is { } own ? own.Span : layout.Frame;
+        var record = Valid(layout, line, (byte[])[.. frame, .. value.Span], frame.Length);
+        if (AsksGrains)
+            await CheckAsync(entry.Format, line, value, cancellationToken).ConfigureAwait(false);
+        return record;
+    }
+
+    private static async ValueTask CheckAsync(ValueFormat format, RecordLine line, ReadOnlyMemory<byte> value, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await format.CheckAsync(value, cancellationToken).ConfigureAwait(false);
+        }
+        catch (FormatException error)
+        {
+            throw new FormatException($"{error.Message} To store it nevertheless, add --unchecked.", error);
+        }
+
+        if (line is { Json.IsEmpty: false, Bytes: not null } && !format.Agrees(value, line.Json))
+            throw new FormatException("'value' and 'base64' differ. Remove the one that is not meant. --unchecked stores 'base64'.");
+    }
+
+    private ReadOnlyMemory<byte> Valid(RecordLayout layout, RecordLine line, ReadOnlyMemory<byte> record, int start)
+    {
+        const string Invalid = "Its bytes are not a record of this provider. Keep 'base64' and 'frame' as they were exported.";
+        try
+        {
+            if (layout.IsValid(line.Part, record, services) && layout.ValueStart(line.Part, record) == start)
+                return record;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            throw new FormatException(Invalid, error);
+        }
+
+        throw new FormatException(Invalid);
+    }
+}

@@ -1,0 +1,125 @@
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Data;
+
+/// <summary>
+/// How one kind of provider stores an entry: as a head record, and any number of parts. An entry exists while its head does, and
+/// has the version of the head. The defaults fit keys of the form <c>provider | grain | name | suffix</c>, where the head has
+/// the lowest suffix. RecordLayouts.cs has the layouts.
+/// </summary>
+/// <param name="kind">The kind of provider (<see cref="DataNames"/>).</param>
+internal abstract class RecordLayout(string kind)
+{
+    public static IReadOnlyList<RecordLayout> All { get; } =
+    [
+        new StorageLayout(), new StatesLayout(), new ReminderLayout(), new JournalLayout(), new TransactionLayout(),
+        new DurableJournalLayout(),
+    ];
+
+    public string Kind => kind;
+
+    public string Table { get; } = DataRange.TableOf(kind)!;
+
+    /// <summary>True if the grain follows <see cref="Prefix"/> in the keys.</summary>
+    public virtual bool SortsByGrain => true;
+
+    public virtual bool HasParts => false;
+
+    /// <summary>True if parts without a head do no harm. Then a large entry is written in several commands, the head last.</summary>
+    public virtual bool IgnoresLooseParts => false;
+
+    /// <summary>False if the parts do not follow their head directly.</summary>
+    public virtual bool IsContiguous => true;
+
+    /// <summary>The bytes of a record before its value, unless a line has others.</summary>
+    public virtual ReadOnlySpan<byte> Frame => [FieldWriter.Format];
+
+    /// <summary>The format of all values; null if it depends on the provider and the grain.</summary>
+    public virtual ValueFormat? Format => null;
+
+    /// <summary>The record of a cleared entry, which is also the command that writes it; empty if none is kept.</summary>
+    public virtual ReadOnlyMemory<byte> Tombstone => default;
+
+    protected virtual ReadOnlySpan<byte> HeadSuffix => [];
+
+    protected IGrainTable Owners => field ??= RecordOwners.Of(Table)!;
+
+    /// <summary>Returns null for a name of the catalog that is not a provider with data of grains.</summary>
+    public static RecordLayout? Of(string provider) => All.FirstOrDefault(layout => layout.Kind == DataNames.KindOf(provider));
+
+    /// <summary>The start of the keys of all heads of a provider.</summary>
+    /// <param name="service">The service id; null if unknown.</param>
+    public virtual byte[] Prefix(string provider, string? service) => FieldWriter.Key().Text(DataNames.Split(provider).Name).ToKey();
+
+    /// <summary>A range that has all heads of a grain.</summary>
+    public virtual RecordRange RangeOf(EntryId entry, string? service) =>
+        RecordRange.Prefix(FieldWriter.Key().Rest(Prefix(entry.Provider, service)).Grain(entry.Grain).ToKey());
+
+    /// <exception cref="ArgumentException">The names are too long, or do not fit this kind of provider.</exception>
+    public virtual byte[] HeadKey(EntryId entry, string? service) =>
+        FieldWriter.Key().Rest(Prefix(entry.Provider, service)).Grain(entry.Grain).Text(entry.Name).Rest(HeadSuffix).ToKey();
+
+    /// <summary>Returns the entry of a head; null for a part.</summary>
+    public virtual EntryId? ReadHead(string provider, ReadOnlySpan<byte> key) =>
+        Owners.FindOwner(key) is { } owner && key[owner.UnitBytes..].SequenceEqual(HeadSuffix) ? new(provider, owner.Grain, owner.Name) : null;
+
+    /// <summary>The keys that the parts of an entry can have, in their order.</summary>
+    public virtual IReadOnlyList<RecordRange> PartRanges(ReadOnlyMemory<byte> head) =>
+        HasParts ? [new((byte[])[.. head.Span, 0], RecordRange.Prefix(head[..^HeadSuffix.Length]).End)] : [];
+
+    /// <summary>Returns the name of a record in <see cref="PartRanges"/>; null if the head does not use it.</summary>
+    public virtual string? PartName(in ScannedRecord head, ReadOnlySpan<byte> key) =>
+        Convert.ToHexStringLower(key[(head.Key.Length - HeadSuffix.Length)..]);
+
+    /// <summary>The inverse of <see cref="PartName"/>.</summary>
+    /// <exception cref="FormatException">There is no such part.</exception>
+    public virtual byte[] PartKey(ReadOnlySpan<byte> head, string part) => [.. head[..^HeadSuffix.Length], .. Convert.FromHexString(part)];
+
+    /// <summary>Returns where the serialized value starts; -1 if the record has none, and is passed on as it is.</summary>
+    /// <param name="part">Null for the head.</param>
+    /// <param name="record">The record; empty to ask for a record with the default <see cref="Frame"/>.</param>
+    public virtual int ValueStart(string? part, ReadOnlyMemory<byte> record) => Frame.Length;
+
+    /// <summary>True for a head that the grain does not see.</summary>
+    /// <param name="head">The record; empty if it is large, and was not read.</param>
+    public virtual bool IsCleared(ReadOnlyMemory<byte> head) => !Tombstone.IsEmpty && head.Span.SequenceEqual(Tombstone.Span);
+
+    /// <summary>The size of an entry whose parts were not read with its head.</summary>
+    public virtual long SizeOf(in ScannedRecord head) => head.Length;
+
+    /// <summary>Creates a head that follows from the number of parts; null if the line must have the head.</summary>
+    public virtual byte[]? CreateHead(long parts) => null;
+
+    /// <summary>Checks that a head fits the parts before it.</summary>
+    /// <param name="head">The key of the head.</param>
+    /// <param name="line">The line of the head.</param>
+    /// <param name="parts">The parts.</param>
+    /// <exception cref="FormatException">Parts are missing.</exception>
+    public virtual void RequireWhole(byte[] head, RecordLine line, in PartKeys parts)
+    {
+    }
+
+    /// <summary>Checks the bytes of a record that are not its value. May throw anything.</summary>
+    public virtual bool IsValid(string? part, ReadOnlyMemory<byte> record, IServiceProvider services) =>
+        record.Span is [FieldWriter.Format, ..];
+
+    /// <summary>Returns the serializer of a provider that this silo has.</summary>
+    public virtual IGrainStorageSerializer? SerializerOf(IServiceProvider services, string name) => null;
+
+    /// <summary>True if a provider leaves a <see cref="Tombstone"/> when a grain clears its state.</summary>
+    public virtual bool KeepsTombstone(IServiceProvider services, string name) => false;
+}
+
+/// <summary>The parts of an entry, whose keys rise strictly.</summary>
+/// <param name="First">The keys of the first two parts.</param>
+/// <param name="Last">The key of the last part.</param>
+internal readonly record struct PartKeys(long Count, (byte[]? One, byte[]? Two) First, byte[]? Last)
+{
+    /// <exception cref="FormatException">The key is not above the last one.</exception>
+    public PartKeys Add(byte[] key) => Last is null || key.AsSpan().SequenceCompareTo(Last) > 0
+        ? new(Count + 1, (First.One ?? key, Count == 1 ? key : First.Two), key)
+        : throw new FormatException("The part is repeated, or out of order. Keep the order of the export.");
+}

@@ -1,0 +1,67 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Providers;
+using Orleans.Runtime;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Data;
+
+/// <summary>Reads the attributes of this silo's grain classes.</summary>
+internal interface IDeclaredStates
+{
+    bool HasClass(GrainType grainType);
+
+    /// <summary>Returns the type that a grain stores in an entry; null if this silo does not know it.</summary>
+    Type? TypeOf(EntryId entry);
+}
+
+/// <summary>Finds the <see cref="ValueFormat"/> of entries. Lives for one request.</summary>
+/// <param name="services">The silo's services; null in the tool, which knows only the catalog.</param>
+internal sealed class StateTypes(DataMap map, IServiceProvider? services)
+{
+    /// <summary>An application may use any number of state names.</summary>
+    private const int MaxKept = 1024;
+
+    private readonly Dictionary<(string Provider, GrainType Type, string Name), ValueFormat> _formats = [];
+
+    public ValueFormat FormatOf(RecordLayout layout, EntryId entry)
+    {
+        if (layout.Format is { } own)
+            return own;
+        if (_formats.Count >= MaxKept)
+            _formats.Clear();
+        var key = (entry.Provider, entry.Grain.Type, entry.Name);
+        return _formats.TryGetValue(key, out var known) ? known : _formats[key] = Create(layout, entry);
+    }
+
+    /// <summary>Asks the serializer itself. One that knows only the application's types is judged by its name.</summary>
+    private static bool WritesJson(IGrainStorageSerializer serializer)
+    {
+        try
+        {
+            return serializer.Serialize("a").ToMemory().Span.SequenceEqual("\"a\""u8);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return serializer.GetType().Name.Contains("Json", StringComparison.OrdinalIgnoreCase);
+        }
+    }
+
+    private ValueFormat Create(RecordLayout layout, EntryId entry)
+    {
+        // The records that this library keeps among those of a provider have formats of their own.
+        if (entry.Grain.Type.AsSpan().StartsWith("sys."u8))
+            return new(isJson: null);
+        var isHere = layout.Kind == DataNames.States || services?.GetServices<ProviderClaim>().Any(own => own.Name == entry.Provider) == true;
+        if (services is null || !isHere || layout.SerializerOf(services, DataNames.Split(entry.Provider).Name) is not { } serializer)
+        {
+            var isBinary = layout.Kind == DataNames.States
+                || map.Catalog.Find(entry.Provider)?.Serializers.LastOrDefault() == typeof(OrleansGrainStorageSerializer).ToString();
+            return new(isBinary ? false : null);
+        }
+
+        return services.GetRequiredService<IDeclaredStates>().TypeOf(entry) is { } type
+            ? (ValueFormat)Activator.CreateInstance(typeof(ValueFormat<>).MakeGenericType(type), serializer, WritesJson(serializer), services)!
+            : new(WritesJson(serializer));
+    }
+}
