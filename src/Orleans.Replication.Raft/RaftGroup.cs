@@ -327,6 +327,10 @@ public sealed partial class RaftGroup
         return BackupFile.WriteAsync(path, file => replica.BackupAsync(file, cancellationToken));
     }
 
+    /// <summary>Fixes this replica's state for a backup, without waiting for the disk. The caller must dispose the result.</summary>
+    /// <exception cref="GroupUnavailableException">The group is not started or out of service on this member.</exception>
+    internal PinnedBackup PinBackup() => Serving.PinBackup();
+
     internal Task StartAsync(CancellationToken cancellationToken) => OpenAsync(cancellationToken);
 
     /// <summary>If this member is the leader, it steps down, so that the others do not have to wait for an election timeout. Never throws.</summary>

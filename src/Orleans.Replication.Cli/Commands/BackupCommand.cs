@@ -1,7 +1,8 @@
 using System.CommandLine;
+using System.CommandLine.Parsing;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Raft.Storage;
+using Orleans.Replication.Raft.Backups;
 
 namespace Orleans.Replication.Cli;
 
@@ -9,11 +10,13 @@ namespace Orleans.Replication.Cli;
 internal sealed class BackupCommand : RemoteCommand
 {
     private readonly Argument<string> _path = new("PATH") { Description = "The file to create; with --set, the folder. It must not exist. A backup with this name is always complete and verified." };
-    private readonly Option<string?> _set = new("--set") { Description = "Backs up all shards of this shard set, one after the other, each from a silo with a replica.", HelpName = "NAME" };
-    private readonly Option<bool> _stale = new("--stale") { Description = "Backs up the silo's replica as it is, without asking the leader. Works without a quorum, but the latest writes may be missing." };
+    private readonly Option<string?> _set = new("--set") { Description = "Backs up only the shards of this shard set, one after the other, each from a silo with a replica.", HelpName = "NAME" };
+    private readonly Option<bool> _stale = new("--stale") { Description = "Backs up only the silo's replica of one group, as it is, without asking the leader. Works without a quorum, but the latest writes may be missing." };
 
     public BackupCommand() : base(
-        "backup", "Fetches a backup of a group from a silo, and verifies it. The group stays available. The backup contains the state up to one log entry, with checksums for all data.")
+        "backup",
+        "Takes a backup of all groups and shards at one consistent cut, and verifies it. New writes wait for a moment. "
+        + "With --group, --set or --stale, the backup is partial.")
     {
         Arguments.Add(_path);
         Options.Add(_set);
@@ -35,57 +38,61 @@ internal sealed class BackupCommand : RemoteCommand
             var shards = await download.RunAsync(set, path, cancellationToken).ConfigureAwait(false);
             var bytes = shards.Sum(shard => shard.Bytes);
             report.Write(
-                new { Folder = path, Set = set, Bytes = bytes, Shards = shards.Select(shard => shard.Backup) },
-                people => people.Line($"{path}: all {shards.Count} shards of set '{set}', {bytes:N0} bytes, verified. The group 'default' needs a backup of its own."));
+                new { Folder = path, Set = set, Bytes = bytes, IsPartial = true, Shards = shards.Select(shard => shard.Backup) },
+                people => people.Line($"{path}: all {shards.Count} shards of set '{set}', {bytes:N0} bytes, verified.\n  {BackupScope.OfSet(set)}"));
             return ExitCodes.Done;
         }
 
+        request.Backup.Whole = !request.Backup.Stale && arguments.GetResult("--group") is not OptionResult { Implicit: false };
         var verified = await FetchAsync(client, request, client.Group, path, cancellationToken).ConfigureAwait(false);
-        report.Write(new { File = path, Bytes = new FileInfo(path).Length, verified.Backup }, people => Describe(people, path, verified));
+        report.Write(
+            new { File = path, Bytes = new FileInfo(path).Length, IsPartial = verified.Cluster is null, verified.Backup, verified.Cluster },
+            people => Describe(people, path, verified, request.Backup));
         return ExitCodes.Done;
     }
 
-    /// <summary>Fetches the backup of one group. The file gets its name only after it is verified.</summary>
+    /// <summary>Fetches a backup. The file gets its name only after it is verified.</summary>
     /// <exception cref="AdminException">The silo did not send an intact backup.</exception>
     public static async Task<RaftVerification> FetchAsync(AdminClient client, AdminRequest request, string group, string path, CancellationToken cancellationToken)
     {
-        var unfinished = path + ".unfinished";
-        RaftVerification verified;
-        try
-        {
-            var file = CreatePrivate(unfinished);
-            await using (file.ConfigureAwait(false))
-            {
-                await client.AskAsync(request, group, file, cancellationToken).ConfigureAwait(false);
-                DiskFlush.File(file);
-            }
-
-            verified = await RaftBackup.VerifyAsync(unfinished, Path.GetDirectoryName(path), cancellationToken).ConfigureAwait(false);
-            if (!verified.IsWhole)
-                throw new AdminException(ExitCodes.Damaged, $"The received backup is damaged, and was deleted: {string.Join(' ', verified.Problems)}");
-            DurableFile.Publish(unfinished, path);
-        }
-        finally
-        {
-            File.Delete(unfinished);
-        }
-
-        return verified;
+        var verified = await BackupFile.WriteVerifiedAsync(path, file => client.AskAsync(request, group, file, cancellationToken), cancellationToken)
+            .ConfigureAwait(false);
+        return verified.IsWhole
+            ? verified
+            : throw new AdminException(ExitCodes.Damaged, $"The received backup is damaged, and was deleted: {string.Join(' ', verified.Problems)}");
     }
 
-    /// <summary>Creates a file that only its owner can read, because a backup contains all data of the group.</summary>
-    private static FileStream CreatePrivate(string path)
+    private static void Describe(Report people, string path, RaftVerification verified, BackupRequest request)
     {
-        File.Delete(path);
-        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write };
-        if (!OperatingSystem.IsWindows())
-            options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        return new FileStream(path, options);
-    }
+        if (verified.Cluster is { } cluster)
+        {
+            people.Line($"{path}: the whole cluster at one cut, {verified.Bytes:N0} bytes, verified.");
+            people.Line($"  It has {BackupScope.Describe(cluster)}. Writes waited for at most {Math.Ceiling(cluster.Pause.TotalMilliseconds):N0} ms.");
+            return;
+        }
 
-    private static void Describe(Report people, string path, RaftVerification verified)
-    {
         var info = verified.Backup!;
         people.Line($"{path}: group '{info.Group}' up to log entry {info.Index} of term {info.Term}, {verified.Bytes:N0} bytes, verified.");
+        people.Line($"  {BackupScope.OfGroup(info.Group)}");
+        if (request.Stale)
+            people.Line("  The latest writes may be missing.");
+        if (request.Whole)
+            people.Line("  A whole backup needs cluster version 3. Until then, back up each further group with --group, and each shard set with --set.");
+    }
+}
+
+/// <summary>Describes how much of a cluster a backup has.</summary>
+internal static class BackupScope
+{
+    public static string OfGroup(string group) => $"PARTIAL: it has only the group '{group}'. Other groups and shards of the cluster are not in it.";
+
+    public static string OfSet(string set) =>
+        $"PARTIAL: it has only the set '{set}', and each shard is from another moment. The group 'default' needs a backup of its own.";
+
+    public static string Describe(ClusterBackupInfo cluster)
+    {
+        var shards = cluster.Sets.SelectMany(set => Enumerable.Range(0, set.Count).Select(shard => SetBackup.GroupOf(set.Name, shard)));
+        var groups = cluster.Groups.Select(group => group.Name).Except(shards).Select(group => $"group '{group}'");
+        return string.Join(", ", groups.Concat(cluster.Sets.Select(set => $"set '{set.Name}' with {set.Count} shard(s)")));
     }
 }

@@ -32,7 +32,9 @@ internal sealed class VerifyCommand : OperatorCommand
                 item.What,
                 item.Result.IsWhole,
                 item.Result.Problems,
+                IsPartial = item.Result.Backup is null ? (bool?)null : item.Result.Cluster is null,
                 item.Result.Backup,
+                item.Result.Cluster,
                 item.Result.Files,
                 item.Result.Bytes,
                 item.Result.LogEntries,
@@ -44,6 +46,10 @@ internal sealed class VerifyCommand : OperatorCommand
             {
                 foreach (var (what, result) in found)
                     Describe(people, what, result);
+                if (SetBackup.IsIn(path) && SetBackup.Read(path) is { } set)
+                    people.Line(BackupScope.OfSet(set.Set));
+                else if (found is [(_, { Backup: { } single, Cluster: null })])
+                    people.Line(BackupScope.OfGroup(single.Group));
             });
         return found.TrueForAll(item => item.Result.IsWhole) ? ExitCodes.Done : ExitCodes.Damaged;
     }
@@ -61,7 +67,9 @@ internal sealed class VerifyCommand : OperatorCommand
 
     private static void Describe(Report people, string what, RaftVerification result)
     {
-        var where = result.Backup is { } info ? $" of group '{info.Group}' in cluster '{info.Cluster}', made {info.Created:u} by {info.Member}" : string.Empty;
+        var where = result.Cluster is { } whole ? $" of the whole cluster '{whole.Cluster}', made {whole.Created:u}: {BackupScope.Describe(whole)}"
+            : result.Backup is { } info ? $" of group '{info.Group}' in cluster '{info.Cluster}', made {info.Created:u} by {info.Member}"
+            : string.Empty;
         people.Line($"{(result.IsWhole ? "intact" : "DAMAGED")}: {what}{where}");
         people.Line(
             $"  applied up to log entry {result.AppliedIndex}; {result.Files} files, {result.Bytes:N0} bytes; {result.LogEntries} log entries; {result.Sessions} sessions; "

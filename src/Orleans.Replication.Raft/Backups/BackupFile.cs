@@ -55,6 +55,30 @@ internal static class BackupFile
         }
     }
 
+    /// <summary>Writes a backup to a new file, and verifies it. The file gets its name only if it is intact and on disk.</summary>
+    public static async Task<RaftVerification> WriteVerifiedAsync(string path, Func<Stream, Task> write, CancellationToken cancellationToken)
+    {
+        var unfinished = Path.GetFullPath(path) + ".unfinished";
+        try
+        {
+            var file = PrivateFile.Create(unfinished, BufferBytes, FileOptions.Asynchronous);
+            await using (file.ConfigureAwait(false))
+            {
+                await write(file).ConfigureAwait(false);
+                DiskFlush.File(file);
+            }
+
+            var verified = await RaftBackup.VerifyAsync(unfinished, Path.GetDirectoryName(unfinished), cancellationToken).ConfigureAwait(false);
+            if (verified.IsWhole)
+                DurableFile.Publish(unfinished, path);
+            return verified;
+        }
+        finally
+        {
+            File.Delete(unfinished);
+        }
+    }
+
     /// <summary>Verifies a backup, and unpacks its state into an empty folder. Converts a state of format 1.</summary>
     /// <remarks>Of the backup of a cluster, unpacks the first group.</remarks>
     /// <exception cref="RaftStorageException">The file does not exist, or cannot be opened.</exception>

@@ -26,22 +26,7 @@ internal sealed class GroupBackup(
         {
             // RocksDB blocks until its memory table is on disk, so use a separate thread.
             var position = await Platform.Current.RunBlockingAsync(() => state.Checkpoint(checkpoint)).ConfigureAwait(false);
-            var members = folder.Members;
-            var info = new RaftBackupInfo
-            {
-                FormatVersion = BackupFormat.VersionAt(versions.Current),
-                Cluster = members.Cluster,
-                Group = members.Group,
-                Incarnation = members.Incarnation ?? string.Empty,
-                Member = members.Member,
-                Voters = voters,
-                Index = position.Index,
-                Term = position.Term,
-                Commands = position.Commands,
-                LastCommand = position.Time,
-                ClusterTables = [.. tables.Where(table => table.DescribesCluster).Select(table => table.Name)],
-                Created = time.GetUtcNow(),
-            };
+            var info = Describe(position);
             using var writer = new BackupWriter(destination);
             await writer.WriteAsync(info, checkpoint, cancellationToken).ConfigureAwait(false);
             return info;
@@ -52,6 +37,31 @@ internal sealed class GroupBackup(
                 Directory.Delete(checkpoint, recursive: true);
         }
     }
+
+    /// <inheritdoc cref="RaftGroup.PinBackup"/>
+    public PinnedBackup Pin(CancellationToken closing)
+    {
+        // The next replica in this folder numbers its unfinished snapshots from 1 again.
+        var copy = $"{snapshots.BeginUnfinished()}-{Convert.ToHexStringLower(Platform.Current.RandomBytes(8))}";
+        var point = state.Mark();
+        return new(point, Describe(point.Position), copy, closing);
+    }
+
+    private RaftBackupInfo Describe(AppliedPosition position) => new()
+    {
+        FormatVersion = BackupFormat.VersionAt(versions.Current),
+        Cluster = folder.Members.Cluster,
+        Group = folder.Members.Group,
+        Incarnation = folder.Members.Incarnation ?? string.Empty,
+        Member = folder.Members.Member,
+        Voters = voters,
+        Index = position.Index,
+        Term = position.Term,
+        Commands = position.Commands,
+        LastCommand = position.Time,
+        ClusterTables = [.. tables.Where(table => table.DescribesCluster).Select(table => table.Name)],
+        Created = time.GetUtcNow(),
+    };
 }
 
 /// <summary>Writes a <see cref="BackupFormat">backup</see>: the header, the files, and the trailer.</summary>
@@ -63,6 +73,9 @@ internal sealed class BackupWriter(Stream destination) : IDisposable
     private readonly byte[] _buffer = new byte[BufferBytes];
     private uint _files;
     private long _bytes;
+
+    /// <summary>The number of bytes that were written.</summary>
+    public long Bytes { get; private set; }
 
     /// <summary>Returns the number of bytes that <see cref="WriteAsync(RaftBackupInfo, string, CancellationToken)"/> writes.</summary>
     public static long Measure(RaftBackupInfo info, string checkpoint) =>
@@ -125,7 +138,7 @@ internal sealed class BackupWriter(Stream destination) : IDisposable
         BinaryPrimitives.WriteUInt32LittleEndian(trailer.AsSpan(1), _files);
         BinaryPrimitives.WriteInt64LittleEndian(trailer.AsSpan(5), _bytes);
         await WriteAsync(trailer, cancellationToken).ConfigureAwait(false);
-        await destination.WriteAsync(_whole.GetHashAndReset(), cancellationToken).ConfigureAwait(false);
+        await WriteAsync(_whole.GetHashAndReset(), cancellationToken).ConfigureAwait(false);
     }
 
     private async Task WriteHashedAsync(byte[] bytes, CancellationToken cancellationToken)
@@ -137,6 +150,7 @@ internal sealed class BackupWriter(Stream destination) : IDisposable
     private async ValueTask WriteAsync(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
         _whole.AppendData(bytes.Span);
+        Bytes += bytes.Length;
         await destination.WriteAsync(bytes, cancellationToken).ConfigureAwait(false);
     }
 

@@ -175,6 +175,9 @@ internal interface IProposal
     /// <summary>Called when the command was not processed.</summary>
     void Refuse();
 
+    /// <summary>Called when the command was not processed, because the group holds its writes. Its member sends it again.</summary>
+    void Defer() => Refuse();
+
     /// <summary>Called after <see cref="Accept"/>, when the leader has finished with the command.</summary>
     /// <param name="committed">The index of the committed entry with this command; 0 if it is unknown whether the entry will be committed.</param>
     void End(long committed);

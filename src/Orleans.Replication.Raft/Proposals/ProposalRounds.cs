@@ -34,6 +34,7 @@ internal sealed class ProposalRounds(
     private static readonly TimeSpan MaxGatherTime = TimeSpan.FromMilliseconds(100);
 
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly HoldTable? _holds = HoldTable.Of(options);
     private List<IProposal> _batch = [];
 
     /// <summary>The entry whose commands have no answer yet; 0 if there is none.</summary>
@@ -277,6 +278,13 @@ internal sealed class ProposalRounds(
 
     private bool TryEvaluate(IProposal proposal)
     {
+        // SAFETY 20. The command waits on its member: here it would block the commands that end the hold.
+        if (_holds?.Defers(proposal.Encoded, options.Tables) == true)
+        {
+            proposal.Defer();
+            return true;
+        }
+
         _batch.Add(proposal);
         var since = Math.Max(time.GetTimestamp(), 1);
         Volatile.Write(ref _evaluatingSince, since);

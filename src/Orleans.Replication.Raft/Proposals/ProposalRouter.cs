@@ -248,8 +248,15 @@ internal sealed class ProposalRouter(
                 _tooLate(sent[i]);
         }
 
-        if (response.Answer == Answer.Ok)
-            engine.LearnCommit(new EntryId(response.Index, response.Term));
+        if (response.Answer != Answer.Ok)
+            return;
+        foreach (var deferred in response.Deferred)
+        {
+            if (deferred >= 0 && deferred < skippedFrom)
+                sent[deferred].Refused();
+        }
+
+        engine.LearnCommit(new EntryId(response.Index, response.Term));
     }
 
     private TimeSpan TimeLeft(long now, long deadline) =>
@@ -304,6 +311,9 @@ internal sealed class ForwardedProposals
     /// <summary>The commands that were skipped because of their time limit.</summary>
     private int _late;
 
+    /// <summary>The positions of the commands that wait for the end of a hold.</summary>
+    private List<int>? _deferred;
+
     /// <summary>
     /// The commands after the last one that was taken. Only they can be reported as not written: a command may have overtaken
     /// a late one (<see cref="CostlyLanes"/>). The sender repeats that one.
@@ -326,7 +336,7 @@ internal sealed class ForwardedProposals
         var deadline = request.TimeLeftMs is > 0 and <= int.MaxValue ? queue.DeadlineIn(request.TimeLeftMs) : long.MaxValue;
         var all = new ForwardedProposals(commands.Count, deadline);
         var queued = 0;
-        while (queued < commands.Count && queue.TryEnqueue(new Item(all, commands[queued].Memory, commands.Count - queued - 1)))
+        while (queued < commands.Count && queue.TryEnqueue(new Item(all, commands[queued].Memory, queued, commands.Count - queued - 1)))
             queued++;
         if (queued == 0)
             return new GroupResponse { Answer = commands.Count == 0 ? Answer.Ok : Answer.Busy };
@@ -340,14 +350,15 @@ internal sealed class ForwardedProposals
             return;
         _answer.TrySetResult(new GroupResponse
         {
-            Answer = Volatile.Read(ref _accepted) > 0 ? Answer.Ok : _late > 0 ? Answer.Busy : Answer.NotLeader,
+            Answer = Volatile.Read(ref _accepted) > 0 ? Answer.Ok : _late > 0 || _deferred is not null ? Answer.Busy : Answer.NotLeader,
             Index = Volatile.Read(ref _committed),
             Skipped = _late > 0 ? _afterTaken : _unqueued,
             TooLate = _late > 0,
+            Deferred = { _deferred ?? Enumerable.Empty<int>() },
         });
     }
 
-    private sealed class Item(ForwardedProposals all, ReadOnlyMemory<byte> encoded, int following) : IProposal
+    private sealed class Item(ForwardedProposals all, ReadOnlyMemory<byte> encoded, int position, int following) : IProposal
     {
         public ReadOnlyMemory<byte> Encoded => encoded;
 
@@ -368,6 +379,12 @@ internal sealed class ForwardedProposals
         public void Accept() => Interlocked.Increment(ref all._accepted);
 
         public void Refuse() => all.Settle(1);
+
+        public void Defer()
+        {
+            (all._deferred ??= []).Add(position);
+            all.Settle(1);
+        }
 
         public void End(long committed)
         {

@@ -48,6 +48,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     private readonly QueuePace _pace;
     private readonly RefusalPace _refusals;
     private readonly ITimer _sweep;
+    private readonly HoldTable? _holds;
     private Task _sending = Task.CompletedTask;
 
     /// <summary>1 while the timer runs. It runs only while commands wait for a result.</summary>
@@ -65,6 +66,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         _router = router;
         _time = time;
         _refusals = refusals;
+        _holds = HoldTable.Of(options);
         _pace = new QueuePace(options.ProposalTimeout, time);
         _space = new QueueSpace(options.MaxQueuedProposals, options.MaxQueuedBytes, options.HasRaisedQueueLimits ? null : AllGroups.Join());
         _opener = new SessionOpener(this);
@@ -384,8 +386,10 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     }
 
     /// <summary>A command that is only slow is not repeated, because the copies would make the group slower still.</summary>
-    private bool IsWorthRepeating(PendingCommand pending, long now, long epoch, long applied) => pending.IsParked || (pending.IsSent
+    private bool IsWorthRepeating(PendingCommand pending, long now, long epoch, long applied) => (pending.IsParked && !IsHeld(pending)) || (pending.IsSent
         && (pending.LastEpoch != epoch || (applied >= pending.AwaitedIndex && _time.GetElapsedTime(pending.LastSent, now) > RepeatAfter)));
+
+    private bool IsHeld(PendingCommand pending) => _holds?.Defers(pending.Encoded, _options.Tables) == true;
 
     /// <summary>Ends commands that were on several leaders when these failed. One of these commands may end every process that runs it, including the next leader's.</summary>
     private void GiveUpDangerous()

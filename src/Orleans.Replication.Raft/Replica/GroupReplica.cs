@@ -123,6 +123,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             ("disk space", new DiskWatch(options, Disk, State, _snapshotTaker, retention, Engine, logger, checks).RunAsync),
             ("return of space", _space.RunAsync),
             ("divergence", _divergence.RunAsync),
+            ("holds", new HoldExpiry(options, Engine, Proposer, logger, time).RunAsync),
         ];
 
         bool IsNew() => wasEmpty && folder.Members.Genesis is not null && !logs.FolderVersion.IsHeldBack(options.NewestVersion);
@@ -315,7 +316,10 @@ internal sealed partial class GroupReplica : IAsyncDisposable
 
     /// <inheritdoc cref="RaftGroup.BackupAsync(Stream, CancellationToken)"/>
     public Task<RaftBackupInfo> BackupAsync(Stream destination, CancellationToken cancellationToken) =>
-        new GroupBackup(_folder, Voters(), Options.Tables, Versions.Table, State, Snapshots, _time).WriteAsync(destination, cancellationToken);
+        NewBackup().WriteAsync(destination, cancellationToken);
+
+    /// <inheritdoc cref="RaftGroup.PinBackup"/>
+    public PinnedBackup PinBackup() => NewBackup().Pin(Stopping);
 
     /// <inheritdoc cref="SpaceReturn.RequestAsync"/>
     public Task<(long Before, long After)> CompactAsync(CancellationToken cancellationToken) => _space.RequestAsync(cancellationToken);
@@ -421,6 +425,8 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         await _router.DisposeAsync().ConfigureAwait(false);
         await Peers.DisposeAsync().ConfigureAwait(false);
     }
+
+    private GroupBackup NewBackup() => new(_folder, Voters(), Options.Tables, Versions.Table, State, Snapshots, _time);
 
     private IReadOnlyList<string> Voters() => [.. Engine.CommittedConfiguration.Configuration.Voters.Select(voter => voter.Id).Order(StringComparer.Ordinal)];
 

@@ -31,6 +31,7 @@ internal sealed class StateStore : IDisposable
 
     // Held while changes are added, and while they are written to the database. So the database always gets complete entries.
     private readonly Lock _giving = new();
+    private readonly List<RewindPoint> _points = [];
     private volatile Database _database;
     private long _generation;
     private volatile bool _mayCompact = true;
@@ -105,6 +106,26 @@ internal sealed class StateStore : IDisposable
         return AcquireAsItIs();
     }
 
+    /// <summary>Fixes the current state for a later copy. The caller must dispose the result.</summary>
+    public RewindPoint Mark()
+    {
+        lock (_giving)
+        {
+            _points.Add(new(this, Acquire(), Position));
+            return _points[^1];
+        }
+    }
+
+    /// <summary>True while a point receives the changes.</summary>
+    public bool IsMarked => _points.Count > 0;
+
+    /// <summary>Stops reporting changes to a point.</summary>
+    public void Forget(RewindPoint point)
+    {
+        lock (_giving)
+            _points.Remove(point);
+    }
+
     /// <summary>Finds the value of one key.</summary>
     public StoredValue? Get(ReadOnlySpan<byte> key)
     {
@@ -144,6 +165,8 @@ internal sealed class StateStore : IDisposable
         lock (_giving)
         {
             Digests.Advance(position, batch);
+            foreach (var point in _points)
+                point.Note(batch.Keys);
             _pending.Add(batch.Changes);
             Position = position;
             if (_pending.IsFull)
@@ -166,6 +189,8 @@ internal sealed class StateStore : IDisposable
             batch.Set(StateKeys.Position.ToArray(), encoded);
             batch.Set(StateKeys.Digest.ToArray(), Digests.Current.Encode());
             var keys = batch.Keys.Concat(deferred.Keys).Order(ByteKeyComparer.Instance);
+            foreach (var point in _points)
+                point.Note(keys);
             using (_large.Suspend())
                 _database.Import(Path.Combine(_folder, ImportName), keys.Select(key => (key, deferred.Build(key) ?? batch.Changes[key])));
             Position = position;
@@ -339,7 +364,7 @@ internal sealed class StateStore : IDisposable
     }
 
     /// <summary>Throws if there is too little space to write the state. After a flush without enough space, RocksDB accepts no more writes.</summary>
-    private void RequireRoom()
+    public void RequireRoom()
     {
         if (!HasRoomToCopy)
             throw new IOException($"No space left to write the state: {DiskSpace.FreeIn(_folder) >> 10} KiB are free, and {BytesToCopy >> 10} KiB are needed.");

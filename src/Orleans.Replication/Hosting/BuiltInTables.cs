@@ -13,6 +13,7 @@ using Orleans.Replication.Providers.Storage;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Providers.Transactions;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Hosting;
 
@@ -35,6 +36,7 @@ internal static class BuiltInTables
         TypeNameTable.Register(services);
         StreamPositionTable.Register(services);
         ShardTable.Register(services);
+        GroupTables.Register(services, (_, _) => new HoldTable());
         GroupTables.Register(services, (_, _) => new FenceTable());
         services.AddKeyedSingleton<IReplicatedTable, CatalogTable>(ReplicationGroups.Default);
         IncarnationTable.Register(services);

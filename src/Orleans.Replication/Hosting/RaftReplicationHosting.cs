@@ -6,6 +6,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication;
 using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Backups;
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Joining;
@@ -171,6 +172,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<FoundingRestore>();
         services.AddSingleton<RpcService, AccessService>();
         services.AddSingleton<JoinClient>();
+        ClusterBackup.AddTo(services);
         services.AddSingleton<IConfigurationValidator, RaftReplicationOptionsValidator>();
         services.AddSettingDoubts();
         services.AddSingleton<GroupTables>();

@@ -1,5 +1,6 @@
 using HarmonyLib;
 using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Backups;
 using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Shards;
@@ -11,7 +12,9 @@ using Orleans.Replication.Raft.Reads;
 using Orleans.Replication.Raft.Rules;
 using Orleans.Replication.Raft.Snapshots;
 using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Upkeep;
 using Orleans.Replication.Raft.Versions;
+using Orleans.Replication.Simulator.Silos;
 
 namespace Orleans.Replication.Simulator;
 
@@ -61,6 +64,10 @@ internal static class Breaks
         new("a former group serves", typeof(GroupIdentities), nameof(GroupIdentities.RefuseGroup), nameof(Nothing), World: "mistakes"),
         new("an older copy serves", typeof(GroupIdentities), "RefuseOlderCopy", nameof(Nothing), World: "mistakes"),
         new("a removal moves no shards", typeof(SiloRemoval), "DrainAsync", nameof(Done), World: "mistakes"),
+        new("a cut holds no write", typeof(HoldTable), nameof(HoldTable.Defers), nameof(False), World: "backups") { Rule = CutCheck.OneCut },
+        new("a cut ignores an early end", typeof(LocalBackupSource), "HasHeld", nameof(True), World: "backups") { Rule = CutCheck.OneCut },
+        new("a cut keeps later writes", typeof(RewindPoint), nameof(RewindPoint.Note), nameof(Nothing), World: "backups") { Rule = CutCheck.OneCut },
+        new("the holds of a cut have no limit", typeof(HoldExpiry), "EndAsync", nameof(Done), World: "backups"),
     ];
 
     // Harmony finds its arguments by these names. A replacement that returns false skips the product's method.

@@ -8,6 +8,9 @@ internal sealed class Client(Simulation sim, SimProcess process, RaftGroup group
     /// <summary>The last number that <see cref="Watch"/> has received.</summary>
     public long Watched { get; private set; }
 
+    /// <summary>The number of the last write that was acknowledged.</summary>
+    public long Written { get; private set; }
+
     /// <summary>The calls that have begun and not ended.</summary>
     public int Calls { get; private set; }
 
@@ -22,7 +25,7 @@ internal sealed class Client(Simulation sim, SimProcess process, RaftGroup group
         try
         {
             var result = await group.ProposeAsync(LedgerTable.Write(id, bytes));
-            history.OnAcknowledged(Machine, new(id, BitConverter.ToInt64(result.Payload.Span)), seen);
+            history.OnAcknowledged(Machine, new(id, Written = BitConverter.ToInt64(result.Payload.Span)), seen);
         }
         catch (Exception e) when (e is GroupUnavailableException or CommandFailedException)
         {

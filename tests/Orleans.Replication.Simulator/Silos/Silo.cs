@@ -125,6 +125,27 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
     public Task AdoptAsync(string group, string incarnation) => _running!.Process.RunAsync(() => _serving!.Value.Services
         .GetRequiredService<IncarnationRequests>().AnswerAsync(new() { Group = group, Adopt = incarnation }, CancellationToken.None));
 
+    /// <summary>True if the process runs, and its start has ended.</summary>
+    public bool CanBackUp => _serving is { Process.IsDead: false };
+
+    /// <summary>Does what <c>backup</c> does.</summary>
+    /// <returns>Null if the silo is down, or the backup has failed.</returns>
+    public async Task<ClusterBackupInfo?> TryBackUpAsync(Stream destination, CancellationToken cancellationToken)
+    {
+        if (_serving is not ({ IsDead: false } process, var services))
+            return null;
+        try
+        {
+            return await process.RunAsync(() => services.GetRequiredService<IClusterBackup>().WriteAsync(destination, cancellationToken));
+        }
+        catch (Exception e) when (e is ReplicationUnavailableException or IOException or ProcessKilledException
+            || (e is OperationCanceledException && cancellationToken.IsCancellationRequested))
+        {
+            Sim.Note($"the backup on {this} has failed: {e.Message}");
+            return null;
+        }
+    }
+
     /// <summary>Empties the disk. The silo never starts again.</summary>
     public void Retire()
     {

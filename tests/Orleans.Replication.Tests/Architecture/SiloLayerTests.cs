@@ -11,7 +11,8 @@ public sealed class SiloLayerTests
         "Model", "Lifecycle",
         "Network/Rpc", "Network/Transport",
         "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups", "Groups/Messages", "Groups/Access", "Groups/TypeNames",
-        "Cluster/Messages", "Cluster/Identity", "Cluster/Discovery", "Cluster/Joining", "Cluster/Shards", "Cluster/Restores", "Cluster/Catalog", "Cluster/Administration",
+        "Cluster/Messages", "Cluster/Identity", "Cluster/Discovery", "Cluster/Joining", "Cluster/Shards", "Cluster/Restores", "Cluster/Catalog",
+        "Cluster/Backups", "Cluster/Administration",
         "Providers", "Providers/*", "Data",
         "Hosting/Health", "Hosting", "Compatibility");
 

@@ -2,6 +2,7 @@ using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Backups;
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
@@ -21,7 +22,7 @@ namespace Orleans.Replication.Cluster.Administration;
 internal sealed partial class AdminService(
     IReplicationHost host, ReplicationManager manager, IOptions<RaftReplicationOptions> options, ILoggerFactory loggers, ShardBalancer? shards = null,
     CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
-    ClusterCompaction? compaction = null, IDataRequests? data = null)
+    ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null)
     : RpcService<AdminRequest, AdminResponse>
 {
     private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
@@ -74,6 +75,8 @@ internal sealed partial class AdminService(
                 return Done(await manager.TakeSnapshotAsync(group, cancellationToken).ConfigureAwait(false));
             case AdminRequest.KindOneofCase.Backup:
                 call.RequireVersion(call.Group.ClusterVersion, "The backup has a new format. The tool");
+                if (request.Backup.Whole && backups is { IsPossible: true })
+                    return Done((await backups.SendAsync(call, cancellationToken).ConfigureAwait(false)).Groups[0].Index);
                 var destination = new ChunkStream(call.SendAsync);
                 await using (destination.ConfigureAwait(false))
                     return Done((await manager.BackupAsync(group, destination, request.Backup.Stale, cancellationToken).ConfigureAwait(false)).Index);
@@ -229,35 +232,4 @@ internal sealed partial class AdminService(
 
     [LoggerMessage(Level = LogLevel.Information, Message = "{Peer} requested {Request} of group '{Group}'.")]
     private partial void LogRequest(AdminRequest.KindOneofCase request, string group, string peer);
-}
-
-/// <summary>Sends the bytes of a backup in responses of limited size.</summary>
-internal sealed class ChunkStream(Func<AdminResponse, ValueTask> send) : Stream
-{
-    private const int ChunkBytes = 256 << 10;
-
-    public override bool CanRead => false;
-    public override bool CanSeek => false;
-    public override bool CanWrite => true;
-    public override long Length => throw new NotSupportedException();
-    public override long Position { get => throw new NotSupportedException(); set => throw new NotSupportedException(); }
-
-    public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
-    {
-        for (var rest = buffer; !rest.IsEmpty; rest = rest[Math.Min(rest.Length, ChunkBytes)..])
-            await send(new AdminResponse { Chunk = UnsafeByteOperations.UnsafeWrap(rest[..Math.Min(rest.Length, ChunkBytes)]) }).ConfigureAwait(false);
-    }
-
-    public override Task WriteAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken) => WriteAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
-
-    public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
-
-    public override void Flush()
-    {
-    }
-
-    public override int Read(byte[] buffer, int offset, int count) => throw new NotSupportedException();
-    public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
-    public override void SetLength(long value) => throw new NotSupportedException();
-    public override void Write(byte[] buffer, int offset, int count) => throw new NotSupportedException();
 }

@@ -1,0 +1,78 @@
+using Orleans.Replication.Raft.Runtime;
+using Orleans.Replication.Raft.StateMachine;
+
+namespace Orleans.Replication.Raft.Backups;
+
+/// <summary>The backup of a replica whose state is fixed already. Seal it soon, then write it at any pace.</summary>
+/// <param name="point">The state. This object owns it.</param>
+/// <param name="info">The header.</param>
+/// <param name="folder">A new path for the copy of the state.</param>
+/// <param name="closing">Cancelled when the replica closes. Its folder may then be moved or deleted.</param>
+internal sealed class PinnedBackup(RewindPoint point, RaftBackupInfo info, string folder, CancellationToken closing) : IDisposable
+{
+    private Task<ClusterBackupGroup>? _sealing;
+
+    /// <summary>Copies the state, and returns the description of what <see cref="WriteAsync"/> will write.</summary>
+    /// <exception cref="IOException">The disk is full or cannot be written, or the replica was closed.</exception>
+    public Task<ClusterBackupGroup> SealAsync() => _sealing ??= Platform.Current.RunBlockingAsync(() =>
+    {
+        using (point)
+        {
+            RequireOpen();
+            point.CopyTo(folder);
+            var bytes = BackupWriter.Measure(info, folder);
+            RequireOpen();
+            return ClusterBackupGroup.Of(info, bytes);
+        }
+    });
+
+    /// <summary>Writes the backup, once. Then deletes the copy, because it keeps files that the state has replaced.</summary>
+    /// <exception cref="IOException">The copy cannot be read, or the destination cannot be written.</exception>
+    public async Task WriteAsync(Stream destination, CancellationToken cancellationToken)
+    {
+        var described = await SealAsync().ConfigureAwait(false);
+        if (!Directory.Exists(folder) || BackupWriter.Measure(info, folder) != described.Bytes)
+            throw Closed();
+        using var writer = new BackupWriter(destination);
+        await writer.WriteAsync(info, folder, cancellationToken).ConfigureAwait(false);
+        if (writer.Bytes != described.Bytes)
+            throw Closed();
+        DeleteCopy();
+    }
+
+    /// <summary>Does not wait for a disk that hangs.</summary>
+    public void Dispose()
+    {
+        if (_sealing is null)
+            point.Dispose();
+        else
+            _ = _sealing.ContinueWith(DeleteAfter, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+
+        void DeleteAfter(Task sealing)
+        {
+            _ = sealing.Exception;
+            DeleteCopy();
+        }
+    }
+
+    private void RequireOpen()
+    {
+        if (closing.IsCancellationRequested)
+            throw Closed();
+    }
+
+    private IOException Closed() => new($"The replica of group '{info.Group}' was closed or has moved during the backup.");
+
+    private void DeleteCopy()
+    {
+        try
+        {
+            if (Directory.Exists(folder))
+                Directory.Delete(folder, recursive: true);
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            // The next start of the replica deletes it.
+        }
+    }
+}
