@@ -1,7 +1,7 @@
 namespace Orleans.Replication;
 
 /// <summary>
-/// A transaction on several states of one group: conditions, writes and operations. <see cref="IReplicationGroup.TransactAsync"/> commits them together.
+/// A transaction on several states and collections of one group: conditions, writes and operations. <see cref="IReplicationGroup.TransactAsync"/> commits them together.
 /// Building a transaction changes nothing. This type is not thread-safe.
 /// </summary>
 /// <example>
@@ -75,6 +75,95 @@ public sealed class GroupTransaction
         return this;
     }
 
+    /// <summary>Adds a condition: before the transaction, an item of a dictionary must have this version.</summary>
+    /// <param name="version">The expected version; 0 when the item must not exist.</param>
+    /// <exception cref="ArgumentOutOfRangeException"><paramref name="version"/> is negative.</exception>
+    public GroupTransaction Require<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, long version)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(version);
+        _conditions.Add(visitor => visitor.Collections.Require(dictionary, key, version));
+        return this;
+    }
+
+    /// <summary>Adds a condition: an item of a dictionary must exist before the transaction, with any version.</summary>
+    public GroupTransaction RequireExists<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key)
+    {
+        _conditions.Add(visitor => visitor.Collections.Require(dictionary, key, version: null));
+        return this;
+    }
+
+    /// <summary>
+    /// Adds a condition: before the transaction, a queue or a log must start at this offset. With the offset of an item that was
+    /// peeked, it means that nobody has removed the item. A conflict has offsets in place of versions.
+    /// </summary>
+    /// <exception cref="ArgumentOutOfRangeException"><paramref name="offset"/> is negative.</exception>
+    public GroupTransaction RequireFirst<T>(LogReference<T> queue, long offset)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(offset);
+        _conditions.Add(visitor => visitor.Collections.RequireFirst(queue, offset));
+        return this;
+    }
+
+    /// <summary>Adds a step that adds or replaces an item of a dictionary.</summary>
+    /// <param name="timeToLive">The item expires after this time; null for never.</param>
+    public GroupTransaction Set<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, TValue value, TimeSpan? timeToLive = null)
+    {
+        _steps.Add(visitor => visitor.Collections.Set(dictionary, key, value, timeToLive));
+        return this;
+    }
+
+    /// <summary>Adds a step that removes an item of a dictionary, if it exists.</summary>
+    public GroupTransaction Remove<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key)
+    {
+        _steps.Add(visitor => visitor.Collections.Remove(dictionary, key));
+        return this;
+    }
+
+    /// <summary>Adds a step that removes all items of a dictionary.</summary>
+    public GroupTransaction Clear<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary)
+    {
+        _steps.Add(visitor => visitor.Collections.Clear(dictionary));
+        return this;
+    }
+
+    /// <summary>Adds a step that runs an operation on a dictionary. When the operation throws, the whole transaction is rejected.</summary>
+    public GroupTransaction Apply<TKey, TValue, TResult>(
+        DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation) =>
+        Apply(dictionary, operation, out _);
+
+    /// <summary>Adds a step that runs an operation on a dictionary. When the operation throws, the whole transaction is rejected.</summary>
+    /// <param name="step">Identifies the operation's result for <see cref="TransactionResult.ResultOf"/>.</param>
+    public GroupTransaction Apply<TKey, TValue, TResult>(
+        DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation, out TransactionStep<TResult> step)
+    {
+        ArgumentNullException.ThrowIfNull(operation);
+        step = new TransactionStep<TResult>(_operations++);
+        _steps.Add(visitor => visitor.Collections.Apply(dictionary, operation));
+        return this;
+    }
+
+    /// <summary>
+    /// Adds a step that appends an item to a queue or a log. If that is full, the whole transaction fails with a
+    /// <see cref="CollectionFullException"/>.
+    /// </summary>
+    public GroupTransaction Enqueue<T>(LogReference<T> queue, T item)
+    {
+        _steps.Add(visitor => visitor.Collections.Enqueue(queue, item));
+        return this;
+    }
+
+    /// <summary>
+    /// Adds a step that removes an item of a queue or a log, and all items before it. Together with <see cref="RequireFirst"/>, it
+    /// takes an item that was peeked, exactly once.
+    /// </summary>
+    /// <exception cref="ArgumentOutOfRangeException"><paramref name="offset"/> is negative.</exception>
+    public GroupTransaction RemoveThrough<T>(LogReference<T> queue, long offset)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(offset);
+        _steps.Add(visitor => visitor.Collections.RemoveThrough(queue, offset));
+        return this;
+    }
+
     /// <summary>Visits the conditions, then the steps.</summary>
     internal void Accept(ITransactionVisitor visitor)
     {
@@ -93,6 +182,9 @@ public readonly record struct TransactionStep<TResult>(int Operation);
 /// <summary>Visits the parts of a <see cref="GroupTransaction"/>: first the conditions, then the steps.</summary>
 internal interface ITransactionVisitor
 {
+    /// <summary>Visits the parts that use collections.</summary>
+    ICollectionVisitor Collections { get; }
+
     /// <summary>A condition: the state has this version (0: it does not exist). Null means any version except 0.</summary>
     void Require<TState>(in StateReference<TState> state, long? version);
 
@@ -104,4 +196,24 @@ internal interface ITransactionVisitor
 
     /// <summary>An operation.</summary>
     void Apply<TState, TResult>(in StateReference<TState> state, IReplicatedOperation<TState, TResult> operation);
+}
+
+/// <summary>The parts of a <see cref="GroupTransaction"/> that use collections. Each is described there.</summary>
+internal interface ICollectionVisitor
+{
+    void Require<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, long? version);
+
+    void RequireFirst<T>(LogReference<T> queue, long offset);
+
+    void Set<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, TValue value, TimeSpan? timeToLive);
+
+    void Remove<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key);
+
+    void Clear<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary);
+
+    void Apply<TKey, TValue, TResult>(DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation);
+
+    void Enqueue<T>(LogReference<T> queue, T item);
+
+    void RemoveThrough<T>(LogReference<T> queue, long offset);
 }

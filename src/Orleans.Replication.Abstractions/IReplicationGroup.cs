@@ -48,6 +48,16 @@ public partial interface IReplicationGroup
     /// <exception cref="ReplicationUnavailableException">Replication has not started on this silo.</exception>
     IReplicatedState<TState> GetState<TState>(StateReference<TState> state);
 
+    /// <summary>Gets a dictionary of any grain. Does not wait, and does not activate the grain. Throws like <see cref="GetState"/>.</summary>
+    IReplicatedDictionary<TKey, TValue> GetDictionary<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) =>
+        throw new NotSupportedException($"{GetType()} has no collections.");
+
+    /// <summary>Gets a queue of any grain. Does not wait, and does not activate the grain. Throws like <see cref="GetState"/>.</summary>
+    IReplicatedQueue<T> GetQueue<T>(LogReference<T> queue) => throw new NotSupportedException($"{GetType()} has no collections.");
+
+    /// <summary>Gets a log of any grain. Does not wait, and does not activate the grain. Throws like <see cref="GetState"/>.</summary>
+    IReplicatedLog<T> GetLog<T>(LogReference<T> log) => throw new NotSupportedException($"{GetType()} has no collections.");
+
     /// <summary>
     /// Watches all states of the group. Returns each change once, in commit order, as this silo's replica applies it. The changes of one transaction follow each other and have the same version.
     /// To resume, on this silo or another one, pass the version of the last event. All events with this version must have been processed.

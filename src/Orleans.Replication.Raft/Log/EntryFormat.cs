@@ -87,6 +87,9 @@ internal readonly record struct EffectChange(ReadOnlyMemory<byte> Key, long Prev
 {
     /// <summary>The version that a loaded record keeps; 0 if the record gets the index of the command.</summary>
     public long KeptVersion { get; init; }
+
+    /// <summary>The record's table; empty for the table of the effect.</summary>
+    public ReadOnlyMemory<byte> Table { get; init; }
 }
 
 /// <summary>
@@ -98,6 +101,7 @@ internal readonly record struct EffectChange(ReadOnlyMemory<byte> Key, long Prev
 ///   a change:     key (bytes), previous version varint (0: there was no record), kind u8, then
 ///                 Deleted: nothing; Value: value (bytes); Difference: bytes kept at the start varint, bytes kept at the end varint, bytes between them (bytes)
 ///                 Kept (from cluster version 3): the record's version varint, then one of the kinds above
+///                 Elsewhere (from cluster version 3): the record's table (bytes), then one of the kinds above
 /// Sessions:       kind u8, number varint, then key (bytes), 0 u8 (deleted) or 1 u8 and value (bytes)
 /// </code>
 /// "bytes" means the length as a varint, then the bytes.
@@ -108,6 +112,7 @@ internal static class EffectFormat
     public const byte Value = 1;
     public const byte Difference = 2;
     private const byte Kept = 3;
+    private const byte Elsewhere = 4;
 
     /// <summary>Shorter values are always written completely, never as a difference.</summary>
     private const int MinDifferenceBytes = 4 << 10;
@@ -140,11 +145,18 @@ internal static class EffectFormat
 
     /// <summary>Writes a change of a record. If a large value has changed in one place only, writes only the difference.</summary>
     /// <param name="keptVersion">See <see cref="EffectChange.KeptVersion"/>.</param>
+    /// <param name="table">See <see cref="EffectChange.Table"/>.</param>
     public static void WriteChange(
-        ArrayBufferWriter<byte> entry, ReadOnlySpan<byte> key, StoredValue? before, StoredValue? after, long keptVersion = 0)
+        ArrayBufferWriter<byte> entry, ReadOnlySpan<byte> key, StoredValue? before, StoredValue? after, long keptVersion = 0, byte[]? table = null)
     {
         entry.WriteBytes(key);
         entry.WriteVarint(before is null ? 0 : (ulong)RecordFormat.VersionOf(before));
+        if (table is not null)
+        {
+            entry.Write([Elsewhere]);
+            entry.WriteBytes(table);
+        }
+
         if (after is null)
         {
             entry.Write([Deleted]);
@@ -215,16 +227,19 @@ internal static class EffectFormat
         var key = entry.ReadBytes();
         var previous = of == EffectKind.Result ? (long)entry.ReadVarint() : 0;
         var kind = entry.ReadByte();
-        var kept = 0L;
+        var (kept, table) = (0L, ReadOnlyMemory<byte>.Empty);
+        if (kind == Elsewhere && of == EffectKind.Result)
+            (table, kind) = (entry.ReadBytes(), entry.ReadByte());
         if (kind == Kept && of == EffectKind.Result)
             (kept, kind) = ((long)entry.ReadVarint(), entry.ReadByte());
-        return kind switch
+        var change = kind switch
         {
             Deleted => new EffectChange(key, previous, kind, default),
             Value => new EffectChange(key, previous, kind, entry.ReadBytes()) { KeptVersion = kept },
             Difference when of == EffectKind.Result => ReadDifference(ref entry, key, previous) with { KeptVersion = kept },
             _ => throw new LogFormatException($"A log entry has a change of kind {kind}, which this software does not support."),
         };
+        return change with { Table = table };
     }
 
     private static EffectChange ReadDifference(ref SpanCursor entry, ReadOnlyMemory<byte> key, long previous)

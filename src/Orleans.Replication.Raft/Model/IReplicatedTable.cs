@@ -100,6 +100,20 @@ public readonly ref struct CommandContext
     /// cref="IReplicatedTable.Apply"/> anywhere else: the command may never be committed, and then another command gets the same <see cref="Index"/>.
     /// </summary>
     public IDictionary<string, object> Cache { get; init; }
+
+    /// <summary>Lets the command change a second table too; null outside a group.</summary>
+    internal IOtherTables? OtherTables { get; init; }
+}
+
+/// <summary>The other tables of a group, while a command runs.</summary>
+internal interface IOtherTables
+{
+    /// <summary>
+    /// Returns the records of a table that was introduced by cluster version 3 or later, and keeps no cache. Their changes are kept or
+    /// dropped with the others of the command. A command may open one table.
+    /// </summary>
+    /// <exception cref="InvalidOperationException">The group does not have the table yet.</exception>
+    IStateTransaction Open(string table);
 }
 
 /// <summary>The result of a command that a table has run.</summary>

@@ -17,7 +17,7 @@ namespace Orleans.Replication.Raft.StateMachine;
 /// <para>An evaluator is used only while this member stays the leader. It is also replaced after an entry that may not have been committed, because the cached sessions and the
 /// caches of the tables could be wrong.</para>
 /// </remarks>
-internal sealed class CommandEvaluator
+internal sealed class CommandEvaluator : IOtherTables
 {
     private readonly RaftGroupOptions _options;
     private readonly VersionTable _versions;
@@ -36,6 +36,9 @@ internal sealed class CommandEvaluator
     private DateTimeOffset _time;
     private long _commands;
     private VersionGaps? _gaps;
+
+    /// <summary>The second table that the current command has opened.</summary>
+    private (byte[] Name, TableTransaction State)? _other;
 
     public CommandEvaluator(RaftGroupOptions options, SettingsTable settings, VersionTable versions, StateStore store)
     {
@@ -104,9 +107,26 @@ internal sealed class CommandEvaluator
     /// <param name="reason">The reason, for the command's caller.</param>
     public void Refuse(in CommandFormat command, string reason) => Add(command, reason);
 
+    IStateTransaction IOtherTables.Open(string table)
+    {
+        var name = Encoding.UTF8.GetBytes(table);
+        if (_other is not null || !_tables.TryGetValue(name, out var other))
+            throw new InvalidOperationException($"The command cannot open table '{table}'.");
+        if (RefuseVersion(other.Table) is { } refusal)
+            throw new InvalidOperationException(refusal);
+        other.State.Begin(_commands);
+        _other = (name, other.State);
+        return other.State;
+    }
+
+    private string? RefuseVersion(IReplicatedTable table) => table is IVersionedTable { Layout: var layout } && layout > _versions.Current
+        ? $"Table '{table.Name}' needs cluster version {layout}, and the cluster has version {_versions.Current}. "
+            + "Upgrade all silos, then run 'orleans-replication raise-version'."
+        : null;
+
     private void Add(in CommandFormat command, string? refusal)
     {
-        _commands++;
+        (_commands, _other) = (_commands + 1, null);
         if (command.Kind == CommandKind.OpenSession)
         {
             _sessions.Open((ulong)_commands, _time, _sessionRecords);
@@ -160,12 +180,8 @@ internal sealed class CommandEvaluator
     {
         if (!_tablesByName.TryGetValue(command.Table.Span, out var table))
             return Failed($"The leader has no table '{Encoding.UTF8.GetString(command.Table.Span)}'. Register the same tables on every member.");
-        if (table.Table is IVersionedTable { Layout: var layout } && layout > _versions.Current)
-        {
-            return Failed(
-                $"Table '{table.Table.Name}' needs cluster version {layout}, and the cluster has version {_versions.Current}. "
-                + "Upgrade all silos, then run 'orleans-replication raise-version'.");
-        }
+        if (RefuseVersion(table.Table) is { } early)
+            return Failed(early);
 
         var isLoad = LoadTable.IsLoad(command);
         if (isLoad && !_tablesByName.TryGetValue(command.Key.Span, out table))
@@ -194,6 +210,7 @@ internal sealed class CommandEvaluator
                     ConfigurationIndex = AppliedConfiguration.IndexOf(_store.Get(StateKeys.Configuration)),
                     Key = command.Key.Span,
                     Payload = command.Payload,
+                    OtherTables = this,
                 },
                 state);
             if (!outcome.Accepted)
@@ -241,7 +258,16 @@ internal sealed class CommandEvaluator
         _effect.ResetWrittenCount();
         var name = ChangedBy(command);
         var changes = result.Status == CommandStatus.Ok && _tablesByName.TryGetValue(name, out var table) ? table.State.Changes : [];
-        EffectFormat.WriteResult(_effect, command.Session, command.Sequence, StoredResult.Encode(result), name, note.Span, changes.Count);
+        var others = result.Status == CommandStatus.Ok && _other is { } other ? other.State.Changes : [];
+        EffectFormat.WriteResult(_effect, command.Session, command.Sequence, StoredResult.Encode(result), name, note.Span, changes.Count + others.Count);
+        foreach (var (key, before) in others)
+        {
+            _batch.TryGet(key, out var after);
+            _builtBytes += after?.Length ?? 0;
+            var elsewhere = _other!.Value.Name;
+            EffectFormat.WriteChange(_effect, key.AsSpan(StateKeys.TablePrefixBytes(elsewhere.Length)), before, after, table: elsewhere);
+        }
+
         foreach (var (key, before) in changes)
         {
             _batch.TryGet(key, out var after);

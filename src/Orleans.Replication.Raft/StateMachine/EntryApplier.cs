@@ -140,9 +140,10 @@ internal sealed class EntryApplier
         for (var left = effect.Changes; left > 0; left--)
         {
             var change = EffectFormat.ReadChange(ref cursor, effect.Kind);
-            var key = StateKeys.Record(effect.Table.Span, change.Key.Span);
+            var key = StateKeys.Record((change.Table.IsEmpty ? effect.Table : change.Table).Span, change.Key.Span);
             var value = Store(change, key, change.KeptVersion == 0 ? commandIndex : change.KeptVersion);
-            table?.Changed(new RecordChange
+            var owner = change.Table.IsEmpty ? table : _tablesByName.TryGetValue(change.Table.Span, out var other) ? other : null;
+            owner?.Changed(new RecordChange
             {
                 Key = change.Key.Span,
                 Version = commandIndex,

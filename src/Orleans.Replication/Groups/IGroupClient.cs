@@ -75,8 +75,13 @@ internal interface IGroupClient
     /// </exception>
     IAsyncEnumerable<RecordPage> ScanAsync(RecordScan scan, CancellationToken cancellationToken) => throw new NotSupportedException();
 
+    /// <summary>Reads a collection of <see cref="Tables.ICollectionsTable"/>, from one state of a replica.</summary>
+    /// <returns>The answer, in the format of the table.</returns>
+    ValueTask<ReadOnlyMemory<byte>> QueryAsync(Tables.CollectionQuery query, CancellationToken cancellationToken) =>
+        throw new NotSupportedException();
+
     /// <summary>
-    /// Watches a journal of <see cref="Tables.IJournalTable"/>. The handler is called after each change, and when changes
+    /// Watches a journal of <see cref="Tables.IJournalTable"/>, or a collection. The handler is called after each change, and when changes
     /// may have been missed.
     /// </summary>
     /// <param name="journal">The key of the journal's header.</param>

@@ -12,6 +12,7 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     private readonly IStatesTable? _states = group.Tables.OfType<IStatesTable>().FirstOrDefault();
     private readonly FenceTable? _fences = FenceTable.Of(group);
     private readonly IJournalTable? _journals = group.Tables.OfType<IJournalTable>().FirstOrDefault();
+    private readonly ICollectionsTable? _collections = group.Tables.OfType<ICollectionsTable>().FirstOrDefault();
 
     /// <inheritdoc/>
     public string Name => group.Name;
@@ -73,6 +74,10 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
 
     /// <inheritdoc/>
     public IAsyncEnumerable<RecordPage> ScanAsync(RecordScan scan, CancellationToken cancellationToken) => scan.RunAsync(group, cancellationToken);
+
+    /// <inheritdoc/>
+    public ValueTask<ReadOnlyMemory<byte>> QueryAsync(CollectionQuery query, CancellationToken cancellationToken) =>
+        ReadAsync(group, query.Consistency, query.MaxStaleness, (client: this, query), static at => at.client.Answer(at.query), cancellationToken);
 
     /// <inheritdoc/>
     public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) =>
@@ -159,6 +164,14 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
         var found = group.GetReader(table).TryGet(key, out var record) ? record : default;
         _fences?.RequireHere(table, key);
         return found;
+    }
+
+    private ReadOnlyMemory<byte> Answer(in CollectionQuery query)
+    {
+        var table = _collections ?? throw new InvalidOperationException($"Group '{Name}' has no table of collections.");
+        using var pin = group.Pin();
+        _fences?.RequireHere(ICollectionsTable.TableName, query.Header);
+        return table.Answer(query, new(pin.Table(ICollectionsTable.TableName), pin.Position.Commands, pin.Position.Time));
     }
 
     private ValueTask<IStateSnapshot> OpenAsync(

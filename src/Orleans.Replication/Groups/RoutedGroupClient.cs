@@ -1,4 +1,5 @@
 using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -62,6 +63,9 @@ internal sealed class RoutedGroupClient : IGroupClient
 
     public IAsyncEnumerable<RecordPage> ScanAsync(RecordScan scan, CancellationToken cancellationToken) =>
         Current.ScanAsync(scan, cancellationToken);
+
+    public ValueTask<ReadOnlyMemory<byte>> QueryAsync(CollectionQuery query, CancellationToken cancellationToken) => UseAsync(
+        query, static (group, query, stop) => group.QueryAsync(query, stop), cancellationToken, needsLeader: query.Consistency != ReadConsistency.Stale);
 
     public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) => Current.WatchJournal(journal, changed);
 

@@ -9,6 +9,7 @@ using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.Providers.Journals;
 using Orleans.Replication.Providers.Reminders;
 using Orleans.Replication.Providers.States;
+using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Providers.Storage;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Providers.Transactions;
@@ -33,6 +34,7 @@ internal static class BuiltInTables
         LeaseTable.Register(services);
         TransactionStateTable.Register(services);
         JournalTable.Register(services);
+        CollectionsTable.Register(services);
         TypeNameTable.Register(services);
         StreamPositionTable.Register(services);
         ShardTable.Register(services);

@@ -20,6 +20,7 @@ using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Providers.Placement;
+using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 using Orleans.Runtime.Hosting;
@@ -191,6 +192,7 @@ public static partial class RaftReplicationExtensions
         services.AddStates();
         services.TryAddSingleton<IReplicaLocator, ReplicaLocator>();
         services.TryAddSingleton<LifecycleLoops>();
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, CollectionSweeper>();
         services.AddSingleton<GroupActivations>();
         services.AddSingleton<IConfigureGrainContextProvider>(provider => provider.GetRequiredService<GroupActivations>());
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<GroupActivations>());

@@ -10,6 +10,7 @@ internal static class LogCategories
     public const string RemoteJournals = "Orleans.Replication.Access.RemoteJournals";
     public const string AdminService = "Orleans.Replication.Administration.AdminService";
     public const string Catalog = "Orleans.Replication.Catalog";
+    public const string Collections = "Orleans.Replication.Collections";
     public const string ClusterHandshake = "Orleans.Replication.Clustering.Connections.ClusterHandshake";
     public const string RaftGatewayListProvider = "Orleans.Replication.Clustering.Gateways.RaftGatewayListProvider";
     public const string LostProcesses = "Orleans.Replication.Clustering.Membership.LostProcesses";

@@ -10,7 +10,7 @@ public sealed class SiloLayerTests
         typeof(IReplicationHost).Assembly,
         "Model", "Lifecycle",
         "Network/Rpc", "Network/Transport",
-        "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups", "Groups/Messages", "Groups/Access", "Groups/TypeNames",
+        "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups", "Groups/Collections", "Groups/Messages", "Groups/Access", "Groups/TypeNames",
         "Cluster/Messages", "Cluster/Identity", "Cluster/Discovery", "Cluster/Joining", "Cluster/Shards", "Cluster/Restores", "Cluster/Catalog",
         "Cluster/Backups", "Cluster/Administration",
         "Providers", "Providers/*", "Data",

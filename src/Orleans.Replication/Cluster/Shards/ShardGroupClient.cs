@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Raft;
 
@@ -88,6 +89,12 @@ internal sealed class ShardGroupClient(
     /// <inheritdoc/>
     public IAsyncEnumerable<RecordPage> ScanAsync(RecordScan scan, CancellationToken cancellationToken) =>
         Current.ScanAsync(scan, cancellationToken);
+
+    /// <inheritdoc/>
+    public ValueTask<ReadOnlyMemory<byte>> QueryAsync(CollectionQuery query, CancellationToken cancellationToken) => UseAsync(
+        (shard: this, query),
+        static (group, what, stop) => group.QueryAsync(what.query with { Consistency = what.shard.ConsistencyFor(group, what.query.Consistency) }, stop),
+        cancellationToken);
 
     /// <inheritdoc/>
     /// <remarks>The replica of this silo reports the changes. While there is none, a watch on another silo does.</remarks>

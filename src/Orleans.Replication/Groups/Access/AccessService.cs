@@ -55,7 +55,7 @@ internal sealed class AccessService(
         {
             case AccessRequest.KindOneofCase.Propose:
                 var command = ToCommand(request.Propose);
-                if (command.Table == IStatesTable.TableName)
+                if (command.Table is IStatesTable.TableName or ICollectionsTable.TableName)
                     CheckOrigin(command, call.Peer);
                 else if (command.Table != LoadTable.TableName)
                     IRemoteTable.Require(group, command.Table);
@@ -76,6 +76,8 @@ internal sealed class AccessService(
             case AccessRequest.KindOneofCase.Read:
                 await SendAsync(await ReadAsync(group, request.Read, cancellationToken).ConfigureAwait(false)).ConfigureAwait(false);
                 return null;
+            case AccessRequest.KindOneofCase.Query:
+                return Complete(await QueryAsync(group, request.Query, cancellationToken).ConfigureAwait(false));
             case AccessRequest.KindOneofCase.ReadAt:
                 await SendAsync(await ReadAtAsync(group, request.ReadAt, cancellationToken).ConfigureAwait(false)).ConfigureAwait(false);
                 return null;
@@ -188,18 +190,36 @@ internal sealed class AccessService(
     {
         if (request.Keys.Count is 0 or > AccessProtocol.MaxKeys)
             throw new ArgumentException($"A read can have 1 to {AccessProtocol.MaxKeys} keys, not {request.Keys.Count}.");
-        var consistency = request.Consistency switch
+        var (consistency, maxStaleness) = ConsistencyOf(request);
+        var reply = await LocalGroupClient.ReadAsync(group, consistency, maxStaleness, (group, request.Keys), static from => Read(from.group, from.Keys), cancellationToken)
+            .ConfigureAwait(false);
+        return new AccessResponse { Read = reply };
+    }
+
+    private static async ValueTask<AccessResponse> QueryAsync(RaftGroup group, QueryRequest request, CancellationToken cancellationToken)
+    {
+        if (request.Read is not { Keys: [var header] })
+            throw new ArgumentException("A query must name one collection.");
+        var (consistency, maxStaleness) = ConsistencyOf(request.Read);
+        var query = new CollectionQuery(header.ToByteArray(), request.Payload.Memory, consistency, maxStaleness)
+        {
+            MaxAnswerBytes = AccessResponse.MaxBytes / 4,
+        };
+        var answer = await new LocalGroupClient(group).QueryAsync(query, cancellationToken).ConfigureAwait(false);
+        return answer.Length <= AccessResponse.MaxBytes - AccessProtocol.RequestOverheadBytes
+            ? new AccessResponse { Answer = UnsafeByteOperations.UnsafeWrap(answer) }
+            : throw new ArgumentException($"The answer would have more than {AccessResponse.MaxBytes} bytes. Read it on a silo that has a replica.");
+    }
+
+    private static (ReadConsistency Consistency, TimeSpan? MaxStaleness) ConsistencyOf(ReadRequest request) => (
+        request.Consistency switch
         {
             Consistency.Linearizable => ReadConsistency.Linearizable,
             Consistency.Lease => ReadConsistency.Lease,
             Consistency.Stale => ReadConsistency.Stale,
             _ => throw new ArgumentException($"Unknown consistency {request.Consistency}."),
-        };
-        TimeSpan? maxStaleness = request.HasMaxStalenessTicks ? TimeSpan.FromTicks(request.MaxStalenessTicks) : null;
-        var reply = await LocalGroupClient.ReadAsync(group, consistency, maxStaleness, (group, request.Keys), static from => Read(from.group, from.Keys), cancellationToken)
-            .ConfigureAwait(false);
-        return new AccessResponse { Read = reply };
-    }
+        },
+        request.HasMaxStalenessTicks ? TimeSpan.FromTicks(request.MaxStalenessTicks) : null);
 
     private static ReadReply Read(RaftGroup group, RepeatedField<ByteString> keys)
     {

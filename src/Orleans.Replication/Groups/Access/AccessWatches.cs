@@ -73,16 +73,20 @@ internal sealed class AccessWatches(TimeProvider time)
             throw new ArgumentException($"Table '{request.Table}' cannot be watched. Only '{IJournalTable.TableName}' can.");
         var table = group.Tables.OfType<IJournalTable>().Single();
         using var watch = group.WatchTable(IJournalTable.TableName);
-        await SendAsync(table, watch, send, cancellationToken).ConfigureAwait(false);
+
+        // Collections report their changes to the same feed.
+        using var collections = group.Tables.OfType<ICollectionsTable>().Any() ? group.WatchTable(ICollectionsTable.TableName) : null;
+        await SendAsync(table, collections is null ? [watch] : [watch, collections], send, cancellationToken).ConfigureAwait(false);
     }
 
     private async ValueTask SendAsync(
-        IJournalTable table, IRecordWatch watch, Func<AccessResponse, ValueTask> send, CancellationToken cancellationToken)
+        IJournalTable table, IRecordWatch[] watches, Func<AccessResponse, ValueTask> send, CancellationToken cancellationToken)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         var changed = new ChangedJournals();
         using var collecting = table.Feed.Collect(changed);
-        var next = Task.CompletedTask;
+        var waits = Array.ConvertAll(watches, watch => watch.WaitAsync(stop.Token).AsTask());
+        var next = Task.WhenAny(waits);
         try
         {
             // The caller may have missed earlier changes.
@@ -90,16 +94,19 @@ internal sealed class AccessWatches(TimeProvider time)
             while (true)
             {
                 await send(Encode(changed)).ConfigureAwait(false);
-                if (next.IsCompleted)
-                    next = watch.WaitAsync(stop.Token).AsTask();
-                if (await CompletesInTimeAsync(next, cancellationToken).ConfigureAwait(false))
-                    await next.ConfigureAwait(false);
+                if (!await CompletesInTimeAsync(next, cancellationToken).ConfigureAwait(false))
+                    continue;
+                var ended = await next.ConfigureAwait(false);
+                await ended.ConfigureAwait(false);
+                var at = Array.IndexOf(waits, ended);
+                waits[at] = watches[at].WaitAsync(stop.Token).AsTask();
+                next = Task.WhenAny(waits);
             }
         }
         finally
         {
             await stop.CancelAsync().ConfigureAwait(false);
-            await next.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.WhenAll(waits).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

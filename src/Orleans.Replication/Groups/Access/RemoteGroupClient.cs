@@ -125,6 +125,18 @@ internal sealed class RemoteGroupClient(
     }
 
     /// <inheritdoc/>
+    public async ValueTask<ReadOnlyMemory<byte>> QueryAsync(CollectionQuery query, CancellationToken cancellationToken)
+    {
+        var request = new QueryRequest
+        {
+            Read = ReadOf(query.Header, query.Consistency, query.MaxStaleness),
+            Payload = UnsafeByteOperations.UnsafeWrap(query.Payload),
+        };
+        var response = await AskAsync(new AccessRequest { Query = request }, cancellationToken).ConfigureAwait(false);
+        return response.KindCase == AccessResponse.KindOneofCase.Answer ? response.Answer.Memory : throw Unexpected();
+    }
+
+    /// <inheritdoc/>
     public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) => _journals.Subscribe(journal, changed);
 
     /// <inheritdoc/>
@@ -137,19 +149,7 @@ internal sealed class RemoteGroupClient(
     /// <inheritdoc/>
     public async ValueTask<StateRecord> ReadStateAsync(byte[] state, ReadConsistency consistency, TimeSpan? maxStaleness, CancellationToken cancellationToken)
     {
-        var read = new ReadRequest
-        {
-            Keys = { UnsafeByteOperations.UnsafeWrap(state) },
-            Consistency = consistency switch
-            {
-                ReadConsistency.Linearizable => Consistency.Linearizable,
-                ReadConsistency.Lease => Consistency.Lease,
-                ReadConsistency.Stale => Consistency.Stale,
-                _ => throw new ArgumentOutOfRangeException(nameof(consistency), consistency, "Unknown consistency."),
-            },
-        };
-        if (maxStaleness is { } limit)
-            read.MaxStalenessTicks = limit.Ticks;
+        var read = ReadOf(state, consistency, maxStaleness);
         var response = await AskAsync(new AccessRequest { Read = read }, cancellationToken).ConfigureAwait(false);
         return response.Read is { Records: [var record] } ? new(record.Value.Memory, record.Version) : throw Unexpected();
     }
@@ -181,6 +181,24 @@ internal sealed class RemoteGroupClient(
 
     private static ReplicationUnavailableException Unexpected() => new("The silo answered a read with a response that this version does not know.");
 
+
+    private static ReadRequest ReadOf(byte[] key, ReadConsistency consistency, TimeSpan? maxStaleness)
+    {
+        var read = new ReadRequest
+        {
+            Keys = { UnsafeByteOperations.UnsafeWrap(key) },
+            Consistency = consistency switch
+            {
+                ReadConsistency.Linearizable => Consistency.Linearizable,
+                ReadConsistency.Lease => Consistency.Lease,
+                ReadConsistency.Stale => Consistency.Stale,
+                _ => throw new ArgumentOutOfRangeException(nameof(consistency), consistency, "Unknown consistency."),
+            },
+        };
+        if (maxStaleness is { } limit)
+            read.MaxStalenessTicks = limit.Ticks;
+        return read;
+    }
 
     private static KeyRange Encode(RecordRange range)
     {

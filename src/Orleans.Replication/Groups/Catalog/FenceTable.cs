@@ -88,7 +88,7 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
     {
         foreach (var (fence, range) in _fences)
         {
-            if (range?.Table == table && range.Contains(key))
+            if (range?.Table == (table == ICollectionsTable.TableName ? States.IStatesTable.TableName : table) && range.Contains(key))
                 return fence.Reason;
         }
 

@@ -9,6 +9,8 @@ namespace Orleans.Replication.Groups.States;
 /// <param name="Body">The content, which depends on the kind.</param>
 internal readonly record struct StateCommand(StateCommandKind Kind, ReadOnlyMemory<byte> Origin, ReadOnlyMemory<byte> Body)
 {
+    public bool IsTransaction => Kind is StateCommandKind.Transact or StateCommandKind.TransactWithCollections;
+
     /// <summary>Starts a command. The caller writes the body.</summary>
     public static FieldWriter Begin(StateCommandKind kind, ReadOnlySpan<byte> origin) => FieldWriter.Record().Byte((byte)kind).Bytes(origin);
 
@@ -41,6 +43,12 @@ internal enum StateCommandKind : byte
     /// <see cref="Providers.States.TransactionBody"/>. The answer is a <see cref="Providers.States.TransactionAnswer"/>.
     /// </summary>
     Transact = 4,
+
+    /// <summary>Like <see cref="Transact"/>, with conditions or steps for collections. Earlier releases refuse it.</summary>
+    TransactWithCollections = 5,
+
+    /// <summary>Changes a collection, in its own table or in a transaction. The key is that of the collection's header.</summary>
+    Collection = 6,
 }
 
 /// <summary>

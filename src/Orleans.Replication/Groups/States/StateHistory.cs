@@ -70,17 +70,23 @@ internal sealed class StateHistory
     private long HeldBytes => _keptBytes + ((long)_all.Count * OverheadBytes);
 
     /// <summary>Adds a change. It is visible after <see cref="Publish"/>. Called by the thread that applies commands.</summary>
-    public void Add(in RecordChange change)
+    public void Add(in RecordChange change) => Add(change, change.Key, item: default);
+
+    /// <summary>Adds a change of one of several records that are watched together.</summary>
+    /// <param name="change">The change.</param>
+    /// <param name="watched">The key under which the change is read.</param>
+    /// <param name="item">See <see cref="RecordedChange.Item"/>.</param>
+    public void Add(in RecordChange change, ReadOnlySpan<byte> watched, ReadOnlyMemory<byte> item)
     {
         var (kind, state) = change.Value is { } value ? (StateChangeKind.Written, value) : (StateChangeKind.Cleared, default);
         lock (_gate)
         {
-            if (!_bySpan.TryGetValue(change.Key, out var key, out var changes))
-                _byState.Add(key = change.Key.ToArray(), changes = new());
-            var added = new RecordedChange(change.Version, kind, change.PreviousVersion, change.Timestamp, state, change.Note) { Key = key };
+            if (!_bySpan.TryGetValue(watched, out var key, out var changes))
+                _byState.Add(key = watched.ToArray(), changes = new());
+            var added = new RecordedChange(change.Version, kind, change.PreviousVersion, change.Timestamp, state, change.Note) { Key = key, Item = item };
             changes.Add(added);
             _all.Add(added);
-            _keptBytes += state.Length;
+            _keptBytes += state.Length + item.Length;
 
             // Do not wait for the end of the log entry, because its states may not fit into memory together.
             Trim(maxChanges: int.MaxValue);
@@ -155,7 +161,7 @@ internal sealed class StateHistory
         changes!.RemoveFirst();
         if (changes.IsEmpty)
             _byState.Remove(key!);
-        _keptBytes -= oldest.State.Length;
+        _keptBytes -= oldest.State.Length + oldest.Item.Length;
         if (oldest.Version > _published)
             _unpublishedFloor = oldest.Version;
         else
@@ -188,6 +194,9 @@ internal readonly record struct RecordedChange(
 {
     /// <summary>The key of the state (<see cref="StateKey"/>); empty for a change that was not read from the history.</summary>
     public ReadOnlyMemory<byte> Key { get; init; }
+
+    /// <summary>Identifies the changed item of a dictionary; otherwise empty.</summary>
+    public ReadOnlyMemory<byte> Item { get; init; }
 }
 
 /// <summary>A queue of changes, ordered by version. Contains the changes of one state or of all states.</summary>

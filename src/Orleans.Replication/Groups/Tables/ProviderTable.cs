@@ -11,6 +11,7 @@ namespace Orleans.Replication.Groups.Tables;
 /// Commands, records and answers start with <see cref="FieldWriter.Format"/>; each table defines the rest. The tables have the following keys, where a grain is its type and its key:
 /// <code>
 /// states            grain | state name
+/// collections       grain | state name | kind | item
 /// grain-storage     provider | grain | state name
 /// journals          provider | grain | kind | number of an event
 /// durable-journals  provider | kind | journal id | number of a segment

@@ -17,6 +17,7 @@ internal static class RecordOwners
     private static readonly Dictionary<string, IGrainTable> Known = new(StringComparer.Ordinal)
     {
         ["states"] = new Layout(key => OfState(key, provider: string.Empty, skipped: 0)),
+        [ICollectionsTable.TableName] = new Layout(key => OfState(key, provider: string.Empty, skipped: 0)),
         ["grain-storage"] = new Layout(OfProviderState),
         ["transactions"] = new Layout(OfProviderState),
         ["journals"] = new Layout(OfJournal),

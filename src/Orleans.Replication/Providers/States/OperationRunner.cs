@@ -20,6 +20,9 @@ namespace Orleans.Replication.Providers.States;
 /// <summary>Runs operations on states, on the leader. An exception in an operation rejects only this operation.</summary>
 internal sealed class OperationRunner(IServiceProvider services)
 {
+    /// <summary>The distance between the seeds of two steps of a transaction: odd, so that no two steps get the same.</summary>
+    private const ulong SeedDistance = 0x9E3779B97F4A7C15;
+
     private readonly Serializer _serializer = services.GetRequiredService<Serializer>();
     private readonly ConcurrentDictionary<Type, OperationType> _types = new();
 
@@ -27,6 +30,22 @@ internal sealed class OperationRunner(IServiceProvider services)
     public int Version { get; } = services.GetService<IOptions<RaftReplicationOptions>>()?.Value.OperationsVersion ?? 1;
 
     public LargeStateAdvice Advice { get; } = new(services.GetService<ILogger<LargeStateAdvice>>() ?? NullLogger<LargeStateAdvice>.Instance);
+
+    /// <summary>Contains the serializers.</summary>
+    public IServiceProvider Services => services;
+
+    /// <summary>Creates the context of an operation.</summary>
+    /// <param name="key">Starts with the grain.</param>
+    /// <param name="command">The command.</param>
+    /// <param name="step">The number of the step in a transaction.</param>
+    public OperationContext PlaceOf(ReadOnlySpan<byte> key, in CommandContext command, int step = 0) => new()
+    {
+        Index = command.Index,
+        Timestamp = command.Timestamp,
+        GrainId = StateKey.GrainOf(key),
+        Seed = unchecked(command.Seed + ((ulong)step * SeedDistance)),
+        Version = Version,
+    };
 
     /// <summary>Runs an operation, and writes the state if it has changed.</summary>
     /// <param name="operation">The operation, serialized by Orleans as an object.</param>
@@ -85,7 +104,9 @@ internal sealed class OperationRunner(IServiceProvider services)
         }
     }
 
-    private object Read(ReadOnlyMemory<byte> operation, ReadOnlySpan<byte> key)
+    /// <summary>Deserializes an operation.</summary>
+    /// <exception cref="OperationNotYetAvailableException">This build cannot read it.</exception>
+    public object Read(ReadOnlyMemory<byte> operation, ReadOnlySpan<byte> key)
     {
         Nesting.Check(operation.Span, "An operation on", key);
         try

@@ -1,7 +1,8 @@
 namespace Orleans.Replication;
 
 /// <summary>
-/// Injects a replicated state of the grain into a constructor parameter of type <see cref="IReplicatedState{TState}"/>. Works in
+/// Injects a replicated state of the grain into a constructor parameter of type <see cref="IReplicatedState{TState}"/>, or a collection into one of
+/// type <see cref="IReplicatedDictionary{TKey, TValue}"/>, <see cref="IReplicatedQueue{T}"/> or <see cref="IReplicatedLog{T}"/>. Works in
 /// <see cref="ReplicatedAttribute">replicated</see> and in ordinary grains.
 /// </summary>
 /// <remarks>

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Reflection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Providers.States.Collections;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.States;
@@ -12,15 +13,23 @@ namespace Orleans.Replication.Providers.States;
 /// </summary>
 internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper<ReplicatedStateAttribute>
 {
-    private static readonly MethodInfo CreateMethod =
-        typeof(ReplicatedStateAttributeMapper).GetMethod(nameof(Create), BindingFlags.Static | BindingFlags.NonPublic)!;
+    /// <summary>The method that creates each type of parameter.</summary>
+    private static readonly Dictionary<Type, string> Methods = new()
+    {
+        [typeof(IReplicatedState<>)] = nameof(Create),
+        [typeof(IReplicatedDictionary<,>)] = nameof(CreateDictionary),
+        [typeof(IReplicatedQueue<>)] = nameof(CreateLog),
+        [typeof(IReplicatedLog<>)] = nameof(CreateLog),
+    };
 
     /// <inheritdoc/>
     /// <exception cref="ReplicationConfigurationException">The parameter has another type, or the name is empty or used twice.</exception>
     public Factory<IGrainContext, object> GetFactory(ParameterInfo parameter, ReplicatedStateAttribute metadata)
     {
         Check(parameter, metadata);
-        var create = CreateMethod.MakeGenericMethod(parameter.ParameterType.GetGenericArguments())
+        var create = typeof(ReplicatedStateAttributeMapper)
+            .GetMethod(Methods[parameter.ParameterType.GetGenericTypeDefinition()], BindingFlags.Static | BindingFlags.NonPublic)!
+            .MakeGenericMethod(parameter.ParameterType.GetGenericArguments())
             .CreateDelegate<Func<IGrainContext, ReplicatedStateAttribute, bool, object>>();
         var isReplicatedGrain = parameter.Member.DeclaringType!.IsDefined(typeof(ReplicatedAttribute), inherit: true);
         return context => create(context, metadata, isReplicatedGrain);
@@ -38,6 +47,22 @@ internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper
         return state;
     }
 
+    private static ReplicatedDictionary<TKey, TValue> CreateDictionary<TKey, TValue>(IGrainContext context, ReplicatedStateAttribute metadata, bool _) =>
+        CollectionsOf(context, metadata).Open(new DictionaryReference<TKey, TValue>(context.GrainId, metadata.StateName, metadata.Group));
+
+    private static ReplicatedLog<T> CreateLog<T>(IGrainContext context, ReplicatedStateAttribute metadata, bool _) =>
+        CollectionsOf(context, metadata).Open(new LogReference<T>(context.GrainId, metadata.StateName, metadata.Group));
+
+    private static CollectionSource CollectionsOf(IGrainContext context, ReplicatedStateAttribute metadata)
+    {
+        var route = context.ActivationServices.GetRoute(DataNames.States, metadata.Group, metadata.Group);
+        return new(metadata.Group, route.For, context.GrainId, context.ActivationServices)
+        {
+            Consistency = metadata.Consistency,
+            MaxStaleness = MaxStalenessOf(metadata),
+        };
+    }
+
     private static TimeSpan? MaxStalenessOf(ReplicatedStateAttribute metadata) =>
         TimeSpan.TryParse(metadata.MaxStaleness, CultureInfo.InvariantCulture, out var limit) ? limit : null;
 
@@ -47,8 +72,12 @@ internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper
         if (string.IsNullOrEmpty(metadata.StateName) || string.IsNullOrEmpty(metadata.Group))
             throw new ReplicationConfigurationException($"{where} with an empty name. Specify a name for the state and for the group.");
 
-        if (!parameter.ParameterType.IsGenericType || parameter.ParameterType.GetGenericTypeDefinition() != typeof(IReplicatedState<>))
-            throw new ReplicationConfigurationException($"{where}, but its type is {parameter.ParameterType}. Change the type to IReplicatedState<TState>.");
+        if (!parameter.ParameterType.IsGenericType || !Methods.ContainsKey(parameter.ParameterType.GetGenericTypeDefinition()))
+        {
+            throw new ReplicationConfigurationException(
+                $"{where}, but its type is {parameter.ParameterType}. Change the type to IReplicatedState<TState>, "
+                + "IReplicatedDictionary<TKey, TValue>, IReplicatedQueue<T> or IReplicatedLog<T>.");
+        }
 
         if (!Enum.IsDefined(metadata.Consistency))
             throw new ReplicationConfigurationException($"{where} with an unknown {nameof(metadata.Consistency)}: {metadata.Consistency}.");

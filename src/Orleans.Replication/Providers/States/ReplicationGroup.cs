@@ -6,6 +6,7 @@ using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 using Orleans.Serialization;
@@ -33,18 +34,12 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
     /// <summary>The calling grain; null for a client. A call from a client also has a grain context, but no grain.</summary>
     private GrainId? Caller => _caller?.GrainContext?.GrainId is { } grain && !grain.IsClient() ? grain : null;
 
+    private CollectionSource Collections => new(name, grain => FindRoute().For(grain), Caller, services);
+
     /// <inheritdoc/>
     public async ValueTask<TransactionResult> TransactAsync(GroupTransaction transaction, CancellationToken cancellationToken)
     {
-        ArgumentNullException.ThrowIfNull(transaction);
-        if (transaction.Parts is 0 or > GroupTransaction.MaxParts)
-        {
-            throw new ArgumentException(
-                $"A transaction must have 1 to {GroupTransaction.MaxParts} conditions and steps, but this one has {transaction.Parts}. Nothing was proposed.", nameof(transaction));
-        }
-
-        var encoder = new TransactionEncoder(name, services);
-        transaction.Accept(encoder);
+        var encoder = TransactionEncoder.Of(transaction, name, services);
         var group = FindRoute().For(encoder.Grains);
         var command = encoder.Encode(OriginFormat.Encode(new(group.PeerId, Caller)));
         var result = await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
@@ -57,6 +52,15 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
         Check(state, name);
         return new ReplicatedState<TState>(FindRoute().For(state.Grain), state, Caller, services);
     }
+
+    /// <inheritdoc/>
+    public IReplicatedDictionary<TKey, TValue> GetDictionary<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) => Collections.Open(dictionary);
+
+    /// <inheritdoc/>
+    public IReplicatedQueue<T> GetQueue<T>(LogReference<T> queue) => Collections.Open(queue);
+
+    /// <inheritdoc/>
+    public IReplicatedLog<T> GetLog<T>(LogReference<T> log) => Collections.Open(log);
 
     /// <inheritdoc/>
     public IAsyncEnumerable<GroupChange> WatchAsync(long? fromVersion, CancellationToken cancellationToken)
@@ -110,16 +114,47 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     private readonly List<(GrainId Grain, string StateName, long? Version)> _required = [];
     private readonly List<(GrainId Grain, string StateName)> _changed = [];
     private readonly List<(int Step, Func<ReadOnlyMemory<byte>, object?> Read)> _results = [];
+    private CollectionSteps? _collections;
+
+    /// <inheritdoc/>
+    public ICollectionVisitor Collections => _collections ??= new(this, group, services);
 
     /// <summary>The grains whose states the transaction uses.</summary>
     public IReadOnlyList<GrainId> Grains => [.. _required.Select(state => state.Grain), .. _changed.Select(state => state.Grain)];
 
-    /// <inheritdoc/>
-    public void Require<TState>(in StateReference<TState> state, long? version)
+    /// <summary>Encodes the parts of a transaction.</summary>
+    /// <exception cref="ArgumentException">The transaction is invalid.</exception>
+    public static TransactionEncoder Of(GroupTransaction transaction, string group, IServiceProvider services)
     {
-        _conditions.Add(new(KeyOf(state), version));
-        _required.Add((state.Grain, state.StateName, version));
+        ArgumentNullException.ThrowIfNull(transaction);
+        if (transaction.Parts is 0 or > GroupTransaction.MaxParts)
+        {
+            throw new ArgumentException(
+                $"A transaction must have 1 to {GroupTransaction.MaxParts} conditions and steps, but this one has {transaction.Parts}. Nothing was proposed.", nameof(transaction));
+        }
+
+        var encoder = new TransactionEncoder(group, services);
+        transaction.Accept(encoder);
+        return encoder;
     }
+
+    /// <inheritdoc/>
+    public void Require<TState>(in StateReference<TState> state, long? version) => AddCondition(state.Grain, state.StateName, KeyOf(state), version);
+
+    public void AddCondition(GrainId grain, string name, byte[] key, long? version)
+    {
+        _conditions.Add(new(key, version));
+        _required.Add((grain, name, version));
+    }
+
+    public void AddStep(GrainId grain, string name, TransactionBody.Step step)
+    {
+        _steps.Add(step);
+        _changed.Add((grain, name));
+    }
+
+    /// <summary>Declares that the next step is an operation.</summary>
+    public void ExpectResult<TResult>() => _results.Add((_steps.Count, result => _serializer.Deserialize<TResult>(result)));
 
     /// <inheritdoc/>
     public void Write<TState>(in StateReference<TState> state, TState value)
@@ -137,14 +172,14 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     {
         var body = new FieldWriter();
         Nesting.Serialize(_serializer.GetSerializer<object>(), operation, body, "An operation on", KeyOf(state));
-        _results.Add((_steps.Count, result => _serializer.Deserialize<TResult>(result)));
+        ExpectResult<TResult>();
         AddStep(StateCommandKind.Apply, state, body.WrittenMemory);
     }
 
     /// <summary>Encodes the whole command.</summary>
     public Command Encode(ReadOnlySpan<byte> origin)
     {
-        var payload = StateCommand.Begin(StateCommandKind.Transact, origin);
+        var payload = StateCommand.Begin(_collections is null ? StateCommandKind.Transact : StateCommandKind.TransactWithCollections, origin);
         new TransactionBody(_conditions, _steps).Write(payload);
         return new Command(StatesTable.TableName, default, payload.WrittenMemory);
     }
@@ -168,11 +203,8 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     private static TransactionConflict ToConflict((GrainId Grain, string StateName, long? Version) required, long found) =>
         new(required.Grain, required.StateName, required.Version, found);
 
-    private void AddStep<TState>(StateCommandKind kind, in StateReference<TState> state, ReadOnlyMemory<byte> body)
-    {
-        _steps.Add(new(kind, KeyOf(state), body));
-        _changed.Add((state.Grain, state.StateName));
-    }
+    private void AddStep<TState>(StateCommandKind kind, in StateReference<TState> state, ReadOnlyMemory<byte> body) =>
+        AddStep(state.Grain, state.StateName, new TransactionBody.Step(kind, KeyOf(state), body));
 
     private byte[] KeyOf<TState>(in StateReference<TState> state)
     {

@@ -4,6 +4,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
@@ -21,11 +22,10 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
 
     private const int MaxStepsDescribed = 5;
 
-    /// <summary>The distance between the seeds of two steps of a transaction: odd, so that no two steps get the same.</summary>
-    private const ulong SeedDistance = 0x9E3779B97F4A7C15;
-
     private static readonly byte[] Existed = [1];
     private static readonly byte[] Missing = [0];
+
+    private readonly CollectionChanges _collections = new(operations);
 
     /// <inheritdoc/>
     public StateHistory History { get; init; } = new();
@@ -40,7 +40,7 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
         try
         {
             var parsed = StateCommand.Parse(command.Payload);
-            return parsed.Kind == StateCommandKind.Transact
+            return parsed.IsTransaction
                 ? $"transaction of {string.Join(", ", TransactionBody.Parse(parsed.Body).Steps.Take(MaxStepsDescribed).Select(Describe))}"
                 : Describe(new(parsed.Kind, command.Key, parsed.Body));
         }
@@ -52,7 +52,7 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
 
     /// <inheritdoc/>
     public IEnumerable<ReadOnlyMemory<byte>> KeysOf(ReadOnlyMemory<byte> payload) =>
-        StateCommand.Parse(payload) is { Kind: StateCommandKind.Transact, Body: var body } && TransactionBody.Parse(body) is var transaction
+        StateCommand.Parse(payload) is { IsTransaction: true, Body: var body } && TransactionBody.Parse(body) is var transaction
             ? transaction.Conditions.Select(condition => condition.Key).Concat(transaction.Steps.Select(step => step.Key))
             : [];
 
@@ -73,25 +73,28 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
 
     /// <inheritdoc/>
     protected override bool Validate(in StateCommand command, FieldReader key) =>
-        command.Kind == StateCommandKind.Transact || (Enum.IsDefined(command.Kind) && StateKey.IsKey(key) && (command.Kind != StateCommandKind.Clear || command.Body.IsEmpty));
+        command.IsTransaction || (command.Kind is StateCommandKind.Apply or StateCommandKind.Write or StateCommandKind.Clear
+            && StateKey.IsKey(key) && (command.Kind != StateCommandKind.Clear || command.Body.IsEmpty));
 
     /// <inheritdoc/>
     /// <exception cref="ArgumentException">A state or an operation in the command is invalid.</exception>
     protected override CommandOutcome Apply(in StateCommand command, in CommandContext context, IStateTransaction state)
     {
-        var outcome = command.Kind == StateCommandKind.Transact
-            ? Transact(TransactionBody.Parse(command.Body), context, state)
+        var collections = command.Kind == StateCommandKind.TransactWithCollections ? context.OtherTables!.Open(ICollectionsTable.TableName) : null;
+        var outcome = command.IsTransaction
+            ? Transact(TransactionBody.Parse(command.Body), context, state, collections)
             : Run(new(command.Kind, default, command.Body), context.Key, context, state, LargeStates.In(context.Cache));
         return outcome with { Note = command.Origin.ToArray() };
     }
 
     /// <inheritdoc/>
-    protected override bool RunsOnFullDisk(in StateCommand command) => command.Kind == StateCommandKind.Transact
+    protected override bool RunsOnFullDisk(in StateCommand command) => command.IsTransaction
         ? TransactionBody.Parse(command.Body).Steps.All(step => FreesSpace(step.Kind, step.Body))
         : FreesSpace(command.Kind, command.Body);
 
     private bool FreesSpace(StateCommandKind kind, ReadOnlyMemory<byte> body) =>
-        kind == StateCommandKind.Clear || (kind == StateCommandKind.Apply && operations.FreesSpace(body));
+        kind == StateCommandKind.Clear || (kind == StateCommandKind.Apply && operations.FreesSpace(body))
+        || (kind == StateCommandKind.Collection && _collections.FreesSpace(body));
 
     private string Describe(TransactionBody.Step step) =>
         $"{(step.Kind == StateCommandKind.Apply ? $"operation {operations.TypeOf(step.Body)}" : step.Kind)} on {StateKey.Describe(step.Key.Span)}";
@@ -102,15 +105,7 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
         switch (step.Kind)
         {
             case StateCommandKind.Apply:
-                var place = new OperationContext
-                {
-                    Index = context.Index,
-                    Timestamp = context.Timestamp,
-                    GrainId = StateKey.GrainOf(key),
-                    Seed = unchecked(context.Seed + ((ulong)number * SeedDistance)),
-                    Version = operations.Version,
-                };
-                return operations.Run(step.Body, place, key, states, large);
+                return operations.Run(step.Body, operations.PlaceOf(key, context, number), key, states, large);
             case StateCommandKind.Write:
                 Nesting.Check(StateFormat.Body(new ReadOnlySequence<byte>(step.Body)).FirstSpan, "The value of", key);
                 states.Put(key, step.Body.Span);
@@ -125,7 +120,8 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
     }
 
     /// <summary>Runs a transaction. If a step is rejected, the group discards the changes of the earlier steps.</summary>
-    private CommandOutcome Transact(TransactionBody transaction, in CommandContext context, IStateTransaction states)
+    /// <param name="collections">The table of collections; null if the transaction has only states.</param>
+    private CommandOutcome Transact(TransactionBody transaction, in CommandContext context, IStateTransaction states, IStateTransaction? collections)
     {
         if (transaction.Conditions.Count + transaction.Steps.Count is 0 or > GroupTransaction.MaxParts)
             throw new ArgumentException($"A transaction must have 1 to {GroupTransaction.MaxParts} conditions and steps.");
@@ -134,7 +130,9 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
         for (var i = 0; i < transaction.Conditions.Count; i++)
         {
             var (key, expected) = transaction.Conditions[i];
-            var version = states.TryGet(key.Span, out var record) ? record.Version : 0;
+            var version = collections is not null && !StateKey.IsKey(FieldReader.Key(key.Span))
+                ? CollectionChanges.VersionOf(key.Span, collections, context.Timestamp)
+                : states.TryGet(key.Span, out var record) ? record.Version : 0;
             if (expected is null ? version == 0 : version != expected)
                 conflicts.Add((i, version));
         }
@@ -146,12 +144,15 @@ internal sealed class StatesTable(OperationRunner operations) : ProviderTable<St
         for (var i = 0; i < results.Length; i++)
         {
             var step = transaction.Steps[i];
-            if (!StateKey.IsKey(FieldReader.Key(step.Key.Span)))
+            var isOfCollection = step.Kind == StateCommandKind.Collection;
+            if (isOfCollection ? collections is null : !StateKey.IsKey(FieldReader.Key(step.Key.Span)))
                 throw new UnreadableStateException("The key in a step of a transaction is not the key of a state.");
-            var outcome = Run(step, step.Key.Span, context, states, large: null, number: i);
+            var outcome = isOfCollection
+                ? _collections.Run(step.Key.Span, step.Body, operations.PlaceOf(step.Key.Span, context, i), collections!)
+                : Run(step, step.Key.Span, context, states, large: null, number: i);
             if (!outcome.Accepted)
                 return TransactionAnswer.Refused(i, outcome.Payload);
-            results[i] = step.Kind == StateCommandKind.Apply ? outcome.Payload : default;
+            results[i] = step.Kind == StateCommandKind.Apply || isOfCollection ? outcome.Payload : default;
         }
 
         return TransactionAnswer.Committed(context.Index, results);

@@ -47,7 +47,7 @@ internal sealed record TransactionBody(IReadOnlyList<TransactionBody.Condition> 
         for (var i = 0; i < steps.Length; i++)
         {
             steps[i] = new((StateCommandKind)reader.Byte(), reader.Bytes(), reader.Bytes());
-            if (steps[i].Kind is not (StateCommandKind.Apply or StateCommandKind.Write or StateCommandKind.Clear))
+            if (steps[i].Kind is not (StateCommandKind.Apply or StateCommandKind.Write or StateCommandKind.Clear or StateCommandKind.Collection))
                 throw new UnreadableStateException($"A transaction has a step of kind {(byte)steps[i].Kind}, which this silo does not know. Update this silo.");
         }
 
@@ -71,7 +71,7 @@ internal sealed record TransactionAnswer
     /// <summary>The conditions that were not met: the index of each condition, and the actual version of the state.</summary>
     public IReadOnlyList<(int Condition, long Version)> Conflicts { get; private init; } = [];
 
-    /// <summary>The index of the step whose operation was rejected, and its <see cref="Providers.States.Rejection"/>.</summary>
+    /// <summary>The index of the step whose operation was rejected, and its <see cref="Groups.States.Rejection"/>.</summary>
     public (int Step, ReadOnlyMemory<byte> Rejection)? Rejected { get; private init; }
 
     /// <summary>Encodes the answer to a committed transaction.</summary>

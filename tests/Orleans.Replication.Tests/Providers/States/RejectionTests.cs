@@ -1,5 +1,5 @@
 using CsCheck;
-using Orleans.Replication.Providers.States;
+using Orleans.Replication.Groups.States;
 
 namespace Orleans.Replication.Tests.Providers.States;
 

@@ -1,9 +1,8 @@
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
 
-namespace Orleans.Replication.Providers.States;
+namespace Orleans.Replication.Groups.States;
 
 /// <summary>The reason why the leader rejected an operation, for the caller: <c>format | kind | type name | message</c>.</summary>
 internal static class Rejection
@@ -24,6 +23,22 @@ internal static class Rejection
 
     /// <summary>The leader cannot read the state as the type that the operation needs.</summary>
     private const byte Unreadable = 3;
+
+    /// <summary>A log has reached its limits.</summary>
+    private const byte Full = 4;
+
+    /// <summary>An item of a dictionary has another version. The expected and the actual one follow.</summary>
+    private const byte Mismatch = 5;
+
+    /// <summary>Like <see cref="Encode(Exception)"/>, but keeps the types of the errors that collections have.</summary>
+    public static byte[] OfCollection(Exception error) => error switch
+    {
+        CollectionFullException => Encode(Full, string.Empty, error.Message),
+        ReplicationConfigurationException => Encode(Unreadable, string.Empty, error.Message),
+        VersionMismatchException other =>
+            Begin(Mismatch, string.Empty, string.Empty).Int64(other.ExpectedVersion).Int64(other.ActualVersion).ToArray(),
+        _ => Encode(error),
+    };
 
     public static byte[] Encode(Exception error) => error switch
     {
@@ -47,6 +62,8 @@ internal static class Rejection
                 Unknown when !reader.IsEnd => new OperationNotYetAvailableException(type, (int)reader.Int64(), (int)reader.Int64()),
                 Unknown => new OperationNotYetAvailableException(type, message),
                 Unreadable => new ReplicationConfigurationException(message),
+                Full => new CollectionFullException(message),
+                Mismatch => new VersionMismatchException(reader.Int64(), reader.Int64()),
                 _ => Malformed(),
             };
         }

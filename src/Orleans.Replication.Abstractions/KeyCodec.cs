@@ -1,0 +1,233 @@
+using System.Globalization;
+using System.Runtime.CompilerServices;
+
+namespace Orleans.Replication;
+
+/// <summary>
+/// Encodes the keys of dictionaries so that their bytes sort like the keys. No encoded key is the start of another one. So the
+/// parts of a tuple can follow each other, and inverted bytes have the opposite order. The bytes and the names are stored: do not
+/// change them.
+/// </summary>
+/// <param name="name">Names the encoding. Types with the same name can read the same dictionary.</param>
+internal abstract class KeyCodec(string name)
+{
+    /// <summary>Maximum bytes of an encoded key.</summary>
+    public const int MaxBytes = 4 << 10;
+
+    private const string Supported = "string, bool, the integer types up to 64 bits, enums, double, Guid, DateTime, DateTimeOffset, "
+        + "DateOnly, TimeOnly, TimeSpan, Descending<T>, and tuples of 2 to 7 of these";
+
+    private const ulong Sign = 1UL << 63;
+
+    private static readonly CultureInfo Invariant = CultureInfo.InvariantCulture;
+
+    public string Name => name;
+
+    /// <exception cref="ReplicationConfigurationException">The type is not supported.</exception>
+    public static KeyCodec Of<TKey>() => Cache<TKey>.Codec ??= Of(typeof(TKey));
+
+    /// <exception cref="ArgumentException">The key or a part of it is null or NaN, or the key is too long.</exception>
+    public static byte[] Encode<TKey>(TKey key)
+    {
+        var bytes = new List<byte>(32);
+        Of<TKey>().Write(key, bytes);
+        return bytes.Count <= MaxBytes
+            ? [.. bytes]
+            : throw new ArgumentException($"The key needs {bytes.Count} bytes; the limit is {MaxBytes}. Use a shorter key.", nameof(key));
+    }
+
+    /// <exception cref="ReplicationConfigurationException">The bytes are not a key of this type.</exception>
+    public static TKey Decode<TKey>(ReadOnlySpan<byte> key)
+    {
+        try
+        {
+            var reader = new Reader(key);
+            return (TKey)Of<TKey>().Read(ref reader);
+        }
+        catch (Exception error) when (error is OverflowException or ArgumentException)
+        {
+            throw new ReplicationConfigurationException(
+                $"A stored key of a dictionary cannot be read as {typeof(TKey)}: {error.Message} Use the type that wrote it.", error);
+        }
+    }
+
+    protected abstract void WriteValue(object key, List<byte> bytes);
+
+    protected abstract object Read(ref Reader reader);
+
+    private static KeyCodec Of(Type type) => Type.GetTypeCode(type) switch
+    {
+        TypeCode.String => new Text(),
+        TypeCode.Boolean => new Number("bool", key => (bool)key ? 1UL : 0, bits => bits != 0),
+        TypeCode.UInt64 => new Number("ulong", key => Convert.ToUInt64(key, Invariant), bits => As(type, bits)),
+        >= TypeCode.SByte and <= TypeCode.Int64 => Signed("integer", key => Convert.ToInt64(key, Invariant), number => As(type, number)),
+        TypeCode.Double => new Number("double", key => BitsOf((double)key), bits => DoubleOf(bits)),
+        TypeCode.DateTime => Signed("time", key => UtcOf((DateTime)key).Ticks, ticks => new DateTime(ticks, DateTimeKind.Utc)),
+        _ when type == typeof(DateTimeOffset) =>
+            Signed("time", key => ((DateTimeOffset)key).UtcTicks, ticks => new DateTimeOffset(ticks, TimeSpan.Zero)),
+        _ when type == typeof(DateOnly) => Signed("DateOnly", key => ((DateOnly)key).DayNumber, day => DateOnly.FromDayNumber((int)day)),
+        _ when type == typeof(TimeOnly) => Signed("TimeOnly", key => ((TimeOnly)key).Ticks, ticks => new TimeOnly(ticks)),
+        _ when type == typeof(TimeSpan) => Signed("TimeSpan", key => ((TimeSpan)key).Ticks, ticks => new TimeSpan(ticks)),
+        _ when type == typeof(Guid) => new Id(),
+        _ when type.IsGenericType && type.GetGenericTypeDefinition() == typeof(Descending<>) =>
+            new Inverted(type, Of(type.GenericTypeArguments[0])),
+        _ when type is { IsValueType: true, GenericTypeArguments.Length: >= 2 and <= 7 } && type.IsAssignableTo(typeof(ITuple)) =>
+            new Parts(type, [.. type.GenericTypeArguments.Select(Of)]),
+        _ => throw new ReplicationConfigurationException($"{type} cannot be in the key of a replicated dictionary. Use {Supported}."),
+    };
+
+    private static Number Signed(string name, Func<object, long> toNumber, Func<long, object> toKey) =>
+        new(name, key => unchecked((ulong)toNumber(key)) ^ Sign, bits => toKey(unchecked((long)(bits ^ Sign))));
+
+    private static object As(Type type, object number) => type.IsEnum
+        ? Enum.ToObject(type, As(Enum.GetUnderlyingType(type), number))
+        : Convert.ChangeType(number, type, Invariant);
+
+    private static DateTime UtcOf(DateTime time) => time.Kind == DateTimeKind.Local ? time.ToUniversalTime() : time;
+
+    private static ulong BitsOf(double key)
+    {
+        if (double.IsNaN(key))
+            throw new ArgumentException("NaN has no order, so it cannot be in a key.", nameof(key));
+
+        // 0 and -0 are equal, so they must be the same key.
+        var bits = key == 0 ? 0 : BitConverter.DoubleToUInt64Bits(key);
+        return bits >= Sign ? ~bits : bits | Sign;
+    }
+
+    private static double DoubleOf(ulong bits) => BitConverter.UInt64BitsToDouble(bits >= Sign ? bits ^ Sign : ~bits);
+
+    private void Write(object? key, List<byte> bytes) =>
+        WriteValue(key ?? throw new ArgumentNullException(nameof(key), "A key, and each part of it, must not be null."), bytes);
+
+    protected ref struct Reader(ReadOnlySpan<byte> key)
+    {
+        private ReadOnlySpan<byte> _left = key;
+
+        public bool IsInverted { get; set; }
+
+        public byte Next()
+        {
+            var next = _left.IsEmpty ? throw new ArgumentException("It ends too early.") : _left[0];
+            _left = _left[1..];
+            return IsInverted ? (byte)~next : next;
+        }
+    }
+
+    private static class Cache<TKey>
+    {
+        public static KeyCodec? Codec { get; set; }
+    }
+
+    private sealed class Number(string name, Func<object, ulong> toBits, Func<ulong, object> toKey) : KeyCodec(name)
+    {
+        protected override void WriteValue(object key, List<byte> bytes)
+        {
+            var bits = toBits(key);
+            for (var shift = 56; shift >= 0; shift -= 8)
+                bytes.Add((byte)(bits >> shift));
+        }
+
+        protected override object Read(ref Reader reader)
+        {
+            var bits = 0UL;
+            for (var i = 0; i < sizeof(ulong); i++)
+                bits = (bits << 8) | reader.Next();
+            return toKey(bits);
+        }
+    }
+
+    private sealed class Id() : KeyCodec("Guid")
+    {
+        protected override void WriteValue(object key, List<byte> bytes) => bytes.AddRange(((Guid)key).ToByteArray(bigEndian: true));
+
+        protected override object Read(ref Reader reader)
+        {
+            var bytes = new byte[16];
+            for (var i = 0; i < bytes.Length; i++)
+                bytes[i] = reader.Next();
+            return new Guid(bytes, bigEndian: true);
+        }
+    }
+
+    /// <summary>
+    /// Each UTF-16 unit as in UTF-8, then a 0. Real UTF-8 would not have the ordinal order, and would lose unpaired surrogates. The
+    /// units 0 and 1 are written as 1 1 and 1 2.
+    /// </summary>
+    private sealed class Text() : KeyCodec("string")
+    {
+        protected override void WriteValue(object key, List<byte> bytes)
+        {
+            foreach (var unit in (string)key)
+            {
+                if (unit < 2)
+                    bytes.AddRange((byte)1, (byte)(unit + 1));
+                else if (unit < 0x80)
+                    bytes.Add((byte)unit);
+                else if (unit < 0x800)
+                    bytes.AddRange((byte)(0xC0 | (unit >> 6)), Tail(unit));
+                else
+                    bytes.AddRange((byte)(0xE0 | (unit >> 12)), Tail(unit >> 6), Tail(unit));
+            }
+
+            bytes.Add(0);
+        }
+
+        protected override object Read(ref Reader reader)
+        {
+            var text = new System.Text.StringBuilder();
+            for (int first; (first = reader.Next()) != 0;)
+            {
+                text.Append((char)(first switch
+                {
+                    1 => reader.Next() - 1,
+                    < 0x80 => first,
+                    < 0xE0 => ((first & 0x1F) << 6) | (reader.Next() & 0x3F),
+                    _ => ((first & 0x0F) << 12) | ((reader.Next() & 0x3F) << 6) | (reader.Next() & 0x3F),
+                }));
+            }
+
+            return text.ToString();
+        }
+
+        private static byte Tail(int bits) => (byte)(0x80 | (bits & 0x3F));
+    }
+
+    private sealed class Inverted(Type type, KeyCodec inner) : KeyCodec($"descending {inner.Name}")
+    {
+        protected override void WriteValue(object key, List<byte> bytes)
+        {
+            var start = bytes.Count;
+            inner.Write(((IDescending)key).Boxed, bytes);
+            for (var i = start; i < bytes.Count; i++)
+                bytes[i] = (byte)~bytes[i];
+        }
+
+        protected override object Read(ref Reader reader)
+        {
+            reader.IsInverted = !reader.IsInverted;
+            var value = inner.Read(ref reader);
+            reader.IsInverted = !reader.IsInverted;
+            return Activator.CreateInstance(type, value)!;
+        }
+    }
+
+    private sealed class Parts(Type type, KeyCodec[] parts) : KeyCodec($"({string.Join(", ", parts.Select(part => part.Name))})")
+    {
+        private readonly System.Reflection.ConstructorInfo _create = type.GetConstructor(type.GenericTypeArguments)!;
+
+        protected override void WriteValue(object key, List<byte> bytes)
+        {
+            for (var i = 0; i < parts.Length; i++)
+                parts[i].Write(((ITuple)key)[i], bytes);
+        }
+
+        protected override object Read(ref Reader reader)
+        {
+            var values = new object[parts.Length];
+            for (var i = 0; i < parts.Length; i++)
+                values[i] = parts[i].Read(ref reader);
+            return _create.Invoke(values);
+        }
+    }
+}

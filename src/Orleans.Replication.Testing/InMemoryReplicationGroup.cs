@@ -1,0 +1,80 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Providers.States;
+using Orleans.Replication.Providers.States.Collections;
+using Orleans.Replication.Testing.States;
+using Orleans.Runtime;
+using Orleans.Serialization;
+
+namespace Orleans.Replication.Testing;
+
+/// <summary>Dictionaries, queues, logs, states and transactions for unit tests. It needs no silo, no disk and no network. Thread-safe.</summary>
+/// <remarks>It runs the code of the real ones, with the differences of <see cref="InMemoryReplicatedState{TState}"/>.</remarks>
+public sealed class InMemoryReplicationGroup : IReplicationGroup
+{
+    private static readonly GrainId Placeholder = GrainId.Create("test", "test");
+
+    private readonly IServiceProvider _services;
+    private readonly InMemoryGroup _group;
+    private readonly CollectionSource _collections;
+
+    /// <summary>Creates an empty group.</summary>
+    /// <param name="name">The group that references must name.</param>
+    /// <param name="timeProvider">The group's clock, by which items expire; null for the system's.</param>
+    /// <param name="configureSerializer">Adds serializers, as on the silos; null for Orleans' generated ones only.</param>
+    public InMemoryReplicationGroup(
+        string name = ReplicationGroups.Default, TimeProvider? timeProvider = null, Action<ISerializerBuilder>? configureSerializer = null)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(name);
+        timeProvider ??= TimeProvider.System;
+        _services = configureSerializer is null ? StateServices.Shared : StateServices.Create(configureSerializer);
+        _group = new(name, _services.GetRequiredService<OperationRunner>(), timeProvider);
+        _collections = new(name, _ => _group, holder: null, _services) { Time = timeProvider };
+    }
+
+    /// <inheritdoc/>
+    public string Name => _group.Name;
+
+    /// <summary>Gets a dictionary of a placeholder grain.</summary>
+    public IReplicatedDictionary<TKey, TValue> GetDictionary<TKey, TValue>(string name) =>
+        GetDictionary(new DictionaryReference<TKey, TValue>(Placeholder, name, Name));
+
+    /// <summary>Gets a queue of a placeholder grain.</summary>
+    public IReplicatedQueue<T> GetQueue<T>(string name) => GetQueue(new LogReference<T>(Placeholder, name, Name));
+
+    /// <summary>Gets a log of a placeholder grain.</summary>
+    public IReplicatedLog<T> GetLog<T>(string name) => GetLog(new LogReference<T>(Placeholder, name, Name));
+
+    /// <inheritdoc/>
+    public IReplicatedDictionary<TKey, TValue> GetDictionary<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) =>
+        _collections.Open(dictionary);
+
+    /// <inheritdoc/>
+    public IReplicatedQueue<T> GetQueue<T>(LogReference<T> queue) => _collections.Open(queue);
+
+    /// <inheritdoc/>
+    public IReplicatedLog<T> GetLog<T>(LogReference<T> log) => _collections.Open(log);
+
+    /// <inheritdoc/>
+    public IReplicatedState<TState> GetState<TState>(StateReference<TState> state)
+    {
+        ReplicationGroup.Check(state, Name);
+        return new ReplicatedState<TState>(_group, state, holder: null, _services);
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<TransactionResult> TransactAsync(GroupTransaction transaction, CancellationToken cancellationToken = default)
+    {
+        var encoder = TransactionEncoder.Of(transaction, Name, _services);
+        var command = encoder.Encode(OriginFormat.Encode(new(_group.PeerId, null)));
+        return encoder.Decode(TransactionAnswer.Parse((await _group.ProposeAsync(command, cancellationToken).ConfigureAwait(false)).Payload));
+    }
+
+    /// <summary>Not supported: watch a state or a collection, or use a test cluster.</summary>
+    /// <exception cref="NotSupportedException">Always.</exception>
+    public IAsyncEnumerable<GroupChange> WatchAsync(long? fromVersion = null, CancellationToken cancellationToken = default) =>
+        throw new NotSupportedException("A group in memory cannot be watched as a whole. Watch a state or a collection, or use a test cluster.");
+
+    /// <inheritdoc/>
+    public StateChange<TState> Read<TState>(GroupChange change) => ChangeReader.Read<TState>(change, _services);
+}

@@ -1,0 +1,44 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Collections;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.States.Collections;
+
+/// <summary>Creates the collections that applications use.</summary>
+/// <param name="group">The name of the group or shard set that references must have.</param>
+/// <param name="clientOf">Returns the group of a grain.</param>
+/// <param name="holder">The grain that is recorded as the origin of changes; null for none.</param>
+/// <param name="services">Contains the serializers.</param>
+internal sealed class CollectionSource(string group, Func<GrainId, IGroupClient> clientOf, GrainId? holder, IServiceProvider services)
+{
+    /// <inheritdoc cref="CollectionClient.Consistency"/>
+    public ReadConsistency Consistency { get; init; }
+
+    /// <inheritdoc cref="CollectionClient.MaxStaleness"/>
+    public TimeSpan? MaxStaleness { get; init; }
+
+    public TimeProvider Time { get; init; } = services.GetService<TimeProvider>() ?? TimeProvider.System;
+
+    /// <exception cref="ArgumentException">The reference has no grain or no name, or refers to another group.</exception>
+    public static byte[] HeaderOf<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, string group)
+    {
+        ReplicationGroup.Check(new StateReference<TValue>(dictionary.Grain, dictionary.StateName, dictionary.Group), group);
+        return CollectionKeys.OfDictionary(dictionary.Grain, dictionary.StateName);
+    }
+
+    /// <exception cref="ArgumentException">The reference has no grain or no name, or refers to another group.</exception>
+    public static byte[] HeaderOf<T>(LogReference<T> log, string group)
+    {
+        ReplicationGroup.Check(new StateReference<T>(log.Grain, log.StateName, log.Group), group);
+        return CollectionKeys.OfLog(log.Grain, log.StateName);
+    }
+
+    public ReplicatedDictionary<TKey, TValue> Open<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) =>
+        new(Connect(HeaderOf(dictionary, group), dictionary.Grain), dictionary, services);
+
+    public ReplicatedLog<T> Open<T>(LogReference<T> log) => new(Connect(HeaderOf(log, group), log.Grain), log, services);
+
+    private CollectionClient Connect(byte[] header, GrainId owner) =>
+        new(clientOf(owner), header, holder, Time) { Consistency = Consistency, MaxStaleness = MaxStaleness };
+}

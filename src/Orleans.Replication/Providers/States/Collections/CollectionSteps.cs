@@ -1,0 +1,45 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Groups.Collections;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Runtime;
+using Orleans.Serialization;
+
+namespace Orleans.Replication.Providers.States.Collections;
+
+/// <summary>Adds the parts of a transaction that use collections to its encoder.</summary>
+internal sealed class CollectionSteps(TransactionEncoder encoder, string group, IServiceProvider services) : ICollectionVisitor
+{
+    public void Require<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, long? version) =>
+        encoder.AddCondition(dictionary.Grain, dictionary.StateName, [.. CollectionSource.HeaderOf(dictionary, group), .. KeyCodec.Encode(key)], version);
+
+    public void RequireFirst<T>(LogReference<T> queue, long offset) =>
+        encoder.AddCondition(queue.Grain, queue.StateName, CollectionSource.HeaderOf(queue, group), offset);
+
+    public void Set<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, TValue value, TimeSpan? timeToLive) => Add(
+        dictionary, header => DictionaryChanges.Set([KeyValuePair.Create(key, value)], new ItemSerializer<TValue>(services, header), null, timeToLive));
+
+    public void Remove<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key) =>
+        Add(dictionary, _ => DictionaryChanges.Remove(key, expectedVersion: null));
+
+    public void Clear<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) => Add(dictionary, _ => CollectionClient.Begin(CollectionRequest.Clear));
+
+    public void Apply<TKey, TValue, TResult>(DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation)
+    {
+        encoder.ExpectResult<TResult>();
+        Add(dictionary, header => DictionaryChanges.Apply(operation, services.GetRequiredService<Serializer>(), header));
+    }
+
+    public void Enqueue<T>(LogReference<T> queue, T item) =>
+        Add(queue, header => OffsetLog.Append([new ItemSerializer<T>(services, header).Serialize(item)], rules: null));
+
+    public void RemoveThrough<T>(LogReference<T> queue, long offset) => Add(queue, _ => OffsetLog.Trim(Math.Min(offset, long.MaxValue - 1) + 1));
+
+    private void Add<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, Func<byte[], FieldWriter> encode) =>
+        Add(dictionary.Grain, dictionary.StateName, CollectionSource.HeaderOf(dictionary, group), encode);
+
+    private void Add<T>(LogReference<T> log, Func<byte[], FieldWriter> encode) =>
+        Add(log.Grain, log.StateName, CollectionSource.HeaderOf(log, group), encode);
+
+    private void Add(GrainId grain, string name, byte[] header, Func<byte[], FieldWriter> encode) =>
+        encoder.AddStep(grain, name, new(Groups.States.StateCommandKind.Collection, header, encode(header).ToArray()));
+}

@@ -1,0 +1,129 @@
+using System.Collections.Concurrent;
+using System.Diagnostics.CodeAnalysis;
+using System.Runtime.ExceptionServices;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Serialization;
+
+namespace Orleans.Replication.Providers.States.Collections;
+
+/// <summary>Runs the application's operations on dictionaries, on the leader.</summary>
+internal sealed class DictionaryOperations(OperationRunner runner)
+{
+    private static readonly ConcurrentDictionary<Type, Contract> Contracts = new();
+
+    /// <summary>Runs an operation. An exception rejects it.</summary>
+    /// <returns>The result, serialized by Orleans.</returns>
+    public byte[] Run(ReadOnlyMemory<byte> operation, StoredDictionary dictionary, byte[] header, in OperationContext context)
+    {
+        var read = runner.Read(operation, header);
+        return Contracts.GetOrAdd(read.GetType(), FindContract).Run(read, dictionary, header, runner.Services, context);
+    }
+
+    private static Contract FindContract(Type operation)
+    {
+        var contracts = operation.GetInterfaces()
+            .Where(contract => contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IDictionaryOperation<,,>))
+            .ToArray();
+        return contracts is [var only]
+            ? (Contract)Activator.CreateInstance(typeof(Contract<,,>).MakeGenericType(only.GetGenericArguments()))!
+            : throw new ArgumentException($"{operation} implements IDictionaryOperation {contracts.Length} times. It must do so exactly once.");
+    }
+
+    private abstract class Contract
+    {
+        public abstract byte[] Run(object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services, in OperationContext context);
+    }
+
+    private sealed class Contract<TKey, TValue, TResult> : Contract
+    {
+        public override byte[] Run(object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services, in OperationContext context)
+        {
+            var items = new Items<TKey, TValue>(dictionary.WithKeys(KeyCodec.Of<TKey>().Name), new(services, header));
+            TResult result;
+            try
+            {
+                result = ((IDictionaryOperation<TKey, TValue, TResult>)operation).Apply(items, context);
+            }
+            finally
+            {
+                items.End();
+            }
+
+            var answer = new FieldWriter();
+            Nesting.Serialize(services.GetRequiredService<Serializer<TResult>>(), result, answer, "The result of an operation on", header);
+            return answer.ToArray();
+        }
+    }
+
+    private sealed class Items<TKey, TValue>(StoredDictionary dictionary, ItemSerializer<TValue> values) : IDictionaryItems<TKey, TValue>
+    {
+        private ExceptionDispatchInfo? _failure;
+        private bool _isEnded;
+
+        public long Count => Use(stored => stored.Count());
+
+        public bool ContainsKey(TKey key) => FindStored(key) is not null;
+
+        public bool TryGetValue(TKey key, [MaybeNullWhen(false)] out TValue value)
+        {
+            var item = FindStored(key);
+            value = item is { } found ? values.Deserialize(found.Value) : default;
+            return item is not null;
+        }
+
+        public DictionaryItem<TKey, TValue>? Find(TKey key) => FindStored(key) is { } item ? values.Deserialize<TKey>(item) : null;
+
+        public IReadOnlyList<DictionaryItem<TKey, TValue>> GetRange(ItemRange<TKey> range, int maxItems)
+        {
+            ArgumentOutOfRangeException.ThrowIfLessThan(maxItems, 1);
+            return Use(stored => stored.Scan(range.First ?? [], range.End ?? []).Where(item => !stored.IsExpired(item)).Take(maxItems).ToList())
+                .ConvertAll(item => values.Deserialize<TKey>(item));
+        }
+
+        public void Set(TKey key, TValue value, TimeSpan? timeToLive)
+        {
+            var (encoded, bytes, ticks) = (KeyCodec.Encode(key), values.Serialize(value), DictionaryChanges.TicksOf(timeToLive));
+            Use(stored =>
+            {
+                stored.Set(encoded, bytes, ticks);
+                return true;
+            });
+        }
+
+        public bool Remove(TKey key)
+        {
+            var encoded = KeyCodec.Encode(key);
+            return Use(stored => stored.Remove(encoded));
+        }
+
+        /// <summary>Throws a failure of the table again. The operation may have caught it, but its changes are incomplete.</summary>
+        public void End()
+        {
+            _isEnded = true;
+            _failure?.Throw();
+        }
+
+        private StoredItem? FindStored(TKey key)
+        {
+            var encoded = KeyCodec.Encode(key);
+            return Use(stored => stored.Find(encoded));
+        }
+
+        private T Use<T>(Func<StoredDictionary, T> access)
+        {
+            if (_isEnded)
+                throw new InvalidOperationException("The items of a dictionary can only be used while the operation runs.");
+            try
+            {
+                return access(dictionary);
+            }
+            catch (Exception error)
+            {
+                _failure ??= ExceptionDispatchInfo.Capture(error);
+                throw;
+            }
+        }
+    }
+}

@@ -1,0 +1,216 @@
+using System.Runtime.CompilerServices;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Groups.Collections;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Serialization;
+
+namespace Orleans.Replication.Providers.States.Collections;
+
+/// <inheritdoc cref="IReplicatedDictionary{TKey, TValue}"/>
+/// <remarks>It keeps no items: each call goes to a replica.</remarks>
+internal sealed class ReplicatedDictionary<TKey, TValue>(
+    CollectionClient client, DictionaryReference<TKey, TValue> reference, IServiceProvider services) : IReplicatedDictionary<TKey, TValue>
+{
+    private const int PageItems = 1_000;
+
+    private readonly string _keyType = KeyCodec.Of<TKey>().Name;
+    private readonly ItemSerializer<TValue> _values = new(services, client.Header);
+
+    public DictionaryReference<TKey, TValue> Reference => reference;
+
+    public async ValueTask<DictionaryItem<TKey, TValue>?> TryGetValueAsync(
+        TKey key, ReadConsistency? consistency, CancellationToken cancellationToken) =>
+        await GetAsync([key], hasValues: true, consistency, cancellationToken).ConfigureAwait(false) is [var item]
+            ? _values.Deserialize<TKey>(item)
+            : null;
+
+    public async ValueTask<IReadOnlyList<DictionaryItem<TKey, TValue>>> GetManyAsync(
+        IEnumerable<TKey> keys, ReadConsistency? consistency, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(keys);
+        return Decode(await GetAsync([.. keys], hasValues: true, consistency, cancellationToken).ConfigureAwait(false));
+    }
+
+    public async ValueTask<bool> ContainsKeyAsync(TKey key, ReadConsistency? consistency, CancellationToken cancellationToken) =>
+        await GetAsync([key], hasValues: false, consistency, cancellationToken).ConfigureAwait(false) is [_];
+
+    public async ValueTask<long> CountAsync(ReadConsistency? consistency, CancellationToken cancellationToken)
+    {
+        var answer = await client.QueryAsync([(byte)CollectionRequest.Count], consistency, cancellationToken).ConfigureAwait(false);
+        return FieldReader.Body(answer.Body).Int64();
+    }
+
+    public async ValueTask<DictionaryPage<TKey, TValue>> GetRangeAsync(
+        ItemRange<TKey> range, int maxItems, int maxBytes, ReadConsistency? consistency, CancellationToken cancellationToken)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(maxItems, 1);
+        ArgumentOutOfRangeException.ThrowIfLessThan(maxBytes, 1);
+        while (true)
+        {
+            var query = Begin(CollectionRequest.Range).Bytes(range.First).Bytes(range.End).Int64(maxItems).Int64(maxBytes).ToArray();
+            var answer = await client.QueryAsync(query, consistency, cancellationToken).ConfigureAwait(false);
+            var reader = FieldReader.Body(answer.Body);
+            var (version, next, items) = (reader.Int64(), reader.Span().ToArray(), ReadItems(ref reader));
+            range = new(next, range.End);
+
+            // A page can end early after many expired items. Callers take an empty page as the end.
+            if (items.Length > 0 || next.Length == 0)
+                return new(Decode(items), version, next.Length == 0 ? null : range);
+        }
+    }
+
+    public async IAsyncEnumerable<DictionaryItem<TKey, TValue>> EnumerateAsync(
+        ItemRange<TKey> range, ReadConsistency? consistency, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        for (ItemRange<TKey>? next = range; next is { } rest;)
+        {
+            cancellationToken.ThrowIfCancellationRequested();
+            var page = await GetRangeAsync(rest, PageItems, OffsetLog.PageBytes, consistency, cancellationToken).ConfigureAwait(false);
+            foreach (var item in page.Items)
+                yield return item;
+            next = page.Next;
+        }
+    }
+
+    public async ValueTask<long> SetAsync(TKey key, TValue value, long? expectedVersion, TimeSpan? timeToLive, CancellationToken cancellationToken) =>
+        await client.ProposeForNumberAsync(DictionaryChanges.Set([KeyValuePair.Create(key, value)], _values, expectedVersion, timeToLive), cancellationToken)
+            .ConfigureAwait(false);
+
+    public async ValueTask SetManyAsync(IEnumerable<KeyValuePair<TKey, TValue>> items, TimeSpan? timeToLive, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(items);
+        await client.ProposeAsync(DictionaryChanges.Set<TKey, TValue>([.. items], _values, null, timeToLive), cancellationToken).ConfigureAwait(false);
+    }
+
+    public async ValueTask AddAsync(TKey key, TValue value, TimeSpan? timeToLive, CancellationToken cancellationToken)
+    {
+        if (!await TryAddAsync(key, value, timeToLive, cancellationToken).ConfigureAwait(false))
+            throw new ArgumentException($"The key exists already in {StateKey.Describe(client.Header)}. Nothing was written.", nameof(key));
+    }
+
+    public async ValueTask<bool> TryAddAsync(TKey key, TValue value, TimeSpan? timeToLive, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await SetAsync(key, value, expectedVersion: 0, timeToLive, cancellationToken).ConfigureAwait(false);
+            return true;
+        }
+        catch (VersionMismatchException)
+        {
+            return false;
+        }
+    }
+
+    public async ValueTask<bool> RemoveAsync(TKey key, long? expectedVersion, CancellationToken cancellationToken) =>
+        await client.ProposeForNumberAsync(DictionaryChanges.Remove(key, expectedVersion), cancellationToken).ConfigureAwait(false) != 0;
+
+    public async ValueTask ClearAsync(CancellationToken cancellationToken) =>
+        await client.ProposeAsync(CollectionClient.Begin(CollectionRequest.Clear), cancellationToken).ConfigureAwait(false);
+
+    public async ValueTask<TResult> ApplyAsync<TResult>(IDictionaryOperation<TKey, TValue, TResult> operation, CancellationToken cancellationToken)
+    {
+        ArgumentNullException.ThrowIfNull(operation);
+        var serializer = services.GetRequiredService<Serializer>();
+        var result = await client.ProposeAsync(DictionaryChanges.Apply(operation, serializer, client.Header), cancellationToken).ConfigureAwait(false);
+        return serializer.Deserialize<TResult>(result)!;
+    }
+
+    public IAsyncEnumerable<DictionaryChange<TKey, TValue>> WatchAsync(long? fromVersion, CancellationToken cancellationToken) => fromVersion < 0
+        ? throw new ArgumentOutOfRangeException(nameof(fromVersion), fromVersion, "A version cannot be negative.")
+        : FollowAsync(fromVersion ?? -1, cancellationToken);
+
+    private static StoredItem[] ReadItems(ref FieldReader reader)
+    {
+        var items = new StoredItem[reader.Count()];
+        for (var i = 0; i < items.Length; i++)
+            items[i] = StoredItem.Read(ref reader);
+        return items;
+    }
+
+    private async IAsyncEnumerable<DictionaryChange<TKey, TValue>> FollowAsync(long after, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        using var watch = new CollectionWatch(client);
+        while (true)
+        {
+            var answer = await watch.QueryAsync(Begin(CollectionRequest.Changes).Int64(after).ToArray(), cancellationToken).ConfigureAwait(false);
+            var (position, changes) = ReadChanges(answer.Body);
+            foreach (var change in changes)
+                yield return change;
+
+            // An answer has a limited size. A replica also publishes its changes shortly after they can be read, and then reports them.
+            if (position == after || position >= answer.Version)
+                await watch.WaitAsync(cancellationToken).ConfigureAwait(false);
+            after = position;
+        }
+    }
+
+    private (long Position, List<DictionaryChange<TKey, TValue>> Changes) ReadChanges(ReadOnlyMemory<byte> answer)
+    {
+        var reader = FieldReader.Body(answer);
+        var (position, changes) = (reader.Int64(), new List<DictionaryChange<TKey, TValue>>());
+        while (!reader.IsEnd)
+        {
+            var (kind, version, time, origin) = ((StateChangeKind)reader.Byte(), reader.Int64(), reader.Time(), OriginFormat.Decode(reader.Span()));
+            var (written, removed) = (Decode(ReadItems(ref reader)), new TKey[reader.Count()]);
+            for (var i = 0; i < removed.Length; i++)
+                removed[i] = KeyCodec.Decode<TKey>(reader.Span());
+            changes.Add(new(kind, written, removed, version, time, origin));
+        }
+
+        return (position, changes);
+    }
+
+    private async ValueTask<StoredItem[]> GetAsync(TKey[] keys, bool hasValues, ReadConsistency? consistency, CancellationToken cancellationToken)
+    {
+        var query = Begin(CollectionRequest.Get).Byte(hasValues ? (byte)1 : (byte)0).Count(keys.Length);
+        foreach (var key in keys)
+            query.Bytes(KeyCodec.Encode(key));
+        var answer = await client.QueryAsync(query.ToArray(), consistency, cancellationToken).ConfigureAwait(false);
+        var reader = FieldReader.Body(answer.Body);
+        return ReadItems(ref reader);
+    }
+
+    private FieldWriter Begin(CollectionRequest kind) => CollectionClient.Begin(kind).Text(_keyType);
+
+    private DictionaryItem<TKey, TValue>[] Decode(StoredItem[] items) => Array.ConvertAll(items, item => _values.Deserialize<TKey>(item));
+}
+
+/// <summary>Encodes the changes of a dictionary, for a command or for a step of a transaction.</summary>
+internal static class DictionaryChanges
+{
+    public static FieldWriter Set<TKey, TValue>(
+        IReadOnlyList<KeyValuePair<TKey, TValue>> items, ItemSerializer<TValue> values, long? expectedVersion, TimeSpan? timeToLive)
+    {
+        var change = CollectionClient.Begin(CollectionRequest.Set)
+            .Text(KeyCodec.Of<TKey>().Name).Int64(TicksOf(timeToLive)).Int64(NumberOf(expectedVersion)).Count(items.Count);
+        foreach (var (key, value) in items)
+            change.Bytes(KeyCodec.Encode(key)).Bytes(values.Serialize(value));
+        return change;
+    }
+
+    public static FieldWriter Remove<TKey>(TKey key, long? expectedVersion) => CollectionClient.Begin(CollectionRequest.Remove)
+        .Text(KeyCodec.Of<TKey>().Name).Int64(NumberOf(expectedVersion)).Bytes(KeyCodec.Encode(key));
+
+    public static FieldWriter Apply(object operation, Serializer serializer, byte[] header)
+    {
+        try
+        {
+            var change = CollectionClient.Begin(CollectionRequest.Apply);
+            Nesting.Serialize(serializer.GetSerializer<object>(), operation, change, "An operation on", header);
+            return change;
+        }
+        catch (CodecNotFoundException error)
+        {
+            throw MissingSerializer.ToError(error);
+        }
+    }
+
+    public static long TicksOf(TimeSpan? timeToLive) => timeToLive <= TimeSpan.Zero
+        ? throw new ArgumentOutOfRangeException(nameof(timeToLive), timeToLive, "The time to live must be positive. Pass null for none.")
+        : timeToLive?.Ticks ?? -1;
+
+    private static long NumberOf(long? expectedVersion) => expectedVersion < 0
+        ? throw new ArgumentOutOfRangeException(nameof(expectedVersion), expectedVersion, "A version cannot be negative.")
+        : expectedVersion ?? -1;
+}

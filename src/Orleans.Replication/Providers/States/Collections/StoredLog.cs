@@ -1,0 +1,254 @@
+using Orleans.Replication.Groups.Collections;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Tables;
+
+namespace Orleans.Replication.Providers.States.Collections;
+
+/// <summary>
+/// The records of a log, during one command or query. It reads items only by their offsets, so it never steps over deleted records. A
+/// trim only moves the head; the records before it are deleted a few at a time.
+/// </summary>
+/// <remarks>
+/// <code>
+/// header  format | due | swept | head | tail | consumed | bytes before head | bytes before tail | time of head | rules | is deleted
+/// item    format | time | bytes of all earlier items | value
+/// </code>
+/// </remarks>
+internal sealed class StoredLog
+{
+    /// <summary>The size of the keys that a write deletes, besides those of as many items as it has appended.</summary>
+    private const int KeyBytesInWrite = 256;
+
+    private readonly IStateReader _records;
+    private readonly byte[] _header;
+    private readonly byte[] _items;
+    private readonly long _now;
+
+    // _swept <= _head <= _tail. The records from _swept to _tail exist. The items before _head are trimmed.
+    private long _swept;
+    private long _head;
+    private long _tail;
+    private long _headBytes;
+    private long _tailBytes;
+    private long _headTime;
+    private LogRules _rules;
+
+    /// <summary>True if the header goes with the last record.</summary>
+    private bool _isDeleted;
+    private bool _isChanged;
+    private int _appended;
+
+    /// <param name="records">The table. Changes need an <see cref="IStateTransaction"/>.</param>
+    /// <param name="header">The key of the header.</param>
+    /// <param name="now">The group's time.</param>
+    public StoredLog(IStateReader records, byte[] header, DateTimeOffset now)
+    {
+        (_records, _header, _items, _now) = (records, header, CollectionKeys.ItemsOf(header), now.UtcTicks);
+        if (!records.TryGet(header, out var record))
+            return;
+        var reader = FieldReader.Record(record.Value);
+        reader.Int64();
+        (_swept, _head, _tail, Consumed) = (reader.Int64(), reader.Int64(), reader.Int64(), reader.Int64());
+        (_headBytes, _tailBytes, _headTime) = (reader.Int64(), reader.Int64(), reader.Int64());
+        (_rules, _isDeleted) = (LogRules.Read(ref reader), reader.Byte() != 0);
+        Expire();
+    }
+
+    public long Consumed { get; private set; }
+
+    public LogExtent Extent => new(_head, _tail, _tailBytes - _headBytes);
+
+    /// <summary>When the first item expires.</summary>
+    public long NextExpiry =>
+        _rules.MaxAge > TimeSpan.Zero && _head < EndOfExpiring ? SweepTime.After(_headTime, _rules.MaxAge.Ticks) : SweepTime.Never;
+
+    public long Due => _swept < _head ? SweepTime.AtOnce : NextExpiry;
+
+    private long EndOfExpiring => _rules.Overflow == LogOverflow.DropConsumed ? Consumed : _tail;
+
+    private IStateTransaction Changes => (IStateTransaction)_records;
+
+    /// <summary>Reads an item between the head and the tail.</summary>
+    public (long Time, long BytesBefore, ReadOnlyMemory<byte> Value) Get(long offset)
+    {
+        if (!_records.TryGet(KeyOf(offset), out var record))
+            throw new UnreadableStateException($"Item {offset} of {StateKey.Describe(_header)} is missing. Import the whole log, or delete it.");
+        var reader = FieldReader.Record(record.Value);
+        return (reader.Int64(), reader.Int64(), reader.Rest());
+    }
+
+    /// <returns>The offset of the first value.</returns>
+    /// <exception cref="CollectionFullException">The values do not fit now.</exception>
+    /// <exception cref="ArgumentException">The values can never fit.</exception>
+    public long Append(IReadOnlyList<ReadOnlyMemory<byte>> values)
+    {
+        var first = _tail;
+        if (values.Count == 0)
+            return first;
+        MakeRoom(values.Count, values.Sum(value => (long)value.Length));
+        if (_head == _tail)
+            _headTime = _now;
+        foreach (var value in values)
+        {
+            using var record = FieldWriter.Record(value.Length + 32).Int64(_now).Int64(_tailBytes).Rest(value.Span);
+            Changes.Put(KeyOf(_tail++), record.WrittenMemory.Span);
+            _tailBytes += value.Length;
+        }
+
+        (_appended, _isDeleted, _isChanged) = (_appended + values.Count, false, true);
+        return first;
+    }
+
+    /// <summary>Removes the oldest items. A negative argument is no condition.</summary>
+    public void Trim(long beforeOffset, long maxItems = -1, long maxBytes = -1, long maxAge = -1)
+    {
+        MoveHead(beforeOffset);
+        if (maxItems >= 0)
+            MoveHead(_tail - maxItems);
+        if (maxBytes >= 0)
+            MoveHead(FirstWithin(maxBytes));
+        if (maxAge >= 0)
+            MoveHead(FindFirst(_tail, offset => Get(offset).Time > _now - maxAge));
+    }
+
+    /// <inheritdoc cref="OffsetLog.TakeAsync"/>
+    public long Take(long first, long end, long lastTime, long maxItems)
+    {
+        // If the log was deleted since the caller's read, other items may have these offsets. They have a later time.
+        if (_head < first || _head >= end || end > _tail || Get(end - 1).Time != lastTime)
+            return end;
+        var taken = _head;
+        MoveHead(taken + Math.Min(maxItems, end - taken));
+        return taken;
+    }
+
+    public void SetRules(LogRules rules)
+    {
+        if (rules == _rules)
+            return;
+        (_rules, _isDeleted, _isChanged) = (rules, false, true);
+        Expire();
+    }
+
+    public void Consume(long beforeOffset)
+    {
+        if (Math.Min(beforeOffset, _tail) is var consumed && consumed > Consumed)
+            (Consumed, _isChanged) = (consumed, true);
+        Expire();
+    }
+
+    public void Delete()
+    {
+        MoveHead(_tail);
+        (_rules, _isDeleted, _isChanged) = (default, true, true);
+    }
+
+    /// <summary>Deletes trimmed records.</summary>
+    public void Sweep(SweepBudget budget)
+    {
+        for (; _swept < _head && budget.HasRoom; _swept++)
+        {
+            var key = KeyOf(_swept);
+            budget.Spend(key.Length, _records.TryGet(key, out var record) ? record.Pieces.Length : 0);
+            Changes.Delete(key);
+            _isChanged = true;
+        }
+    }
+
+    /// <summary>Ends a command. An append deletes as many trimmed records as it adds, so that writers cannot outrun the sweeps.</summary>
+    public void Save()
+    {
+        if (!_isChanged)
+            return;
+        Sweep(new(KeyBytesInWrite + ((long)_appended * (_items.Length + sizeof(long)))));
+        if (_swept == _tail && (_isDeleted || (_tail == 0 && _rules == default)))
+        {
+            Changes.Delete(_header);
+            return;
+        }
+
+        var header = FieldWriter.Record().Int64(Due).Int64(_swept).Int64(_head).Int64(_tail).Int64(Consumed)
+            .Int64(_headBytes).Int64(_tailBytes).Int64(_headTime);
+        Changes.Put(_header, _rules.Write(header).Byte(_isDeleted ? (byte)1 : (byte)0).ToArray());
+    }
+
+    private byte[] KeyOf(long offset) => FieldWriter.Key().Rest(_items).Int64(offset).ToArray();
+
+    private void Expire()
+    {
+        if (NextExpiry is not SweepTime.Never and var expiry && expiry <= _now)
+            MoveHead(FindFirst(EndOfExpiring, offset => Get(offset).Time > _now - _rules.MaxAge.Ticks));
+    }
+
+    private void MakeRoom(int items, long bytes)
+    {
+        var (maxItems, maxBytes) = (_rules.MaxItems, _rules.MaxBytes);
+        if ((maxItems > 0 && items > maxItems) || (maxBytes > 0 && bytes > maxBytes))
+            throw new ArgumentException($"{items} items with {bytes} bytes can never fit. {DescribeLimits()} Nothing was written.");
+        var head = Math.Max(maxItems > 0 ? _tail + items - maxItems : 0, maxBytes > 0 ? FirstWithin(maxBytes - bytes) : 0);
+        var droppable = _rules.Overflow switch
+        {
+            LogOverflow.DropOldest => _tail,
+            LogOverflow.DropConsumed => Math.Max(_head, Consumed),
+            _ => _head,
+        };
+        if (head > droppable)
+        {
+            throw new CollectionFullException(
+                $"There is no room for {items} more items with {bytes} bytes. {DescribeLimits()} It has {Extent.Count} items with "
+                + $"{Extent.Bytes} bytes. Nothing was written. Retry when items were removed, or raise the limits.");
+        }
+
+        MoveHead(head);
+    }
+
+    private string DescribeLimits() => $"The limit of {StateKey.Describe(_header)} is " + (_rules.MaxItems, _rules.MaxBytes) switch
+    {
+        (var items, 0) => $"{items} items.",
+        (0, var bytes) => $"{bytes} bytes.",
+        var (items, bytes) => $"{items} items and {bytes} bytes.",
+    };
+
+    /// <summary>Returns the first offset from which the items have at most this size.</summary>
+    private long FirstWithin(long bytes) =>
+        Extent.Bytes <= bytes ? _head : FindFirst(_tail, offset => _tailBytes - Get(offset).BytesBefore <= bytes);
+
+    /// <summary>Searches from the head, in steps that double. So the cost depends only on the number of items that are passed.</summary>
+    /// <returns>The first offset whose item is kept; <paramref name="end"/> if there is none before it.</returns>
+    private long FindFirst(long end, Func<long, bool> isKept)
+    {
+        var (low, high) = (_head, _head);
+        for (var step = 1L; high < end && !isKept(high); step *= 2)
+            (low, high) = (high + 1, Math.Min(high + step, end));
+        while (low < high)
+        {
+            var middle = low + ((high - low) / 2);
+            (low, high) = isKept(middle) ? (low, middle) : (middle + 1, high);
+        }
+
+        return low;
+    }
+
+    private void MoveHead(long offset)
+    {
+        offset = Math.Min(offset, _tail);
+        if (offset <= _head)
+            return;
+        (_head, _isChanged) = (offset, true);
+        (_headTime, _headBytes, _) = offset < _tail ? Get(offset) : (0, _tailBytes, default);
+    }
+}
+
+/// <summary>Limits what one command deletes. The keys go into the log, and the values must be read.</summary>
+/// <param name="keyBytes">The size of the keys.</param>
+internal sealed class SweepBudget(long keyBytes)
+{
+    private long _keyBytes = keyBytes;
+    private long _valueBytes = 4 << 20;
+
+    public bool HasRoom => _keyBytes > 0 && _valueBytes > 0;
+
+    public void Spend(int key, long value) => (_keyBytes, _valueBytes) = (_keyBytes - key, _valueBytes - value);
+}
