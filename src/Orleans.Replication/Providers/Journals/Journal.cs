@@ -65,6 +65,14 @@ internal sealed class Journal(byte[] key, Func<IGroupClient> group)
         while (left > 0);
     }
 
+    /// <summary>Reads the record of the <see cref="JournalView"/>; null if there is none.</summary>
+    public async Task<ReadOnlyMemory<byte>?> ReadViewAsync() =>
+        (await group().FindAsync(JournalTable.TableName, JournalTable.View(key), CancellationToken.None).ConfigureAwait(false))?.Value;
+
+    /// <summary>Replaces the view, unless its journal was cleared.</summary>
+    public Task WriteViewAsync(JournalView view) =>
+        ProposeAsync(new JournalCommand(Guid.Empty, [view.Encode()]).Encode(), null, CancellationToken.None).AsTask();
+
     /// <summary>Reads a range of the events before a known position.</summary>
     /// <param name="known">The known position.</param>
     /// <param name="from">The index of the first event, starting at 0.</param>

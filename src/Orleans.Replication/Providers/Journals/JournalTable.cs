@@ -44,6 +44,9 @@ internal sealed class JournalTable(JournalFeed feed) : ProviderTable<JournalComm
     /// <param name="place">The number of events before this event.</param>
     public static byte[] Event(ReadOnlySpan<byte> header, long place) => FieldWriter.Key().Rest(header[..^1]).Byte(EventKind).Int64(place).ToArray();
 
+    /// <summary>The key of the <see cref="JournalView"/>, after all possible events.</summary>
+    public static byte[] View(ReadOnlySpan<byte> header) => Event(header, long.MaxValue);
+
     /// <inheritdoc/>
     public override void Changed(in RecordChange change)
     {
@@ -72,12 +75,15 @@ internal sealed class JournalTable(JournalFeed feed) : ProviderTable<JournalComm
     protected override JournalCommand Decode(ref FieldReader payload) => JournalCommand.Decode(ref payload);
 
     /// <inheritdoc/>
-    protected override bool Validate(in JournalCommand command, FieldReader key) => IsHeader(key) && (command.Batch == Guid.Empty) == (command.Events.Count == 0);
+    protected override bool Validate(in JournalCommand command, FieldReader key) =>
+        IsHeader(key) && (command.IsView ? JournalView.Decode(command.Events[0]).Count > 0 : (command.Batch == Guid.Empty) == (command.Events.Count == 0));
 
     /// <inheritdoc/>
     protected override CommandOutcome Apply(in JournalCommand command, in CommandContext context, IStateTransaction state)
     {
         JournalHeader? header = state.TryGet(context.Key, out var record) ? JournalHeader.Decode(record.Value) : null;
+        if (command.IsView)
+            return StoreView(command.Events[0], header, context.Key, state);
         return command.Events.Count > 0
             ? Append(command, header ?? new(context.Index, 0, false), context.Key, state)
             : Clear(header, context.Key, state);
@@ -107,12 +113,23 @@ internal sealed class JournalTable(JournalFeed feed) : ProviderTable<JournalComm
         return CommandOutcome.Ok();
     }
 
+    /// <summary>Rejects a view of another journal, which was cleared.</summary>
+    private static CommandOutcome StoreView(ReadOnlyMemory<byte> record, JournalHeader? found, ReadOnlySpan<byte> key, IStateTransaction state)
+    {
+        var view = JournalView.Decode(record);
+        if (found is not { Clearing: false } header || header.Incarnation != view.Incarnation || header.Count < view.Count)
+            return CommandOutcome.Rejected();
+        state.Put(View(key), record.Span);
+        return CommandOutcome.Ok();
+    }
+
     /// <summary>Removes the last events of the journal. The answer is the number of remaining events.</summary>
     private static CommandOutcome Clear(JournalHeader? found, ReadOnlySpan<byte> key, IStateTransaction state)
     {
         var left = 0L;
         if (found is { } header)
         {
+            state.Delete(View(key));
             left = Math.Max(0, header.Count - ClearedAtOnce);
             for (var place = left; place < header.Count; place++)
                 state.Delete(Event(key, place));
@@ -139,6 +156,9 @@ internal readonly record struct JournalCommand(Guid Batch, IReadOnlyList<ReadOnl
 
     /// <summary>A command that removes the last events, at most <see cref="JournalTable.ClearedAtOnce"/>.</summary>
     public static ReadOnlyMemory<byte> Clear { get; } = new JournalCommand(Guid.Empty, []).Encode();
+
+    /// <summary>True if the only item is a <see cref="JournalView"/> to store. From cluster version 3.</summary>
+    public bool IsView => Batch == Guid.Empty && Events.Count == 1;
 
     /// <summary>Encodes the command.</summary>
     public ReadOnlyMemory<byte> Encode()
@@ -175,6 +195,25 @@ internal readonly record struct JournalHeader(long Incarnation, long Count, bool
     {
         var reader = FieldReader.Record(record);
         return new(reader.Int64(), reader.Int64(), reader.Byte() != 0);
+    }
+}
+
+/// <summary>The record of a snapshot of a view.</summary>
+/// <param name="Incarnation">That of the <see cref="JournalHeader"/>.</param>
+/// <param name="Count">The number of events in the view.</param>
+/// <param name="Builder">Names the code that has built the view.</param>
+/// <param name="Bytes">The view, serialized by Orleans.</param>
+internal readonly record struct JournalView(long Incarnation, long Count, string Builder, ReadOnlyMemory<byte> Bytes)
+{
+    /// <summary>Encodes the record.</summary>
+    public byte[] Encode() => FieldWriter.Record().Int64(Incarnation).Int64(Count).Text(Builder).Rest(Bytes.Span).ToArray();
+
+    /// <summary>Decodes the record.</summary>
+    /// <exception cref="UnreadableStateException">The record has another format.</exception>
+    public static JournalView Decode(ReadOnlyMemory<byte> record)
+    {
+        var reader = FieldReader.Record(record);
+        return new(reader.Int64(), reader.Int64(), reader.Text(), reader.Rest());
     }
 }
 

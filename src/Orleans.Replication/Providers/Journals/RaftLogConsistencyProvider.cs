@@ -16,7 +16,8 @@ namespace Orleans.Replication.Providers.Journals;
 
 /// <summary>A named log-consistency provider. Creates the log views of journaled grains.</summary>
 internal sealed class RaftLogConsistencyProvider(
-    string name, RaftLogConsistencyOptions options, Func<GrainId, IGroupClient> group, int maxCommandBytes, RenamedTypes renamed)
+    string name, RaftLogConsistencyOptions options, Func<GrainId, IGroupClient> group, int maxCommandBytes, RenamedTypes renamed,
+    Serializer views, DataRoutes routes)
     : ILogViewAdaptorFactory
 {
     /// <summary>Creates the provider with a name.</summary>
@@ -28,7 +29,9 @@ internal sealed class RaftLogConsistencyProvider(
             options,
             services.GetRoute(DataNames.Journals, name, options.Group).For,
             services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.MaxCommandBytes,
-            services.GetRequiredService<RenamedTypes>());
+            services.GetRequiredService<RenamedTypes>(),
+            services.GetRequiredService<Serializer>(),
+            services.GetRequiredService<DataRoutes>());
     }
 
     /// <summary>False, because the journal stores the events itself.</summary>
@@ -45,8 +48,17 @@ internal sealed class RaftLogConsistencyProvider(
         where TLogEntry : class
     {
         var journal = new Journal(JournalTable.Header(name, services.GrainId), () => group(services.GrainId));
+        var settings = ViewSnapshots<TLogView>.Settings;
+        if (settings is { Every: < 1 })
+            throw new ReplicationConfigurationException($"[StoredView] of {typeof(TLogView)} has Every = {settings.Every}. Write 1 or more.");
         return new RaftLogViewAdaptor<TLogView, TLogEntry>(
-            hostGrain, initialState, services, journal, options.GrainStorageSerializer, renamed, maxCommandBytes);
+            hostGrain, initialState, services, journal, options.GrainStorageSerializer, renamed, maxCommandBytes)
+        {
+            // A cluster has a catalog from version 3 on.
+            Snapshots = settings is null
+                ? null
+                : new(settings, journal, views.GetSerializer<TLogView>(), () => routes.View.Catalog.Version > 0, services),
+        };
     }
 }
 

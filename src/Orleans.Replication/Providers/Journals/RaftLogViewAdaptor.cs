@@ -31,6 +31,9 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     where TView : class, new()
     where TEvent : class
 {
+    /// <summary>A replay gives up its thread after this number of events.</summary>
+    private const int EventsInTurn = 1000;
+
     private readonly IGrainContext? _activation = (host as IGrainBase)?.GrainContext;
     private readonly int _maxEventBytes = maxCommandBytes - journal.Key.Length - JournalCommand.HeaderBytes - JournalCommand.EventHeaderBytes;
     private TView _view = initialState;
@@ -43,6 +46,9 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
 
     // The error of the last read or write, after which the view may be incomplete. Null after a successful read.
     private ExceptionDispatchInfo? _failure;
+
+    /// <summary>Null for a view without <see cref="StoredViewAttribute"/>.</summary>
+    public ViewSnapshots<TView>? Snapshots { get; init; }
 
     /// <inheritdoc/>
     TView ILogViewRead<TView, TEvent>.ConfirmedView => Complete().ConfirmedView;
@@ -236,6 +242,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
                 UpdateView(ReadBack(submission));
             _position = next;
             _seen = Math.Max(_seen, next.Version);
+            Snapshots?.Offer(_view, _position);
             return true;
         });
     }
@@ -245,8 +252,15 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     private async Task<bool> FollowAsync(Guid? batch)
     {
         var noticed = _noticed;
-        using var reading = await journal.OpenAsync(_position).ConfigureAwait(true);
-        if (reading.Restarted)
+
+        // A snapshot could contain the batch, which must be found among the events.
+        var snapshot = _position.Count == 0 && batch is null && Snapshots is not null ? await Snapshots.ReadAsync().ConfigureAwait(true) : null;
+        using var reading = await journal.OpenAsync(snapshot?.Position ?? _position).ConfigureAwait(true);
+        if (snapshot is not null && !reading.Restarted)
+        {
+            (_view, _position) = snapshot.Value;
+        }
+        else if (reading.Restarted)
         {
             InitializeConfirmedView(InitialState);
             // The base class compares versions, but the new journal may have the same version as the old one. This call makes it drop the tentative state of the old journal.
@@ -260,11 +274,14 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
             UpdateView(await DeserializeInTurnAsync(stored.Bytes).ConfigureAwait(true));
             // Keep the old version until the end. If a later event is unreadable, this view is incomplete, and with the old version no append can succeed.
             _position = new(reading.Position.Incarnation, _position.Count + 1, _position.Version);
+            if (_position.Count % EventsInTurn == 0)
+                await Task.Yield();
         }
 
         _position = reading.Position;
         _failure = null;
         _seen = Math.Max(Math.Max(_seen, noticed), reading.Position.Version);
+        Snapshots?.Offer(_view, _position);
         return own ?? false;
     }
 
