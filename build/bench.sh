@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Measures, and prints tables and (but for 'frames') one JSON object as the last line. All sides of a comparison run in alternating rounds of one run.
-#   build/bench.sh [storage] [--quick] [--picture docs/storage.svg] [--json FILE]
+#   build/bench.sh [storage] [--quick] [--parts NAME...] [--picture docs/storage.svg] [--json FILE]
 #                                                         a durable write of 256 bytes at 1, 16, 64 and 256 callers: Orleans' grain storage on this library, on Redis
-#                                                         (appendfsync always) and on PostgreSQL; ApplyAsync beside a put into a three-member etcd. About ten minutes,
-#                                                         two with --quick. Systems that are not installed are left out:
+#                                                         (appendfsync always) and on PostgreSQL; ApplyAsync beside a put into a three-member etcd; also reads,
+#                                                         new keys, larger values and Redis with replicas. About 15 minutes, 6 with --quick. Systems that are not installed are left out:
 #                                                         apt-get install redis-server postgresql etcd-server linux-perf (which counts synchronous writes)
 #   build/bench.sh storage --settings NAME=VALUE ...      the same grain storage write on silos with one environment variable each, beside silos with the defaults
 #   build/bench.sh against COMMIT [--quick]               the same grain storage write on silos of this checkout beside silos of a commit

@@ -15,12 +15,13 @@ internal sealed class RedisServer : IAsyncDisposable
     public int ProcessId => _process.Id;
 
     /// <summary>Starts the server with an empty folder, and waits until it answers.</summary>
-    public static async Task<RedisServer> StartAsync(string program, string folder, CancellationToken cancellationToken)
+    /// <param name="primary">The server to replicate; null for none.</param>
+    public static async Task<RedisServer> StartAsync(string program, string folder, CancellationToken cancellationToken, RedisServer? primary = null)
     {
         Directory.CreateDirectory(folder);
         var port = LoopbackPorts.Take(1)[0];
-        var process = ChildProcess.Start(
-            program, ["--bind", "127.0.0.1", "--port", $"{port}", "--dir", folder, "--appendonly", "yes", "--appendfsync", "always"], $"{folder}.log");
+        string[] own = ["--bind", "127.0.0.1", "--port", $"{port}", "--dir", folder, "--appendonly", "yes", "--appendfsync", "always"];
+        var process = ChildProcess.Start(program, primary is null ? own : [.. own, "--replicaof", .. primary.ConnectionString.Split(':')], $"{folder}.log");
         var server = new RedisServer(process, $"127.0.0.1:{port}");
         try
         {

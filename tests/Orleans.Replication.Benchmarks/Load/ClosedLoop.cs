@@ -12,6 +12,9 @@ internal sealed class ClosedLoop(ILoadTarget target, LoadSettings settings) : IL
     // Enough different values that no layer profits from seeing the same bytes again, made once so that the client does not pay for it.
     private readonly byte[][] _values = MakeValues(settings);
 
+    /// <summary>Each key gets the values in turn, because a value that equals the last one would cost the log almost nothing.</summary>
+    private readonly int[] _turns = [.. Enumerable.Range(0, settings.Keys)];
+
     public string Name => target.Name;
 
     public IReadOnlyList<int> ProcessIds => target.ProcessIds;
@@ -52,7 +55,7 @@ internal sealed class ClosedLoop(ILoadTarget target, LoadSettings settings) : IL
                 return result;
             try
             {
-                await target.PutAsync(lane, key, _values[random.Next(_values.Length)], cancellationToken);
+                await target.PutAsync(lane, key, _values[Interlocked.Increment(ref _turns[key]) % _values.Length], cancellationToken);
             }
             catch (Exception error) when (error is not OperationCanceledException || !cancellationToken.IsCancellationRequested)
             {
@@ -94,7 +97,7 @@ internal sealed class ClosedLoop(ILoadTarget target, LoadSettings settings) : IL
     private static byte[][] MakeValues(LoadSettings settings)
     {
         var random = new Random(settings.Seed);
-        var values = new byte[256][];
+        var values = new byte[Math.Clamp((16 << 20) / settings.ValueBytes, 16, 256)][];
         for (var i = 0; i < values.Length; i++)
             random.NextBytes(values[i] = new byte[settings.ValueBytes]);
         return values;

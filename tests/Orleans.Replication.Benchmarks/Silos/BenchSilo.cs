@@ -1,6 +1,7 @@
 using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
@@ -113,7 +114,10 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
             case SiloStore.Redis:
                 var redis = ConfigurationOptions.Parse(Servers[0]);
                 silo.UseRedisClustering(options => options.ConfigurationOptions = redis);
-                silo.AddRedisGrainStorageAsDefault(options => options.ConfigurationOptions = redis);
+                var connection = new Lazy<IConnectionMultiplexer>(() => ConnectionMultiplexer.Connect(redis));
+                silo.Services.AddSingleton(_ => connection.Value);
+                silo.AddRedisGrainStorageAsDefault(options =>
+                    (options.ConfigurationOptions, options.CreateMultiplexer) = (redis, _ => Task.FromResult((connection.Value, true))));
                 break;
             case SiloStore.PostgreSql:
                 silo.UseAdoNetClustering(options => (options.Invariant, options.ConnectionString) = ("Npgsql", Servers[0]));

@@ -48,11 +48,14 @@ internal sealed class SiloCluster : IAsyncDisposable
     }
 
     /// <summary>The cluster under load through one kind of grain.</summary>
-    public ILoadTarget Target<TGrain>(string name, int keys)
+    /// <param name="call">The call to measure; null to replace the value.</param>
+    /// <param name="firstKey">The key of the first grain.</param>
+    public ILoadTarget Target<TGrain>(string name, int keys, Func<TGrain, byte[], Task>? call = null, int firstKey = 0)
         where TGrain : IValueGrain
     {
         var factory = _client.Services.GetRequiredService<IGrainFactory>();
-        return new GrainTarget(name, this, [.. Enumerable.Range(0, keys).Select(key => (IValueGrain)factory.GetGrain<TGrain>(key))]);
+        TGrain[] grains = [.. Enumerable.Range(firstKey, keys).Select(key => factory.GetGrain<TGrain>(key))];
+        return new GrainTarget(name, this, call is null ? (key, value) => grains[key].Put(value) : (key, value) => call(grains[key], value));
     }
 
     public async ValueTask DisposeAsync()
@@ -63,7 +66,7 @@ internal sealed class SiloCluster : IAsyncDisposable
             await silo.DisposeAsync();
     }
 
-    private sealed class GrainTarget(string name, SiloCluster cluster, IValueGrain[] grains) : ILoadTarget
+    private sealed class GrainTarget(string name, SiloCluster cluster, Func<int, byte[], Task> call) : ILoadTarget
     {
         public string Name => name;
 
@@ -71,7 +74,7 @@ internal sealed class SiloCluster : IAsyncDisposable
 
         public Task PrepareAsync(int callers, CancellationToken cancellationToken) => Task.CompletedTask;
 
-        public ValueTask PutAsync(int lane, int key, byte[] value, CancellationToken cancellationToken) => new(grains[key].Put(value));
+        public ValueTask PutAsync(int lane, int key, byte[] value, CancellationToken cancellationToken) => new(call(key, value));
 
         public async ValueTask<RuntimeCounters?> ReadCountersAsync(CancellationToken cancellationToken)
         {

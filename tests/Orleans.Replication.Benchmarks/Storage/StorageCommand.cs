@@ -29,13 +29,22 @@ internal sealed class StorageCommand : Command
 
     private readonly Option<int> _shards = new("--shards") { Description = "Compares a set of this many shards with one group on the same silos, instead of other systems." };
     private readonly Option<FileInfo?> _kommander = new("--kommander") { Description = "Compares Raft groups without Orleans with those of Kommander. The value is the program of the folder Kommander." };
+    private readonly Option<string[]> _parts = new("--parts")
+    {
+        Description = "What to measure besides the small write on this library and on one Redis.",
+        AllowMultipleArgumentsPerToken = true,
+        Arity = ArgumentArity.ZeroOrMore,
+        DefaultValueFactory = _ => StorageSystems.Parts,
+    };
+
     private readonly Option<FileInfo?> _json = new("--json") { Description = "Also write the JSON object to this file." };
     private readonly Option<FileInfo?> _picture = new("--picture") { Description = "Also draw the rates into this SVG file." };
     private readonly WorkOption _work = new();
 
     public StorageCommand() : base("storage", "Measures durable writes beside Redis, PostgreSQL and etcd.")
     {
-        Option[] options = [_quick, _callers, _rounds, _seconds, _settings, _against, _shards, _kommander, _json, _picture, _work];
+        Option[] options = [_quick, _callers, _rounds, _seconds, _settings, _against, _shards, _kommander, _parts, _json, _picture, _work];
+        _parts.AcceptOnlyFromAmong([.. StorageSystems.Parts, "none"]);
         foreach (var option in options)
             Options.Add(option);
         SetAction(RunAsync);
@@ -51,12 +60,12 @@ internal sealed class StorageCommand : Command
             : arguments.GetValue(_against) is { } other ? await systems.CompareBuildsAsync(other.FullName, cancellationToken)
             : arguments.GetValue(_shards) is > 0 and var shards ? await systems.CompareShardsAsync(shards, cancellationToken)
             : arguments.GetValue(_kommander) is { } program ? await systems.CompareKommanderAsync(program.FullName, cancellationToken)
-            : await systems.CompareSystemsAsync(cancellationToken);
+            : await systems.CompareSystemsAsync(arguments.GetRequiredValue(_parts).Contains, cancellationToken);
 
         var measurements = await new StorageRounds(plan, comparisons, work.FullName, Console.Error).RunAsync(cancellationToken);
         StorageReport.WriteTable(AnsiConsole.Console, measurements);
         if (arguments.GetValue(_picture) is { } picture)
-            await File.WriteAllTextAsync(picture.FullName, StoragePicture.Draw(measurements), cancellationToken);
+            await File.WriteAllTextAsync(picture.FullName, StoragePicture.Draw([.. measurements.Where(StorageSystems.IsInPicture)]), cancellationToken);
         var json = StorageReport.Json(plan, fsyncMs, measurements);
         if (arguments.GetValue(_json) is { } file)
             await File.WriteAllTextAsync(file.FullName, json + Environment.NewLine, cancellationToken);
@@ -66,7 +75,7 @@ internal sealed class StorageCommand : Command
 
     private StoragePlan Plan(ParseResult arguments)
     {
-        var (rounds, seconds, warmUp) = arguments.GetValue(_quick) ? (3, 1, 4) : (5, 4, 10);
+        var (rounds, seconds, warmUp) = arguments.GetValue(_quick) ? (3, 1, 4) : (5, 2, 10);
         return new()
         {
             Callers = arguments.GetRequiredValue(_callers),

@@ -19,7 +19,7 @@ internal sealed record StoragePlan
 }
 
 /// <summary>One operation, on the systems that are compared. The first is the one that the others are compared with.</summary>
-internal sealed record StorageComparison(string Operation, IReadOnlyList<ILoadedSystem> Systems);
+internal sealed record StorageComparison(string Operation, IReadOnlyList<ILoadedSystem> Systems, int MaxCallers = int.MaxValue);
 
 /// <summary>All rounds of one system with one number of callers. Its figures are the medians over the rounds.</summary>
 internal sealed record StorageMeasurement(string Operation, int Callers, string System)
@@ -44,15 +44,19 @@ internal sealed class StorageRounds(StoragePlan plan, IReadOnlyList<StorageCompa
 
     public async Task<IReadOnlyList<StorageMeasurement>> RunAsync(CancellationToken cancellationToken)
     {
-        foreach (var system in comparisons.SelectMany(comparison => comparison.Systems))
+        var warm = new HashSet<int>();
+        foreach (var (system, most) in comparisons.SelectMany(one => one.Systems.Select(system => (system, one.MaxCallers))))
         {
             await progress.WriteLineAsync($"Filling and warming up {system.Name} …");
             await system.FillAsync(cancellationToken);
-            await system.RunAsync(callers: 64, plan.WarmUpTime, cancellationToken);
+
+            // Processes that another operation has warmed up need less time.
+            var time = system.ProcessIds.Count(warm.Add) > 0 ? plan.WarmUpTime : plan.WarmUpTime / 4;
+            await system.RunAsync(Math.Min(64, most), time, cancellationToken);
         }
 
         var measurements = comparisons
-            .SelectMany(comparison => plan.Callers.Select(callers => comparison.Systems
+            .SelectMany(comparison => plan.Callers.Where(callers => callers <= comparison.MaxCallers).Select(callers => comparison.Systems
                 .Select(system => (System: system, Measurement: new StorageMeasurement(comparison.Operation, callers, system.Name))).ToArray()))
             .ToArray();
         foreach (var (system, measurement) in measurements.SelectMany(group => group))
@@ -77,7 +81,7 @@ internal sealed class StorageRounds(StoragePlan plan, IReadOnlyList<StorageCompa
         var result = await system.RunAsync(measurement.Callers, plan.RoundTime, cancellationToken);
         measurement.Rounds.Add(result);
         await progress.WriteLineAsync(
-            $"{measurement.Operation,-22} {measurement.Callers,3} callers  {system.Name,-24} {result.OpsPerSecond,9:F0}/s  p50 {result.P50Ms:F2} ms  p99 {result.P99Ms:F2} ms"
+            $"{measurement.Operation,-24} {measurement.Callers,3} callers  {system.Name,-24} {result.OpsPerSecond,9:F0}/s  p50 {result.P50Ms:F2} ms  p99 {result.P99Ms:F2} ms"
             + (result.Errors > 0 ? $"  {result.Errors} errors: {result.FirstError}" : ""));
     }
 

@@ -12,35 +12,67 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
     /// <summary>The name of silos with this library and default settings.</summary>
     public const string ThisLibrary = "Orleans.Replication";
 
+    /// <summary>What a comparison of systems can measure, besides the small write on this library and on one Redis.</summary>
+    public static readonly string[] Parts = ["wait", "postgresql", "reads", "new-keys", "sizes", "etcd"];
+
+    private const string Apply = "ApplyAsync / etcd put";
     private const string Write = "grain storage write";
 
     private static readonly Dictionary<string, string> Defaults = [];
+    private static readonly (int KiB, int Keys, int MaxCallers)[] Sizes = [(4, 1000, 64), (64, 1000, 64), (1024, 64, 16)];
 
     private readonly Stack<IAsyncDisposable> _running = [];
 
+    /// <summary>True for the small writes, without the second kind of Redis.</summary>
+    public static bool IsInPicture(StorageMeasurement measurement) =>
+        measurement.Operation is Write or Apply && !measurement.System.Contains("WAIT", StringComparison.Ordinal);
+
     /// <summary>This library beside the other systems that are installed.</summary>
-    public async Task<IReadOnlyList<StorageComparison>> CompareSystemsAsync(CancellationToken cancellationToken)
+    /// <param name="isWanted">Selects the parts of <see cref="Parts"/>.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public async Task<IReadOnlyList<StorageComparison>> CompareSystemsAsync(Func<string, bool> isWanted, CancellationToken cancellationToken)
     {
-        var silos = await StartSilosAsync(ThisLibrary, SiloStore.Raft, null, Defaults, () => [], cancellationToken);
-        var writes = new List<ILoadTarget> { silos.Target<IStoredGrain>(ThisLibrary, load.Keys) };
-        var puts = new List<ILoadTarget> { silos.Target<IAppliedGrain>(ThisLibrary, load.Keys) };
-        if (await FindAsync("Redis", "redis-server", "redis-server") is { } redisServer)
+        List<(string Name, SiloCluster Silos)> pair =
+            [(ThisLibrary, await StartSilosAsync(ThisLibrary, SiloStore.Raft, null, Defaults, () => [], cancellationToken))];
+        var redis = await FindAsync("Redis", "redis-server", "redis-server");
+        if (redis is not null)
+            pair.Add(("Redis", await StartRedisAsync(redis, replicas: 0, cancellationToken)));
+        var writes = pair.ConvertAll(system => system.Silos.Target<IStoredGrain>(system.Name, load.Keys));
+        if (redis is not null && isWanted("wait"))
         {
-            var redis = Keep(await RedisServer.StartAsync(redisServer, Path.Combine(folder, "redis"), cancellationToken));
-            var cluster = await StartSilosAsync("redis-silos", SiloStore.Redis, redis.ConnectionString, Defaults, () => [redis.ProcessId], cancellationToken);
-            writes.Add(cluster.Target<IStoredGrain>("Redis", load.Keys));
+            var replicated = await StartRedisAsync(redis, replicas: 2, cancellationToken);
+            writes.Add(replicated.Target<IStoredGrain>("Redis, 2 replicas, WAIT 1", load.Keys, (grain, value) => grain.PutAndWait(value)));
         }
 
-        if (await FindAsync("PostgreSQL", "initdb", "postgresql") is { } initdb)
+        if (isWanted("postgresql") && await FindAsync("PostgreSQL", "initdb", "postgresql") is { } initdb)
         {
             var postgres = Keep(await PostgresServer.StartAsync(Path.GetDirectoryName(initdb)!, Path.Combine(folder, "postgres"), cancellationToken));
             var cluster = await StartSilosAsync("postgres-silos", SiloStore.PostgreSql, postgres.ConnectionString, Defaults, () => postgres.ProcessIds, cancellationToken);
             writes.Add(cluster.Target<IStoredGrain>("PostgreSQL", load.Keys));
         }
 
-        if (await FindAsync("etcd", "etcd", "etcd-server") is { } etcd)
-            puts.Add(Keep(new EtcdTarget(Keep(await EtcdCluster.StartAsync(etcd, Path.Combine(folder, "etcd"), cancellationToken)))));
-        return [Compare(Write, writes), Compare("ApplyAsync / etcd put", puts)];
+        // The writes come first, so that the reads find states.
+        List<StorageComparison> comparisons = [Compare(Write, writes)];
+        if (isWanted("reads"))
+            comparisons.Add(Beside("grain storage read", load, (grain, _) => grain.Load()));
+        if (isWanted("new-keys"))
+            comparisons.Add(Beside("write of a new key", load, (grain, value) => grain.PutNew(value)));
+        foreach (var (kib, keys, callers) in isWanted("sizes") ? Sizes : [])
+        {
+            var large = load with { ValueBytes = kib << 10, Keys = keys };
+            comparisons.Add(Beside($"write of {kib} KiB", large, call: null, firstKey: kib * load.Keys) with { MaxCallers = callers });
+        }
+
+        if (isWanted("etcd") && await FindAsync("etcd", "etcd", "etcd-server") is { } etcd)
+        {
+            var members = Keep(new EtcdTarget(Keep(await EtcdCluster.StartAsync(etcd, Path.Combine(folder, "etcd"), cancellationToken))));
+            comparisons.Add(Compare(Apply, [pair[0].Silos.Target<IAppliedGrain>(ThisLibrary, load.Keys), members]));
+        }
+
+        return comparisons;
+
+        StorageComparison Beside(string operation, LoadSettings settings, Func<IStoredGrain, byte[], Task>? call, int firstKey = 0) =>
+            new(operation, [.. pair.Select(system => new ClosedLoop(system.Silos.Target(system.Name, settings.Keys, call, firstKey), settings))]);
     }
 
     /// <summary>This library with default settings beside the same with one environment variable each.</summary>
@@ -128,6 +160,16 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
     {
         while (_running.TryPop(out var system))
             await system.DisposeAsync();
+    }
+
+    private async Task<SiloCluster> StartRedisAsync(string program, int replicas, CancellationToken cancellationToken)
+    {
+        var name = $"redis{replicas + 1}";
+        List<RedisServer> servers = [];
+        while (servers.Count <= replicas)
+            servers.Add(Keep(await RedisServer.StartAsync(program, Path.Combine(folder, $"{name}-{servers.Count}"), cancellationToken, servers.FirstOrDefault())));
+        return await StartSilosAsync(
+            $"{name}-silos", SiloStore.Redis, servers[0].ConnectionString, Defaults, () => servers.Select(server => server.ProcessId), cancellationToken);
     }
 
     private async Task<SiloCluster> StartSilosAsync(

@@ -1,4 +1,7 @@
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Benchmarks.Silos;
+using Orleans.Storage;
+using StackExchange.Redis;
 
 namespace Orleans.Replication.Benchmarks.Storage;
 
@@ -10,7 +13,17 @@ public interface IValueGrain : IGrainWithIntegerKey
 }
 
 /// <summary>An ordinary grain: Orleans' grain storage keeps its state, whichever provider the silo has.</summary>
-public interface IStoredGrain : IValueGrain;
+public interface IStoredGrain : IValueGrain
+{
+    /// <summary>Reads the state from the storage.</summary>
+    Task Load();
+
+    /// <summary>Writes the value under a key that was never used.</summary>
+    Task PutNew(byte[] value);
+
+    /// <summary>Like <see cref="IValueGrain.Put"/>, and then waits until a replica of Redis has the value.</summary>
+    Task PutAndWait(byte[] value);
+}
 
 /// <summary>Like <see cref="IStoredGrain"/>, but the grain storage uses a shard set.</summary>
 public interface IShardedGrain : IValueGrain;
@@ -39,7 +52,27 @@ public sealed record PutValue([property: Id(0)] byte[] Value) : IReplicatedOpera
 }
 
 /// <inheritdoc cref="IStoredGrain"/>
-public sealed class StoredGrain([PersistentState("value")] IPersistentState<StoredValue> state) : StoringGrain(state), IStoredGrain;
+public sealed class StoredGrain([PersistentState("value")] IPersistentState<StoredValue> state, IGrainStorage storage)
+    : StoringGrain(state), IStoredGrain
+{
+    private readonly IPersistentState<StoredValue> _state = state;
+
+    /// <inheritdoc/>
+    public Task Load() => _state.ReadStateAsync();
+
+    /// <inheritdoc/>
+    public Task PutNew(byte[] value) =>
+        storage.WriteStateAsync("value", GrainId.Create("once", $"{Guid.NewGuid():N}"), new GrainState<StoredValue>(new() { Value = value }));
+
+    /// <inheritdoc/>
+    public async Task PutAndWait(byte[] value)
+    {
+        await Put(value);
+
+        // WAIT is about the writes of its own connection, which the provider shares.
+        await ServiceProvider.GetRequiredService<IConnectionMultiplexer>().GetDatabase().ExecuteAsync("WAIT", 1, 0);
+    }
+}
 
 /// <inheritdoc cref="IShardedGrain"/>
 [PlaceWithState(BenchSilo.ShardSet)]
