@@ -76,10 +76,13 @@ internal sealed class StateBatch
 internal sealed class PendingChanges
 {
     /// <summary>The maximum number of waiting entries. After a crash, these entries must be applied again.</summary>
-    public const int MaxEntries = 32;
+    public const int MaxEntries = 256;
 
     /// <summary>The maximum size of the waiting changes in bytes. The last entry may exceed it.</summary>
     public const int MaxBytes = 2 << 20;
+
+    /// <summary>The approximate memory of a change, without its key and its value.</summary>
+    private const int OverheadBytes = 128;
 
     private readonly ConcurrentDictionary<byte[], StoredValue?> _values = new(ByteKeyComparer.Instance);
     private readonly ConcurrentDictionary<byte[], StoredValue?>.AlternateLookup<ReadOnlySpan<byte>> _bySpan;
@@ -107,7 +110,7 @@ internal sealed class PendingChanges
             if (_values.TryGetValue(key, out var before))
                 _bytes -= before?.Length ?? 0;
             else
-                _bytes += key.Length;
+                _bytes += key.Length + OverheadBytes;
             _bytes += value?.Length ?? 0;
             _values[key] = value;
         }
@@ -116,10 +119,12 @@ internal sealed class PendingChanges
     }
 
     /// <summary>Copies all changes into a batch of the database. The changes can still be read here until <see cref="Clear"/>.</summary>
-    public void CopyTo(WriteBatch batch)
+    public void CopyTo(WriteBatch batch, StoredResults results)
     {
         foreach (var (key, value) in _values)
         {
+            if (!results.NeedsWrite(key, isDeletion: value is null))
+                continue;
             if (value is null)
                 batch.Delete(key.AsSpan());
             else

@@ -28,6 +28,7 @@ internal sealed class StateStore : IDisposable
     private readonly WriteBatch _writes = new();
     private readonly PendingChanges _pending = new();
     private readonly LargeRecords _large = new();
+    private readonly StoredResults _results = new();
 
     // Held while changes are added, and while they are written to the database. So the database always gets complete entries.
     private readonly Lock _giving = new();
@@ -47,6 +48,7 @@ internal sealed class StateStore : IDisposable
         {
             Position = _database.Get(StateKeys.Position) is { } encoded ? AppliedPosition.Decode(encoded) : default;
             Digests.Load(_database, Position.Index);
+            _results.Load(_database);
             _flushedCommands = Position.Commands;
         }
         catch
@@ -193,6 +195,7 @@ internal sealed class StateStore : IDisposable
                 point.Note(keys);
             using (_large.Suspend())
                 _database.Import(Path.Combine(_folder, ImportName), keys.Select(key => (key, deferred.Build(key) ?? batch.Changes[key])));
+            _results.Load(_database);
             Position = position;
         }
     }
@@ -336,6 +339,7 @@ internal sealed class StateStore : IDisposable
             _mayCompact = true;
             Position = position;
             Digests.Load(_database, position.Index);
+            _results.Load(_database);
         }
 
         replaced.Discard();
@@ -437,11 +441,12 @@ internal sealed class StateStore : IDisposable
         Span<byte> position = stackalloc byte[AppliedPosition.EncodedBytes];
         Position.Encode(position);
         _writes.Clear();
-        _pending.CopyTo(_writes);
+        _pending.CopyTo(_writes, _results);
         _writes.Put(StateKeys.Digest, Digests.Current.Encode());
         _writes.Put(StateKeys.Position, position);
         _database.Write(_writes);
         _large.Follow(_pending);
+        _results.Written(_pending);
         _pending.Clear();
     }
 
