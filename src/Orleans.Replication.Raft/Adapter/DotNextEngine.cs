@@ -220,6 +220,8 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public ValueTask<long> GetReadIndexAsync(CancellationToken cancellationToken) => _leading.GetReadIndexAsync(cancellationToken);
 
+    public bool TryGetReadIndex(string asker, long askerTerm, out long index) => _leading.TryGetReadIndex(asker, askerTerm, out index);
+
     public bool TryGetLeaseIndex(out long index) => _leading.TryGetLeaseIndex(out index);
 
     public bool IsWithinLease(long since) =>

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
 
 namespace Orleans.Replication.Raft.Adapter;
 
@@ -19,6 +20,14 @@ internal sealed partial class Leading(EngineContext engine, MemberSet members, L
         var (term, isReady) = (engine.Term, engine.Cluster.IsReadyToLead);
         index = _log.LastCommittedEntryIndex;
         return isReady && engine.Lease.IsHeld(term, engine.Members);
+    }
+
+    /// <inheritdoc cref="IConsensusEngine.TryGetReadIndex"/>
+    public bool TryGetReadIndex(string asker, long askerTerm, out long index)
+    {
+        var (term, isReady) = (engine.Term, engine.Cluster.IsReadyToLead);
+        index = _log.LastCommittedEntryIndex;
+        return isReady && ReadRule.IsConfirmedBy(engine.Members, engine.LocalId, term, asker, askerTerm) && engine.Term == term;
     }
 
     /// <inheritdoc cref="IConsensusEngine.AppendAsync"/>

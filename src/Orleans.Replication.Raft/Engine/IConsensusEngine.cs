@@ -59,6 +59,10 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <exception cref="NotLeaderException">This member is not the leader.</exception>
     ValueTask<long> GetReadIndexAsync(CancellationToken cancellationToken);
 
+    /// <summary>Like <see cref="GetReadIndexAsync"/>, if the request of a member is enough to confirm the leader.</summary>
+    /// <seealso cref="Rules.ReadRule"/>
+    bool TryGetReadIndex(string asker, long askerTerm, out long index);
+
     /// <summary>On the leader: the last entry that a peer has acknowledged to have on disk. Null if this member is not the leader, or does not know the peer.</summary>
     long? MatchIndexOf(string id);
 

@@ -147,12 +147,15 @@ internal sealed class ReadIndexSource(
             return byLease && engine.TryGetLeaseIndex(out var index) ? index : await engine.GetReadIndexAsync(cancellationToken).ConfigureAwait(false);
         if (!peers.TryGetValue(leader, out var channel))
             return null;
-        var request = new GroupRequest { ReadIndex = new ReadIndex { ByLease = byLease } };
+        var request = new GroupRequest { ReadIndex = new ReadIndex { ByLease = byLease, Term = engine.IsAdmitted ? engine.Term : 0 } };
         using var either = new Deadline(Timeout.InfiniteTimeSpan, time, present, cancellationToken);
         try
         {
             var response = await channel.CallAsync(request, engine.RequestTimeout, either.Token).ConfigureAwait(false);
-            return response.Answer == Answer.Ok ? response.Index : null;
+            if (response.Answer != Answer.Ok)
+                return null;
+            engine.LearnCommit(new EntryId(response.Index, response.Term));
+            return response.Index;
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {

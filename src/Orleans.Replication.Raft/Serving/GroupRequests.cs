@@ -35,7 +35,8 @@ internal static class GroupRequests
                 case GroupRequest.KindOneofCase.Propose:
                     return await ForwardedProposals.EnqueueAsync(request.Propose, group.Queue, cancellationToken).ConfigureAwait(false);
                 case GroupRequest.KindOneofCase.ReadIndex:
-                    if (request.ReadIndex.ByLease && group.Engine.TryGetLeaseIndex(out var index))
+                    if (group.Engine.TryGetReadIndex(peer, request.ReadIndex.Term, out var index)
+                        || (request.ReadIndex.ByLease && group.Engine.TryGetLeaseIndex(out index)))
                     {
                         group.Queue.AnnounceCommits();
                         return new GroupResponse { Answer = Answer.Ok, Index = index };

@@ -41,6 +41,8 @@ internal static class Breaks
         new("terms of entries are not compared", typeof(GroupLog), "Contains", nameof(ContainsAnyTerm)),
         new("two votes in a term", typeof(GroupLog), nameof(GroupLog.IsVotedFor), nameof(True)) { Rule = Rules.OneLeader },
         new("reads ask nobody", typeof(ReadIndexSource), nameof(ReadIndexSource.WaitAsync), nameof(Completed)),
+        new("any request confirms a leader", typeof(ReadRule), nameof(ReadRule.IsConfirmedBy), nameof(True),
+            World: "FollowerReads.A_leader_with_only_a_learner_or_a_minority_confirms_no_read"),
         new("a lease needs no majority", typeof(LeaseRule), nameof(LeaseRule.IsHeld), nameof(True)),
         new("a lease outlasts its promises", typeof(LeaseRule), nameof(LeaseRule.LengthOf), nameof(TenSeconds)),
         new("sessions keep no results", typeof(SessionTable), nameof(SessionTable.Record), nameof(Nothing)),
