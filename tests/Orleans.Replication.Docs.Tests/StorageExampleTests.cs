@@ -5,16 +5,15 @@ namespace Orleans.Replication.Docs.Tests;
 public sealed class StorageExampleTests
 {
     [Fact]
-    public async Task The_examples_of_streams_shards_and_moved_data_work_on_the_silo_with_all_providers()
+    public async Task The_examples_of_streams_and_shards_work_on_the_silo_with_all_providers()
     {
         using var silo = new ExampleProcess(new("docs/storage.md", "AddRaftStreams")
         {
-            Types = ["docs/getting-started.md", "docs/storage.md", "docs/coming-from-redis.md", "docs/shards.md"],
+            Types = ["docs/getting-started.md", "docs/storage.md", "docs/shards.md"],
             Checks = "StorageChecks",
         });
 
         await silo.RunChecksAsync(
-            "Orleans:GrainStorage:old:ProviderType=Raft",
             "Orleans:Replication:Shards:orders:Count=2",
             "Orleans:Replication:Shards:orders:Replicas=1");
     }

@@ -3,10 +3,12 @@ using Microsoft.Extensions.Logging;
 using Orleans.Core.Internal;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -21,9 +23,6 @@ internal sealed partial class DataRequests(
     private static readonly TimeSpan ClockMargin = TimeSpan.FromMinutes(1);
 
     private static readonly TimeSpan DeactivationTimeout = TimeSpan.FromSeconds(5);
-
-    /// <summary>The kinds of names in the catalog that mark a move from or to another library's store.</summary>
-    private static readonly string[] StoreMoves = ["move-in", "move-out"];
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Data);
 
@@ -48,6 +47,8 @@ internal sealed partial class DataRequests(
         {
             case DataRequest.KindOneofCase.Read:
                 LogRead(call.Peer, request.Read.Form);
+                if (request.Read.Form is DataForm.Export or DataForm.Count)
+                    RequireCopied(reader.Map, request.Read.Provider);
                 var destination = new ChunkStream(answer.SendAsync);
                 await using (destination.ConfigureAwait(false))
                 {
@@ -73,10 +74,33 @@ internal sealed partial class DataRequests(
         string peer, ImportRequest request, EntryReader reader, EntryWriter writer, CancellationToken cancellationToken)
     {
         var entries = await new LineDecoder(reader.Map, request, writer.MaxBytes, services).DecodeAsync(cancellationToken).ConfigureAwait(false);
+        await AnnounceMovedRowsAsync(entries, request.Writes, cancellationToken).ConfigureAwait(false);
         var reply = new DataReply { Import = await new EntryImport(request, reader, writer).RunAsync(entries, cancellationToken).ConfigureAwait(false) };
         if (request is { Writes: true, HasEtag: true } && entries is [{ Head: not null } put])
             await ChangedAsync(peer, "replaced", put.Id, reply, cancellationToken).ConfigureAwait(false);
         return reply;
+    }
+
+    /// <summary>An export would lack the data that is still in another store.</summary>
+    private void RequireCopied(DataMap map, string provider)
+    {
+        var unfinished = map.Select(provider.Length == 0 ? null : provider).Select(selected => MoveMark.In(routes, selected.Name))
+            .FirstOrDefault(mark => mark is { Exists: true, IsCopied: false });
+        if (unfinished is not null)
+            throw new RpcException(FailureKind.Rejected, $"'{unfinished.Name}' has not copied all data yet. Wait until 'stores' shows it as complete.");
+    }
+
+    /// <summary>Grains look for rows of a former store only if the catalog has the mark of a move.</summary>
+    private async Task AnnounceMovedRowsAsync(List<DecodedEntry> entries, bool writes, CancellationToken cancellationToken)
+    {
+        foreach (var row in entries.Where(entry => entry.Id.Grain.Type == MovedRow.Type).DistinctBy(entry => (entry.Id.Provider, entry.Id.Name)))
+        {
+            var mark = MoveMark.In(routes, row.Id.Provider);
+            if (row.Id.Name is not (OldKeys.Redis or OldKeys.RedisByGrain or OldKeys.AdoNet) || (mark.KeyFormat ?? row.Id.Name) != row.Id.Name)
+                throw new ArgumentException($"Line {row.Line} is a row of a former store whose kind does not fit '{mark.Name}' in this cluster.");
+            if (writes)
+                await mark.AddAsync(row.Id.Name, prepare: null, cancellationToken).ConfigureAwait(false);
+        }
     }
 
     /// <summary>A raise ends the history that watches read, so a group that is ahead already is left alone.</summary>
@@ -102,7 +126,8 @@ internal sealed partial class DataRequests(
 
         var place = new EntryPlace(layout, reader.Map.Find(entry.Provider)!.GroupOf(grain), head.Key.ToArray());
 
-        var isInOtherStore = !layout.Tombstone.IsEmpty && StoreMoves.Any(kind => reader.Map.Catalog.Find(DataNames.Of(kind, entry.Provider)) is not null);
+        var isInOtherStore = !layout.Tombstone.IsEmpty && new[] { DataNames.MoveIn, DataNames.MoveOut }
+            .Any(kind => reader.Map.Catalog.Find(DataNames.Of(kind, entry.Provider)) is not null);
         if (isInOtherStore && layout.IsCleared(head.Value))
             throw new RpcException(FailureKind.Rejected, $"{entry} is cleared. Its record stays, because another store may still have the state.");
 

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.TypeNames;
@@ -37,6 +38,7 @@ internal static class BuiltInTables
         CollectionsTable.Register(services);
         TypeNameTable.Register(services);
         StreamPositionTable.Register(services);
+        StoreMoveTable.Register(services);
         ShardTable.Register(services);
         GroupTables.Register(services, (_, _) => new HoldTable());
         GroupTables.Register(services, (_, _) => new FenceTable());

@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Metadata;
 using Orleans.Replication.Cluster.Catalog;
+using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers;
@@ -53,6 +54,7 @@ internal sealed class ClaimSource(IServiceProvider services) : IClaimSource, IGr
         services.AddSingleton<ClaimSource>();
         services.TryAddSingleton<IClaimSource>(provider => provider.GetRequiredService<ClaimSource>());
         services.AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<ClaimSource>());
+        StoreMoves.AddTo(services);
         services.AddSingleton<CatalogCheck>();
         services.AddSingleton<ICatalogCheck>(provider => provider.GetRequiredService<CatalogCheck>());
         services.AddSingleton<CatalogWatch>();

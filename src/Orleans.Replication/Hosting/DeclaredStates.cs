@@ -3,23 +3,30 @@ using Orleans.Metadata;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Data;
 using Orleans.Replication.Providers;
+using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Hosting;
 
 /// <inheritdoc cref="IDeclaredStates"/>
 internal sealed class DeclaredStates(GrainClassMap classes, IEnumerable<ProviderClaim> providers, IServiceProviderIsKeyedService registered)
-    : IDeclaredStates
+    : IDeclaredStates, IStateDeclarations
 {
     private readonly GrainClaims _claims = new(providers.Select(provider => provider.Name).ToHashSet(), registered);
 
     /// <summary>Adds what a silo with replicas needs to show and change the data of grains.</summary>
     public static void AddDataRequests(IServiceCollection services) => services
+        .AddSingleton<IStateDeclarations, DeclaredStates>()
         .AddSingleton<IDeclaredStates, DeclaredStates>().AddSingleton<DataUsage>().AddSingleton<IDataRequests, DataRequests>();
 
     public bool HasClass(GrainType grainType) => FindClass(grainType) is not null;
 
     public Type? TypeOf(EntryId entry) => FindClass(entry.Grain.Type) is { } found ? _claims.TypeOf(found, entry.Provider, entry.Name) : null;
+
+    public Type? TypeOf(string provider, StateId state) => TypeOf(new EntryId(provider, state.Grain, state.Name));
+
+    public bool IsElsewhere(string provider, StateId state) =>
+        FindClass(state.Grain.Type) is { } found && _claims.PlacesOf(found, state.Name).ToList() is [_, ..] places && !places.Contains(provider);
 
     private Type? FindClass(GrainType grainType)
     {

@@ -47,6 +47,10 @@ internal sealed class GrainClaims(IReadOnlySet<string> providers, IServiceProvid
             _ => null,
         };
 
+    /// <summary>Returns the places in which a class declares a state.</summary>
+    public IEnumerable<string?> PlacesOf(Type grainClass, string stateName) =>
+        StatesOf(grainClass).Where(state => state.Name == stateName).Select(state => state.Place);
+
     private IEnumerable<State> StatesOf(Type grainClass) => grainClass.GetConstructors()
         .SelectMany(constructor => constructor.GetParameters()).Select(OfParameter).Concat(OfBase(grainClass));
 

@@ -1,6 +1,4 @@
-using Orleans.Storage;
-
-/// <summary>The examples of storage.md, shards.md and coming-from-redis.md.</summary>
+/// <summary>The examples of storage.md and shards.md.</summary>
 internal sealed class StorageChecks : Checks
 {
     public async Task The_grain_on_a_shard_set_keeps_its_state_in_the_set()
@@ -23,18 +21,4 @@ internal sealed class StorageChecks : Checks
 
         Assert.Equal("apples is sold out", await LoggedAsync("sold out"));
     }
-
-    public async Task A_cart_is_copied_from_the_old_storage_at_its_activation()
-    {
-        var cart = Grains.GetGrain<ICartGrain>("anna");
-        await Storage("old").WriteStateAsync("cart", cart.GetGrainId(), new GrainState<Cart>(new() { Items = ["tea", "rice"] }));
-
-        Assert.Equal(2, await cart.Count());
-
-        var copy = new GrainState<Cart>(new());
-        await Storage("Default").ReadStateAsync("cart", cart.GetGrainId(), copy);
-        Assert.Equal(["tea", "rice"], copy.State!.Items);
-    }
-
-    private IGrainStorage Storage(string name) => Services.GetRequiredKeyedService<IGrainStorage>(name);
 }

@@ -16,6 +16,8 @@ public sealed class LayeringTests
     [InlineData("Orleans.Replication.Libp2p", "")]
     [InlineData("Orleans.Replication.Raft", "")]
     [InlineData("Orleans.Replication", "Orleans.Replication.Abstractions,Orleans.Replication.Libp2p,Orleans.Replication.Raft")]
+    [InlineData("Orleans.Replication.AdoNet", "Orleans.Replication")]
+    [InlineData("Orleans.Replication.Redis", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Cli", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Journaling", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Recipes", "Orleans.Replication,Orleans.Replication.Abstractions")]

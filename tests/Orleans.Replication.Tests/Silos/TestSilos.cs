@@ -72,6 +72,9 @@ public class TestSilos : IAsyncLifetime
             other.ServiceProvider.GetRequiredService<ISiloStatusOracle>().IsDeadSilo(Address(silo)))));
     }
 
+    /// <summary>Ends a silo without an orderly stop.</summary>
+    internal Task KillAsync(int silo) => _cluster.KillSiloAsync(_silos[silo]);
+
     /// <summary>Starts a silo again, on its folder. Stops it first if it runs.</summary>
     internal async Task RestartAsync(int silo) => _silos[silo] = (await _cluster.RestartSiloAsync(_silos[silo]))!;
 }

@@ -6,6 +6,7 @@ using Orleans.Replication.Cluster.Backups;
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
@@ -22,7 +23,7 @@ namespace Orleans.Replication.Cluster.Administration;
 internal sealed partial class AdminService(
     IReplicationHost host, ReplicationManager manager, IOptions<RaftReplicationOptions> options, ILoggerFactory loggers, ShardBalancer? shards = null,
     CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
-    ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null)
+    ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null, StoreMoves? stores = null)
     : RpcService<AdminRequest, AdminResponse>
 {
     private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
@@ -90,6 +91,8 @@ internal sealed partial class AdminService(
                 return Done();
             case AdminRequest.KindOneofCase.Settings:
                 return new AdminResponse { Settings = await ChangeSettingsAsync(group, request.Settings, cancellationToken).ConfigureAwait(false) };
+            case AdminRequest.KindOneofCase.Stores when stores is not null:
+                return new AdminResponse { Stores = await stores.AnswerAsync(request.Stores, cancellationToken).ConfigureAwait(false) };
             case AdminRequest.KindOneofCase.Time:
                 var time = request.Time.Ticks == 0 ? DateTimeOffset.UtcNow : new DateTimeOffset(request.Time.Ticks, TimeSpan.Zero);
                 await manager.SetTimeAsync(group, time, cancellationToken).ConfigureAwait(false);

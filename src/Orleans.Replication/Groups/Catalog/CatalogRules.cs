@@ -130,7 +130,8 @@ internal static class CatalogRules
     {
         var keys = own.SelectMany(KeysOf).ToHashSet(StringComparer.Ordinal);
         var all = new Lazy<IReadOnlySet<string>?>(ofAll);
-        foreach (var entry in catalog.Entries.Where(entry => DataNames.KindOf(entry.Name) is not (DataNames.Service or DataNames.States)))
+        foreach (var entry in catalog.Entries.Where(entry =>
+            DataNames.KindOf(entry.Name) is not (DataNames.Service or DataNames.States or DataNames.MoveIn or DataNames.MoveOut)))
         {
             foreach (var place in entry.Places.Where(place => !keys.Contains(KeyOf(entry.Name, place))))
             {
@@ -161,6 +162,7 @@ internal static class CatalogRules
             : "Name states/GROUP, storage/PROVIDER, journals/PROVIDER, transactions/PROVIDER or outside.",
         (_, not [{ Length: > 0 }]) => "Name one place.",
         (DataNames.Service, _) => null,
+        (DataNames.MoveIn or DataNames.MoveOut, _) => "Only the move changes this name. 'catalog forget' gives the move up.",
         (DataNames.Group, _) when places[0] == entry.Places[0] => null,
         (DataNames.Group, _) when DataNames.Split(entry.Name).Name == ReplicationGroups.Default => "This group always exists.",
         (DataNames.Group, [DataNames.Group]) => null,

@@ -11,6 +11,7 @@ namespace Orleans.Replication.Groups.Catalog;
 /// KIND/PROVIDER           a group or a shard set. "reminders" and "clustering" have no provider name
 /// states/GROUP            the same, for all replicated states that name this group. Without an entry: GROUP
 /// grain/TYPE/STATE        a name of the two rows above, or "outside" for a provider of another library
+/// move-in/KIND/PROVIDER   "copying" or "copied", for data from another store. move-out/… is the same for the way out
 /// </code>
 /// </remarks>
 internal static class DataNames
@@ -27,6 +28,8 @@ internal static class DataNames
     public const string Directory = "directory";
     public const string Streams = "streams";
     public const string Clustering = "clustering";
+    public const string MoveIn = "move-in";
+    public const string MoveOut = "move-out";
 
     /// <summary>The place of a state that is not stored in a group.</summary>
     public const string Outside = "outside";
@@ -41,6 +44,9 @@ internal static class DataNames
         name.IndexOf('/', StringComparison.Ordinal) is >= 0 and var end ? (name[..end], name[(end + 1)..]) : (name, "");
 
     public static string KindOf(string name) => Split(name).Kind;
+
+    /// <summary>True for the mark of a move from or to another store. It names no data.</summary>
+    public static bool IsMove(string name) => KindOf(name) is MoveIn or MoveOut;
 
     /// <summary>The place of a shard set.</summary>
     public static string Shards(int count) => string.Create(CultureInfo.InvariantCulture, $"{ShardsPrefix}{count}");

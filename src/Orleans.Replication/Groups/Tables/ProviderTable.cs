@@ -21,6 +21,7 @@ namespace Orleans.Replication.Groups.Tables;
 /// grain-directory   directory | kind | silo, in the list of its grains | grain
 /// activation-leases kind | silo
 /// membership        cluster id | kind | silo
+/// store-moves       name of the move
 /// stream-positions  provider | number of queues | queue
 /// shards            shard set
 /// catalog           name, without its length

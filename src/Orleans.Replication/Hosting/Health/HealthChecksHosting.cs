@@ -20,6 +20,8 @@ public static partial class RaftReplicationExtensions
     /// <c>raft-replication-equal</c>, tagged <c>equal</c>, fails while the members of a group have different states and no majority has the same state.
     /// <c>raft-replication-catalog</c>, tagged <c>catalog</c>, fails while this silo contradicts the catalog, and is
     /// degraded while it has data that no silo claims.
+    /// <c>raft-replication-stores</c>, tagged <c>stores</c>, is degraded until each move from or to another store is complete.
+    /// It sends requests only if there is such a move.
     /// <c>raft-replication-clocks</c>, tagged <c>clocks</c>, is degraded while the clock of this silo, or the time of a group, differs much from the clocks of a majority.
     /// <c>raft-replication-shards</c>, tagged <c>shards</c>, fails while a shard has no leader, and is degraded while a shard has fewer replicas than it should. It asks all silos, and names the shards.
     /// <c>raft-replication-settings</c>, tagged <c>settings</c>, is degraded while the process has settings that a new cluster would refuse,
@@ -40,6 +42,7 @@ public static partial class RaftReplicationExtensions
         return builder
             .AddCheck<SiloServesCheck>("raft-replication-serving", failureStatus, ["ready"])
             .AddCheck<CatalogHealthCheck>("raft-replication-catalog", failureStatus, ["catalog"])
+            .AddCheck<StoreMovesCheck>("raft-replication-stores", failureStatus, ["stores"])
             .AddReplicaCheck("raft-replication-live", failureStatus, "live", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Fault))
             .AddStallCheck("raft-replication-disk", failureStatus, ["live", "ready"], watch => watch.Disk?.Problem)
             .AddStallCheck("raft-replication-progress", failureStatus, ["progress"], watch => watch.Progress.Problem)

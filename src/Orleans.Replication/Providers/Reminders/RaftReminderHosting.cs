@@ -71,6 +71,6 @@ public static class RaftReminderServiceCollectionExtensions
     private static RaftReminderTable CreateReminderTable(IServiceProvider services)
     {
         var route = services.GetRoute(DataNames.Reminders, "", services.GetRequiredService<IOptions<RaftReminderOptions>>().Value.Group);
-        return new RaftReminderTable(services.GetRequiredService<IOptions<ClusterOptions>>(), route.For, route.All);
+        return new RaftReminderTable(services.GetRequiredService<IOptions<ClusterOptions>>(), route.For, route.All) { Moves = new(services) };
     }
 }

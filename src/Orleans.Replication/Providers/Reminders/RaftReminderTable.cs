@@ -3,6 +3,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Providers.Reminders.Moves;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -19,6 +20,9 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
 {
     private readonly string _service = cluster.Value.ServiceId;
     private readonly RecordRange _all = RecordRange.Prefix(ReminderStateTable.Service(cluster.Value.ServiceId));
+
+    /// <summary>Takes part in moves from and to other stores; null to ignore them.</summary>
+    public ReminderMoves? Moves { get; init; }
 
     /// <summary>Checks that the group exists, as far as this silo can know. Does not wait for the group: the silo has already waited for it during its start.</summary>
     /// <exception cref="ReplicationConfigurationException">This silo has no such group.</exception>
@@ -49,6 +53,7 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     /// <inheritdoc/>
     public async Task<ReminderTableData> ReadRows(GrainId grainId, CancellationToken cancellationToken)
     {
+        await PrepareMovesAsync(grainId, isWrite: false, cancellationToken).ConfigureAwait(false);
         var reminders = ReminderStateTable.OfGrain(_service, grainId);
         using var snapshot = await groupOf(grainId).ReadAsync(ReminderStateTable.TableName, [RecordRange.Prefix(reminders)], cancellationToken).ConfigureAwait(false);
         return new ReminderTableData(snapshot.Scan(reminders).Select(ToEntry));
@@ -58,6 +63,8 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     /// <exception cref="ReplicationUnavailableException">A group is unavailable.</exception>
     public async Task<ReminderTableData> ReadRows(uint begin, uint end, CancellationToken cancellationToken)
     {
+        if (Moves is not null)
+            await Moves.PrepareAsync(old => old.ReadRows(begin, end), isWrite: false, cancellationToken).ConfigureAwait(false);
         RecordRange[] ranges = [.. Ranges(begin, end)];
         var entries = new ConcurrentQueue<ReminderEntry>();
         await groups().ForEachAsync(
@@ -75,6 +82,7 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     public async Task<ReminderEntry?> ReadRow(GrainId grainId, string reminderName, CancellationToken cancellationToken)
     {
         var key = ReminderStateTable.Key(_service, grainId, reminderName);
+        await PrepareMovesAsync(grainId, isWrite: false, cancellationToken).ConfigureAwait(false);
         var found = await groupOf(grainId).FindAsync(ReminderStateTable.TableName, key, cancellationToken).ConfigureAwait(false);
         return found is { } record ? ToEntry(KeyValuePair.Create((ReadOnlyMemory<byte>)key, record)) : null;
     }
@@ -84,7 +92,10 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     public async Task<string?> UpsertRow(ReminderEntry entry, CancellationToken cancellationToken)
     {
         var record = ReminderRecord.Encode(entry.StartAt, entry.Period);
+        await PrepareMovesAsync(entry.GrainId, isWrite: true, cancellationToken).ConfigureAwait(false);
         var result = await ChangeAsync(groupOf(entry.GrainId), ReminderStateTable.Key(_service, entry.GrainId, entry.ReminderName), record, null, cancellationToken).ConfigureAwait(false);
+        if (Moves is not null)
+            await Moves.FinishAsync(ReminderId.Of(entry), cancellationToken).ConfigureAwait(false);
         return VersionETag.Format(result.Version);
     }
 
@@ -94,13 +105,19 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
         // An existing row never has version 0.
         if (!VersionETag.TryParse(eTag, out var version) || version == 0)
             return false;
+        await PrepareMovesAsync(grainId, isWrite: true, cancellationToken).ConfigureAwait(false);
         var result = await ChangeAsync(groupOf(grainId), ReminderStateTable.Key(_service, grainId, reminderName), ReminderRecord.Remove, version, cancellationToken).ConfigureAwait(false);
+        if (Moves is not null)
+            await Moves.FinishAsync(new(grainId, reminderName), cancellationToken).ConfigureAwait(false);
         return result.Status == CommandStatus.Ok;
     }
 
     /// <inheritdoc/>
     public Task TestOnlyClearTable(CancellationToken cancellationToken) =>
         groups().ForEachAsync((group, stop) => ChangeAsync(group, _all.First, ReminderRecord.RemoveAll, null, stop), cancellationToken);
+
+    private Task PrepareMovesAsync(GrainId grainId, bool isWrite, CancellationToken cancellationToken) =>
+        Moves?.PrepareAsync(old => old.ReadRows(grainId), isWrite, cancellationToken) ?? Task.CompletedTask;
 
     // The range (begin, end] on the ring of hashes. If begin >= end, the range contains the end of the ring and continues at 0.
     private IEnumerable<RecordRange> Ranges(uint begin, uint end)

@@ -10,6 +10,7 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Model;
+using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 using Orleans.Serialization.Buffers.Adaptors;
@@ -39,6 +40,9 @@ internal sealed partial class RaftGrainStorage(
     /// <summary>Reads states whose classes were renamed; null to use only the serializer.</summary>
     public RenamedTypes? Renamed { get; init; }
 
+    /// <summary>Takes part in moves from and to other stores; null to ignore them.</summary>
+    public StateMoves? Moves { get; init; }
+
     /// <summary>Creates the provider with a name.</summary>
     public static RaftGrainStorage Create(IServiceProvider services, string name)
     {
@@ -52,6 +56,7 @@ internal sealed partial class RaftGrainStorage(
             name == ProviderConstants.DEFAULT_PUBSUB_PROVIDER_NAME ? services.GetRequiredService<ShutdownLimit>() : null)
         {
             Renamed = services.GetService<RenamedTypes>(),
+            Moves = new(services, name),
         };
     }
 
@@ -75,6 +80,8 @@ internal sealed partial class RaftGrainStorage(
         try
         {
             var record = await FindAsync(grainId, stateName, cancellationToken).ConfigureAwait(false);
+            if (record is null && Moves is { Exist: true })
+                record = await FindMovedAsync<T>(Moves, new(grainId, stateName), cancellationToken).ConfigureAwait(false);
             if (record is { } found && GrainRecord.Decode(found.Value) is { Kind: GrainRecordKind.State, State: var bytes })
             {
                 grainState.State = await DeserializeAsync<T>(stateName, grainId, bytes, found.Version, cancellationToken).ConfigureAwait(false);
@@ -99,7 +106,10 @@ internal sealed partial class RaftGrainStorage(
         try
         {
             var record = await GrainStateSerializer.WriteAsync(options.GrainStorageSerializer, grainState.State, cancellationToken).ConfigureAwait(false);
+            var moves = await PrepareMovesAsync<T>(new(grainId, stateName), grainState.ETag, cancellationToken).ConfigureAwait(false);
             var version = await ChangeAsync("write", stateName, grainId, record, grainState.ETag, cancellationToken).ConfigureAwait(false);
+            if (moves is not null)
+                await moves.FinishAsync<T>(new(grainId, stateName), isClear: false, cancellationToken).ConfigureAwait(false);
             grainState.ETag = ETagOf(version);
             grainState.RecordExists = true;
         }
@@ -115,8 +125,13 @@ internal sealed partial class RaftGrainStorage(
         try
         {
             var fresh = CreateState<T>();
-            var record = options.DeleteStateOnClear ? GrainRecord.Deletion : GrainRecord.Tombstone;
+            var moves = await PrepareMovesAsync<T>(new(grainId, stateName), grainState.ETag, cancellationToken).ConfigureAwait(false);
+            var deletes = options.DeleteStateOnClear
+                && (moves is null || !await moves.NeedsTombstoneAsync(new(grainId, stateName), cancellationToken).ConfigureAwait(false));
+            var record = deletes ? GrainRecord.Deletion : GrainRecord.Tombstone;
             var version = await ChangeAsync("clear", stateName, grainId, record, grainState.ETag, cancellationToken).ConfigureAwait(false);
+            if (moves is not null)
+                await moves.FinishAsync<T>(new(grainId, stateName), isClear: true, cancellationToken).ConfigureAwait(false);
             grainState.ETag = ETagOf(version);
             grainState.RecordExists = false;
             grainState.State = fresh;
@@ -124,6 +139,50 @@ internal sealed partial class RaftGrainStorage(
         catch (Exception e) when (e is not (InconsistentStateException or OperationCanceledException))
         {
             throw Failed("clear", stateName, grainId, e);
+        }
+    }
+
+    /// <returns>Null if the provider has no move.</returns>
+    private async ValueTask<StateMoves?> PrepareMovesAsync<T>(StateId state, string? etag, CancellationToken cancellationToken)
+    {
+        if (Moves is null)
+            return null;
+        await Moves.ConfirmAsync(cancellationToken).ConfigureAwait(false);
+        if (!Moves.Exist)
+            return null;
+        await Moves.PrepareAsync(cancellationToken).ConfigureAwait(false);
+
+        // A write without a read must conflict with a row of the old store, as it would have there.
+        if (etag is null)
+            await AdoptAsync<T>(Moves, state, cancellationToken).ConfigureAwait(false);
+        return Moves;
+    }
+
+    /// <summary>Returns the record of a state that had none, if the old store has a row for it.</summary>
+    private async Task<StateRecord?> FindMovedAsync<T>(StateMoves moves, StateId state, CancellationToken cancellationToken)
+    {
+        if (!await AdoptAsync<T>(moves, state, cancellationToken).ConfigureAwait(false)
+            || await FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false) is not { } record)
+            return null;
+        await moves.FinishAsync<T>(state, isClear: false, cancellationToken).ConfigureAwait(false);
+        return record;
+    }
+
+    private Task<bool> AdoptAsync<T>(StateMoves moves, StateId state, CancellationToken cancellationToken)
+    {
+        return moves.AdoptAsync(state, CanReadAsync, cancellationToken);
+
+        async ValueTask<bool> CanReadAsync(byte[] payload)
+        {
+            try
+            {
+                await DeserializeAsync<T>(state.Name, state.Grain, payload, version: 0, cancellationToken).ConfigureAwait(false);
+                return true;
+            }
+            catch (UnreadableRecordException)
+            {
+                return false;
+            }
         }
     }
 

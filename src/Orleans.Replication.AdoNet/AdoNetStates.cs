@@ -1,0 +1,115 @@
+using System.Data.Common;
+using System.Globalization;
+using System.Runtime.CompilerServices;
+using Orleans.Configuration;
+using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Runtime;
+using Orleans.Storage;
+
+namespace Orleans.Replication.AdoNet;
+
+/// <summary>
+/// Reads the table <c>OrleansStorage</c>, with one query that has no dialect. It selects a range of <c>GrainIdHash</c>, which is the
+/// first column of the table's only index. The column <c>GrainTypeString</c> has the name of the state, not the type of the grain.
+/// </summary>
+internal sealed class AdoNetStates : IOldStates, IDisposable
+{
+    /// <summary>A scan adapts the width of its ranges, so that each has about this many rows.</summary>
+    private const int RangeRows = 1000;
+
+    private const long FirstWidth = 1 << 12;
+
+    private readonly DbDataSource _source;
+    private readonly bool _ownsSource;
+    private readonly char _marker;
+    private readonly RowKeys _keys;
+
+    /// <exception cref="OrleansConfigurationException">The options have no database, or the application lacks its driver.</exception>
+    public AdoNetStates(AdoNetGrainStorageOptions options, string serviceId, string provider)
+    {
+        if (options.DataSource is null == string.IsNullOrWhiteSpace(options.ConnectionString))
+            throw new OrleansConfigurationException("The move from the database needs either ConnectionString or DataSource.");
+        (ServiceId, Serializer, _marker) = (serviceId, options.GrainStorageSerializer, Drivers.MarkerOf(options.Invariant));
+        (_source, _ownsSource) = (options.DataSource ?? Drivers.Find(options.Invariant).CreateDataSource(options.ConnectionString!), options.DataSource is null);
+        _keys = new(options.HashPicker ?? new StorageHasherPicker([new OrleansDefaultHasher()]), serviceId, provider);
+    }
+
+    public string KeyFormat => OldKeys.AdoNet;
+
+    public string ServiceId { get; }
+
+    public IGrainStorageSerializer Serializer { get; }
+
+    public async Task<byte[]?> FindAsync(byte[] key, CancellationToken cancellationToken)
+    {
+        var (stateName, grainKey) = OldKeys.ReadRow(key);
+        var hash = _keys.HashOf(stateName, grainKey);
+        var rows = await ReadAsync(hash, hash, cancellationToken).Where(row => row.Problem is null && row.Key.AsSpan().SequenceEqual(key))
+            .ToListAsync(cancellationToken).ConfigureAwait(false);
+        return rows.Count > 1
+            ? throw new InvalidDataException($"OrleansStorage has the {OldRow.Describe(key)} {rows.Count} times. Delete all but one.")
+            : rows.FirstOrDefault()?.Payload;
+    }
+
+    /// <remarks>The cursor is the first hash of a range.</remarks>
+    public async IAsyncEnumerable<OldRow> ScanAsync(string cursor, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var first = cursor.Length == 0 ? int.MinValue : long.Parse(cursor, CultureInfo.InvariantCulture);
+        for (var width = FirstWidth; first <= int.MaxValue;)
+        {
+            // The rows of a range are handled while its reader is open, so that only a few large ones are in memory.
+            var (last, rows) = (Math.Min(int.MaxValue, first + width - 1), 0);
+            HashSet<IdSpan> keys = [];
+            await foreach (var row in ReadAsync((int)first, (int)last, cancellationToken).ConfigureAwait(false))
+            {
+                rows++;
+                yield return row.Problem is not null || keys.Add(new(row.Key)) ? row : row with { Problem = "OrleansStorage has it twice. Delete one." };
+            }
+
+            (first, width) = (last + 1, Math.Clamp(width * RangeRows / Math.Max(rows, 1), Math.Max(1, width / 4), width * 4));
+        }
+    }
+
+    public void Dispose()
+    {
+        if (_ownsSource)
+            _source.Dispose();
+    }
+
+    /// <remarks>Drivers differ in the types that they return for numbers.</remarks>
+    private static long NumberOf(DbDataReader reader, int column) => Convert.ToInt64(reader.GetValue(column), CultureInfo.InvariantCulture);
+
+    private async IAsyncEnumerable<OldRow> ReadAsync(int first, int last, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var connection = await _source.OpenConnectionAsync(cancellationToken).ConfigureAwait(false);
+        await using var closing = connection.ConfigureAwait(false);
+        using var command = connection.CreateCommand();
+        command.CommandText = "SELECT GrainTypeString, GrainTypeHash, GrainIdHash, GrainIdN0, GrainIdN1, GrainIdExtensionString, PayloadBinary "
+            + $"FROM OrleansStorage WHERE GrainIdHash >= {_marker}FirstHash AND GrainIdHash <= {_marker}LastHash AND ServiceId = {_marker}ServiceId";
+        foreach (var (name, value) in new (string, object)[] { ("FirstHash", first), ("LastHash", last), ("ServiceId", ServiceId) })
+        {
+            var parameter = command.CreateParameter();
+            (parameter.ParameterName, parameter.Value) = (name, value);
+            command.Parameters.Add(parameter);
+        }
+
+        var reader = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
+        await using var ending = reader.ConfigureAwait(false);
+        var cursor = first.ToString(CultureInfo.InvariantCulture);
+        while (await reader.ReadAsync(cancellationToken).ConfigureAwait(false))
+            yield return ToRow(reader, cursor);
+    }
+
+    private OldRow ToRow(DbDataReader reader, string cursor)
+    {
+        var (name, first, second) = (reader.GetString(0), NumberOf(reader, 3), NumberOf(reader, 4));
+        var (extension, payload) = (reader.GetValue(5) as string, reader.GetValue(6) as byte[]);
+        return _keys.FindKey(name, (int)NumberOf(reader, 1), (int)NumberOf(reader, 2), first, second, extension) is { } key
+            ? new(OldKeys.OfRow(name, key), payload, cursor)
+            : new(
+                OldKeys.OfRow(name, string.Create(CultureInfo.InvariantCulture, $"{first},{second},{extension}")),
+                null,
+                cursor,
+                "Its hashes do not fit its key. Give the move the HashPicker of the old provider. If that provider could not read the row either, delete it.");
+    }
+}

@@ -1,0 +1,76 @@
+namespace Orleans.Replication;
+
+/// <summary>Reports on the moves of states and reminders from and to other stores. A service of every silo.</summary>
+public interface IStoreMoves
+{
+    /// <summary>Returns all moves of the cluster, also those that this silo has no setting for.</summary>
+    /// <exception cref="ReplicationUnavailableException">The group <c>default</c> has not answered.</exception>
+    Task<IReadOnlyList<StoreMoveStatus>> GetStatusAsync(CancellationToken cancellationToken = default);
+
+    /// <summary>
+    /// Requests a comparison now, and does not wait for it. The move is not <see cref="StoreMovePhase.Complete"/> until a
+    /// comparison that began after this call has found all equal.
+    /// </summary>
+    /// <param name="name">A <see cref="StoreMoveStatus.Name"/>.</param>
+    /// <param name="acceptConflicts">
+    /// True decides all conflicts for this cluster. A move in ignores what the old store has for them. A move out overwrites
+    /// it in the target.
+    /// </param>
+    /// <exception cref="ArgumentException">No silo runs such a move.</exception>
+    /// <exception cref="ReplicationException">The group <c>default</c> has not answered.</exception>
+    Task CompareAsync(string name, bool acceptConflicts = false, CancellationToken cancellationToken = default);
+}
+
+/// <summary>The state of a move from or to another store.</summary>
+public sealed class StoreMoveStatus
+{
+    internal StoreMoveStatus()
+    {
+    }
+
+    /// <summary>The direction and the provider, for example <c>move-in/storage/Default</c> or <c>move-out/reminders</c>.</summary>
+    public string Name { get; internal init; } = "";
+
+    /// <summary>How far the move is.</summary>
+    public StoreMovePhase Phase { get; internal init; }
+
+    /// <summary>What happens now, and what the operator should do.</summary>
+    public string Summary { get; internal init; } = "";
+
+    /// <summary>The rows that the running pass has handled. Between two passes: all rows.</summary>
+    public long Rows { get; internal init; }
+
+    /// <summary>The rows that comparisons found new or changed, and copied. In a move in, these are writes to the old store.</summary>
+    public long LateRows { get; internal init; }
+
+    /// <summary>The rows that differ, and that only an operator can decide.</summary>
+    public long Conflicts { get; internal init; }
+
+    /// <summary>The rows that cannot be copied.</summary>
+    public long Problems { get; internal init; }
+
+    /// <summary>The rows that are stored here under their old key, and that no grain has read yet.</summary>
+    public long WaitingRows { get; internal init; }
+
+    /// <summary>Describes some of the late rows, conflicts and problems of the last pass.</summary>
+    public IReadOnlyList<string> Examples { get; internal init; } = [];
+}
+
+/// <summary>How far a move from or to another store is.</summary>
+public enum StoreMovePhase
+{
+    /// <summary>The move cannot begin or continue, because of the silos or their settings.</summary>
+    Waiting = 0,
+
+    /// <summary>The first pass runs.</summary>
+    Copying = 1,
+
+    /// <summary>All rows were copied once. No comparison has found all equal since the last difference.</summary>
+    Comparing = 2,
+
+    /// <summary>The other store fails, or there are conflicts or problems.</summary>
+    NeedsAttention = 3,
+
+    /// <summary>All is equal. After a move in, the old store can go. After a move out, the application can switch.</summary>
+    Complete = 4,
+}

@@ -1,0 +1,124 @@
+using System.Diagnostics.Metrics;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Logging;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Cluster.Stores;
+
+/// <summary>The moves from and to other stores: runs those of this silo, and reports on all. SAFETY 22.</summary>
+internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) : IStoreMoves, ILifecycleParticipant<ISiloLifecycle>, IDisposable
+{
+    private Meter? _meter;
+
+    /// <summary>The marks of unfinished moves in whose setting this silo lacks. It fails the calls for data that is not copied.</summary>
+    public IEnumerable<MoveMark> Abandoned => Marks.Where(mark => mark is { IsMoveIn: true, IsCopied: false } && Find(mark.Name) is null);
+
+    private IReadOnlyList<StoreMove> Own => field ??= [.. services.GetServices<StoreMove>()];
+
+    private IEnumerable<MoveMark> Marks => routes.View.Catalog.Entries.Select(entry => entry.Name).Where(DataNames.IsMove)
+        .Union(Own.Select(move => move.Mark.Name)).Order(StringComparer.Ordinal).Select(name => new MoveMark(routes, name));
+
+    public static void AddTo(IServiceCollection services)
+    {
+        services.TryAddSingleton<StoreMoves>();
+        services.TryAddSingleton<IStoreMoves>(provider => provider.GetRequiredService<StoreMoves>());
+    }
+
+    /// <summary>Adds the setting of a move. The provider finds it as a keyed service, with the name of the move as key.</summary>
+    /// <exception cref="OrleansConfigurationException">The silo has this move already.</exception>
+    public static void Add<TMove>(IServiceCollection services, string name, Func<IServiceProvider, TMove> create)
+        where TMove : StoreMove
+    {
+        if (services.Any(service => service.ServiceType == typeof(TMove) && name.Equals(service.ServiceKey)))
+            throw new OrleansConfigurationException($"'{name}' is configured twice. A provider can have one move in, and one move out.");
+        AddTo(services);
+        if (!services.Any(service => service.ServiceType == typeof(StoreMove)))
+            services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<StoreMoves>());
+        services.AddKeyedSingleton(name, (provider, _) => create(provider));
+        services.AddSingleton<StoreMove>(provider => provider.GetRequiredKeyedService<TMove>(name));
+        MoveSilos.Publish(services, name);
+    }
+
+    public void Participate(ISiloLifecycle lifecycle)
+    {
+        var logger = services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.StoreMoves);
+        var self = services.GetRequiredService<ILocalSiloDetails>().SiloAddress;
+        var runners = Own.Select(move => new MoveRunner(move, self, logger)).ToList();
+        foreach (var runner in runners)
+            services.GetRequiredService<LifecycleLoops>().Subscribe(lifecycle, runner.Name, ServiceLifecycleStage.Active, runner.RunAsync);
+        _meter = new("Orleans.Replication");
+        AddGauge("rows", "Rows of the running pass of a move, or of the last one.", progress => progress.RowsSoFar > 0 ? progress.RowsSoFar : progress.Rows);
+        AddGauge("differences", "Rows that the last pass has found different.", progress => progress.Changed + progress.Conflicts + progress.Problems);
+
+        void AddGauge(string name, string description, Func<StoreProgress, long> read) => _meter.CreateObservableGauge(
+            $"orleans.replication.stores.{name}",
+            () => from runner in runners
+                  let progress = runner.Progress
+                  where progress is not null
+                  select new Measurement<long>(read(progress), new KeyValuePair<string, object?>("move", runner.Name)),
+            "{row}",
+            description);
+    }
+
+    public void Dispose() => _meter?.Dispose();
+
+    public async Task<IReadOnlyList<StoreMoveStatus>> GetStatusAsync(CancellationToken cancellationToken = default)
+    {
+        List<StoreMoveStatus> all = [];
+        foreach (var mark in Marks)
+        {
+            var (move, silos) = (Find(mark.Name), MoveSilos.Read(services, mark.Name));
+            var progress = mark.Exists ? await StoreMoveTable.ReadAsync(routes, mark.Name, cancellationToken).ConfigureAwait(false) : new();
+
+            // No silo may be told that the setting can go while its own catalog still requires it.
+            if (progress.IsEqual && mark is { IsMoveIn: true, IsCopied: false })
+                await routes.RefreshAsync(cancellationToken).ConfigureAwait(false);
+            var obstacle = move is null
+                ? mark.IsCopied ? null : mark.IsMoveIn ? mark.MissingSetting : silos.Obstacle
+                : mark.Exists ? move.Obstacle : move.Refusal;
+            all.Add(MoveReport.Describe(mark, progress, silos, obstacle));
+        }
+
+        return all;
+    }
+
+    public async Task CompareAsync(string name, bool acceptConflicts = false, CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(name);
+        if (!DataNames.IsMove(name) || !new MoveMark(routes, name).Exists || MoveSilos.Read(services, name).Runner is null)
+            throw new ArgumentException($"No silo runs a move named '{MovePass.Printable(name)}'. 'stores' lists the moves. Nothing was changed.");
+        await StoreMoveTable.ChangeAsync(
+            routes,
+            name,
+            progress => (progress.Requested, progress.Accepts) = (progress.Requested + 1, progress.Accepts || acceptConflicts),
+            cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Answers <c>orleans-replication stores</c>.</summary>
+    public async Task<StoresReply> AnswerAsync(StoresRequest request, CancellationToken cancellationToken)
+    {
+        if (request.Name.Length > 0)
+            await CompareAsync(request.Name, request.Accepts, cancellationToken).ConfigureAwait(false);
+        var reports = (await GetStatusAsync(cancellationToken).ConfigureAwait(false)).Select(status => new StoreReport
+        {
+            Name = status.Name,
+            Phase = (int)status.Phase,
+            Summary = status.Summary,
+            Rows = status.Rows,
+            LateRows = status.LateRows,
+            Conflicts = status.Conflicts,
+            Problems = status.Problems,
+            Waiting = status.WaitingRows,
+            Examples = { status.Examples },
+        });
+        return new() { Moves = { reports } };
+    }
+
+    private StoreMove? Find(string name) => Own.FirstOrDefault(move => move.Mark.Name == name);
+}

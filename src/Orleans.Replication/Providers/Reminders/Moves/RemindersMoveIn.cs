@@ -1,0 +1,154 @@
+using System.Globalization;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Cluster.Stores;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.Reminders.Moves;
+
+/// <summary>
+/// Copies the reminders of another table. Each reminder is written together with a receipt: the same record under another service
+/// id. A reminder with a receipt is not copied again, so a removed one does not come back.
+/// </summary>
+internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTable old, MoveInOptions options)
+    : StoreMove(services, MoveMark.In(services.GetRequiredService<DataRoutes>(), DataNames.Reminders), options), IDisposable
+{
+    private const int BatchRows = 500;
+
+    /// <summary>How long a call on a silo without a replica waits for the copy.</summary>
+    private static readonly TimeSpan RemoteWait = TimeSpan.FromSeconds(20);
+
+    private readonly string _service = services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId;
+    private readonly GrainRecords _records = new(services, ReminderMoves.RouteOf(services), ReminderStateTable.TableName);
+    private readonly bool _mayLoad = services.GetRequiredService<IServiceProviderIsService>().IsService(typeof(IReplicationHost));
+    private readonly RaftReminderTable _receipts = ReminderMoves.TableOf(services, ReceiptsOf(services));
+    private readonly string _receiptService = ReceiptsOf(services);
+
+    /// <summary>Copies some reminders now.</summary>
+    /// <exception cref="ReplicationException">They are not known to be copied.</exception>
+    public async Task ReadThroughAsync(Func<IReminderTable, Task<ReminderTableData>> read, CancellationToken cancellationToken)
+    {
+        await BeginAsync(cancellationToken).ConfigureAwait(false);
+        for (var began = Time.GetTimestamp(); !_mayLoad && !Mark.IsCopied;)
+        {
+            if (Time.GetElapsedTime(began) >= RemoteWait)
+                throw new ReplicationUnavailableException("This silo has no replica, so it has to wait until all reminders are copied.");
+            await Task.Delay(RemoteWait / 100, Time, cancellationToken).ConfigureAwait(false);
+        }
+
+        if (!Mark.IsCopied)
+            await CopyAsync(await ReadOldAsync(read, cancellationToken).ConfigureAwait(false), new MovePass(), cancellationToken).ConfigureAwait(false);
+    }
+
+    public override async Task RunAsync(MovePass pass, CancellationToken cancellationToken)
+    {
+        // The old store may be the target now. Its changes must not come back.
+        if (Mark.IsCopied && MoveMark.Out(Routes, DataNames.Reminders).Exists)
+        {
+            pass.Rows = (await _receipts.ReadRows(0, 0, cancellationToken).ConfigureAwait(false)).Reminders.Count;
+            return;
+        }
+
+        for (var slice = pass.Cursor.Length == 0 ? 0 : int.Parse(pass.Cursor, CultureInfo.InvariantCulture); slice < OtherReminderTable.Slices; slice++)
+        {
+            var (begin, end) = OtherReminderTable.RangeOf(slice);
+            var receipts = await _receipts.ReadRows(begin, end, cancellationToken).ConfigureAwait(false);
+            var rows = await ReadOldAsync(table => table.ReadRows(begin, end), cancellationToken).ConfigureAwait(false);
+            await RepeatAsync(() => CopyAsync(rows, pass, cancellationToken), cancellationToken).ConfigureAwait(false);
+            foreach (var vanished in receipts.Reminders.ExceptBy(rows.Select(ReminderId.Of), ReminderId.Of))
+                await ReportVanishedAsync(vanished, pass, cancellationToken).ConfigureAwait(false);
+            await pass.AdvanceAsync(rows.Count, (slice + 1).ToString(CultureInfo.InvariantCulture), cancellationToken).ConfigureAwait(false);
+        }
+
+        await Mark.SetCopiedAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    public void Dispose() => old.Dispose();
+
+    private static string ReceiptsOf(IServiceProvider services) => $"{services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId}\0moved";
+
+    private static GrainKey KeyOf(string service, ReminderEntry entry) =>
+        new(entry.GrainId, ReminderStateTable.Key(service, entry.GrainId, entry.ReminderName));
+
+    private static bool Has(StateRecord? record, ReadOnlyMemory<byte> value) => record is { } found && found.Value.Span.SequenceEqual(value.Span);
+
+    private async Task<IList<ReminderEntry>> ReadOldAsync(Func<IReminderTable, Task<ReminderTableData>> read, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return (await old.UseAsync(read, cancellationToken).ConfigureAwait(false))?.Reminders ?? [];
+        }
+        catch (Exception error) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new ReplicationUnavailableException($"The old store of the reminders has not answered: {error.Message}", error);
+        }
+    }
+
+    private async Task CopyAsync(IEnumerable<ReminderEntry> rows, MovePass pass, CancellationToken cancellationToken)
+    {
+        foreach (var batch in rows.DistinctBy(ReminderId.Of).Chunk(BatchRows))
+        {
+            while (!await TryCopyAsync(batch, pass, cancellationToken).ConfigureAwait(false))
+                cancellationToken.ThrowIfCancellationRequested();
+        }
+    }
+
+    /// <returns>False if another silo has changed one of the reminders meanwhile.</returns>
+    private async Task<bool> TryCopyAsync(ReminderEntry[] rows, MovePass pass, CancellationToken cancellationToken)
+    {
+        // Both records of a reminder are in one group, so they are read from one snapshot.
+        List<GrainKey> keys = [.. rows.SelectMany(row => new[] { KeyOf(_receiptService, row), KeyOf(_service, row) })];
+        var stored = await _records.FindAsync(keys, cancellationToken).ConfigureAwait(false);
+        List<(GrainId, LoadedRecord[])> units = [];
+        List<ReminderId> copied = [], conflicts = [];
+        for (var i = 0; i < rows.Length; i++)
+        {
+            var (receipt, own, value) = (stored[2 * i], stored[(2 * i) + 1], ReminderRecord.Encode(rows[i].StartAt, rows[i].Period));
+            if (Has(receipt, value))
+                continue;
+            var nextReceipt = new LoadedRecord(keys[2 * i].Key, value, 0, receipt?.Version ?? 0);
+            if (receipt is { } before ? Has(own, before.Value) : own is null)
+            {
+                units.Add((rows[i].GrainId, [nextReceipt, new(keys[(2 * i) + 1].Key, value, 0, own?.Version ?? 0)]));
+                copied.Add(ReminderId.Of(rows[i]));
+            }
+            else if (Has(own, value) || pass.Accepts)
+            {
+                units.Add((rows[i].GrainId, [nextReceipt]));
+            }
+            else
+            {
+                conflicts.Add(ReminderId.Of(rows[i]));
+            }
+        }
+
+        try
+        {
+            await _records.LoadAsync(units, LoadFlags.None, cancellationToken).ConfigureAwait(false);
+        }
+        catch (LoadRejectedException)
+        {
+            return false;
+        }
+
+        copied.ForEach(reminder => pass.AddChanged(reminder.ToString));
+        conflicts.ForEach(reminder => pass.AddConflict(reminder.ToString(), "was changed in both stores"));
+        return true;
+    }
+
+    /// <summary>A removal is never copied: the old store may have lost its data, or may have been emptied on purpose.</summary>
+    private async Task ReportVanishedAsync(ReminderEntry receipt, MovePass pass, CancellationToken cancellationToken)
+    {
+        if (await _records.FindAsync(KeyOf(_service, receipt), cancellationToken).ConfigureAwait(false) is null)
+            return;
+        if (pass.Accepts)
+            await _receipts.RemoveRow(receipt.GrainId, receipt.ReminderName, receipt.ETag!, cancellationToken).ConfigureAwait(false);
+        else
+            pass.AddConflict(ReminderId.Of(receipt).ToString(), "was removed in the old store after it was copied");
+    }
+}
