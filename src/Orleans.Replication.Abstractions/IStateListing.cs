@@ -3,8 +3,9 @@ using Orleans.Runtime;
 namespace Orleans.Replication;
 
 /// <summary>
-/// Lists the stored states of grains, without activating them: replicated states, grain storage, transactional states,
-/// journals and reminders. A service of silos, and of clients that have called <c>AddRaftReplication</c>.
+/// Lists the stored states of grains, without activating them: replicated states, collections, grain storage,
+/// transactional states, journals and reminders. A service of silos, and of clients that have called
+/// <c>AddRaftReplication</c>.
 /// </summary>
 public interface IStateListing
 {
@@ -13,7 +14,8 @@ public interface IStateListing
     /// <param name="keyPrefix">The start of <see cref="GrainId.Key"/>, as Orleans prints it. Empty for all grains.</param>
     /// <param name="cancellationToken">Ends the listing.</param>
     /// <inheritdoc cref="ListAsync(StateFilter, CancellationToken)" path="/remarks|/exception"/>
-    IAsyncEnumerable<ListedState> ListAsync(GrainType grainType, string keyPrefix = "", CancellationToken cancellationToken = default) =>
+    IAsyncEnumerable<ListedState> ListAsync(
+        GrainType grainType, string keyPrefix = "", CancellationToken cancellationToken = default) =>
         ListAsync(new StateFilter { GrainType = grainType, KeyPrefix = keyPrefix }, cancellationToken);
 
     /// <summary>Lists the states that match a filter. Cleared states are left out.</summary>

@@ -7,7 +7,8 @@ namespace Orleans.Replication.Cli;
 /// <summary><c>export</c>: writes the entries of all providers as JSON Lines.</summary>
 internal sealed class ExportCommand : ReadingCommand
 {
-    private readonly Argument<string> _path = DataFiles.PathArgument("The file to create, or - for the standard output. A file with this name is always complete.");
+    private readonly Argument<string> _path = DataFiles.PathArgument(
+        "The file to create, or - for the standard output. A file with this name is always complete.");
 
     public ExportCommand() : base(
         "export", "Writes the states, journals and reminders of all grains as JSON Lines, while the cluster serves.", hasFilter: true) =>
@@ -47,7 +48,9 @@ internal sealed class ExportCommand : ReadingCommand
         }
 
         var bytes = new FileInfo(path).Length;
-        report.Write(new { File = path, Entries = entries, Bytes = bytes }, people => people.Line($"{path}: {entries:N0} entries, {bytes:N0} bytes."));
+        report.Write(new { File = path, Entries = entries, Bytes = bytes }, people => people.Line(
+            $"{path}: {entries:N0} entries, {bytes:N0} "
+            + "bytes."));
         return ExitCodes.Done;
     }
 

@@ -6,11 +6,19 @@ namespace Orleans.Replication.Cli;
 /// <summary><c>import</c>: checks a file of JSON Lines, raises the versions of the target, and then writes the entries.</summary>
 internal sealed class ImportCommand : WritingCommand
 {
-    private readonly Argument<string> _path = DataFiles.PathArgument("An export or hand-written lines, or - for the standard input.");
-    private readonly Option<bool> _keep = new("--keep-existing") { Description = "Skips the entries that exist, also cleared ones." };
+    private readonly Argument<string> _path = DataFiles.PathArgument(
+        "An export or hand-written lines, or - for the standard input.");
+    private readonly Option<bool> _keep = new("--keep-existing")
+    {
+        Description = "Skips the entries that exist, also cleared ones.",
+    };
     private readonly Option<bool> _overwrite = new("--overwrite") { Description = "Replaces the entries that exist." };
     private readonly Option<bool> _check = new("--check") { Description = "Only checks the file, and writes nothing." };
-    private readonly Option<long?> _fromLine = new("--from-line") { Description = "Skips the entries that start before this line.", HelpName = "NUMBER" };
+    private readonly Option<long?> _fromLine = new("--from-line")
+    {
+        Description = "Skips the entries that start before this line.",
+        HelpName = "NUMBER",
+    };
 
     public ImportCommand() : base(
         "import", "Stores the entries of a file of JSON Lines. Writes nothing if a line is invalid, or if one of the entries exists.")
@@ -22,7 +30,8 @@ internal sealed class ImportCommand : WritingCommand
 
     protected override string PathOf(ParseResult arguments) => arguments.GetRequiredValue(_path);
 
-    protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
+    protected override async Task<int> AskAsync(
+        AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var (request, keeps, fromLine) = (RequestOf(arguments), arguments.GetValue(_keep), arguments.GetValue(_fromLine) ?? 1);
         request.Overwrites = arguments.GetValue(_overwrite);
@@ -32,11 +41,15 @@ internal sealed class ImportCommand : WritingCommand
         var check = new ImportRun(client, Input, request, fromLine);
         await CheckAsync(async () =>
         {
-            await DataFiles.WithProgressAsync("Checking", Input.Length, bar => check.RunAsync(bar, cancellationToken)).ConfigureAwait(false);
+            await DataFiles.WithProgressAsync("Checking", Input.Length, bar => check.RunAsync(bar, cancellationToken))
+                .ConfigureAwait(false);
             if (fromLine > Input.Summary.Lines + 1)
                 throw new ArgumentException($"--from-line is {fromLine}, but the input has only {Input.Summary.Lines} lines.");
             if (check.Existing.Count > 0 && !keeps)
-                throw new AdminException(ExitCodes.NotDone, $"Entries that exist already: {Describe(check.Existing)} Add --keep-existing or --overwrite.");
+            {
+                throw new AdminException(
+                    ExitCodes.NotDone, $"Entries that exist already: {Describe(check.Existing)} Add --keep-existing or --overwrite.");
+            }
         }).ConfigureAwait(false);
         NoteUntyped(arguments, check.Untyped);
         if (arguments.GetValue(_check))
@@ -52,23 +65,33 @@ internal sealed class ImportCommand : WritingCommand
         var skipped = write.Existing.Count;
         report.Write(
             new { write.Entries, Existing = skipped, Written = write.Entries - skipped },
-            people => people.Line($"Imported {write.Entries - skipped:N0} of {write.Entries:N0} entries.{(keeps ? $" Kept {skipped:N0} that exist." : "")}"));
+            people => people.Line($"Imported {write.Entries - skipped:N0} of {write.Entries:N0} entries."
+                + (keeps ? $" Kept {skipped:N0} that exist." : "")));
         if (skipped == 0 || keeps)
             return ExitCodes.Done;
-        Note(arguments, $"Entries that were not written, because the file has them twice or a grain has just written them: {Describe(write.Existing)}");
+        Note(arguments, "Entries that were not written, because the file has them twice or a grain has just written them: "
+            + Describe(write.Existing));
         return ExitCodes.NotDone;
     }
 
-    private static string Describe(CountedEntries entries) => $"{entries.Count:N0}. The first is in line {entries.FirstLine}: {entries.First}.";
+    private static string Describe(CountedEntries entries) =>
+        $"{entries.Count:N0}. The first is in line {entries.FirstLine}: {entries.First}.";
 
-    private async Task WriteAsync(AdminClient client, ImportRun write, ImportRun check, Option resume, CancellationToken cancellationToken)
+    private async Task WriteAsync(
+        AdminClient client, ImportRun write, ImportRun check, Option resume, CancellationToken cancellationToken)
     {
         try
         {
             // First, so that no grain sees an imported state with a version or a time below those of its source.
-            var raise = new RaiseRequest { Groups = { check.Groups }, Counter = Input.Summary.Counter, TimeTicks = Input.Summary.Time.UtcTicks };
+            var raise = new RaiseRequest
+            {
+                Groups = { check.Groups },
+                Counter = Input.Summary.Counter,
+                TimeTicks = Input.Summary.Time.UtcTicks,
+            };
             await client.AskDataAsync(new() { Raise = raise }, destination: null, cancellationToken).ConfigureAwait(false);
-            await DataFiles.WithProgressAsync("Writing", Input.Length, bar => write.RunAsync(bar, cancellationToken)).ConfigureAwait(false);
+            await DataFiles.WithProgressAsync("Writing", Input.Length, bar => write.RunAsync(bar, cancellationToken))
+                .ConfigureAwait(false);
         }
         catch (Exception error) when (error is AdminException or ArgumentException or IOException or OperationCanceledException)
         {

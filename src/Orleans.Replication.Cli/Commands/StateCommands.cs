@@ -43,8 +43,11 @@ internal sealed class StateListCommand : ReadingCommand
     protected override async Task<int> ReadAsync(Source source, ParseResult arguments, Report report)
     {
         var request = RequestOf(DataForm.List, arguments);
-        request.Limit = arguments.GetValue(_limit) is 0 ? throw new ArgumentException("--limit must be at least 1.") : arguments.GetValue(_limit) ?? 0;
-        var (output, isJson, text) = (arguments.InvocationConfiguration.Output, arguments.GetValue<bool>("--json"), new StringBuilder());
+        request.Limit = arguments.GetValue(_limit) is 0
+            ? throw new ArgumentException("--limit must be at least 1.")
+            : arguments.GetValue(_limit) ?? 0;
+        var (output, isJson, text) =
+            (arguments.InvocationConfiguration.Output, arguments.GetValue<bool>("--json"), new StringBuilder());
         var lines = new LineSink(line =>
         {
             text.Append(isJson ? Encoding.UTF8.GetString(line.Span) : Format((RecordLine)DataLine.Parse(line)!));
@@ -82,7 +85,12 @@ internal sealed class StateGetCommand : ReadingCommand
 
     protected override async Task<int> ReadAsync(Source source, ParseResult arguments, Report report)
     {
-        var request = new ReadDataRequest { Form = DataForm.Get, Grain = arguments.GetRequiredValue(_grain), Provider = arguments.GetValue(Provider) ?? "" };
+        var request = new ReadDataRequest
+        {
+            Form = DataForm.Get,
+            Grain = arguments.GetRequiredValue(_grain),
+            Provider = arguments.GetValue(Provider) ?? "",
+        };
         if (arguments.GetValue(_name) is { } name)
             request.Name = name;
 
@@ -99,7 +107,8 @@ internal sealed class StateGetCommand : ReadingCommand
 
 internal sealed class StatePutCommand : WritingCommand
 {
-    private readonly Argument<string> _path = DataFiles.PathArgument("A file with one entry, as 'state get' prints it. Default: the standard input.");
+    private readonly Argument<string> _path = DataFiles.PathArgument(
+        "A file with one entry, as 'state get' prints it. Default: the standard input.");
 
     private readonly Option<string?> _etag = new("--etag")
     {
@@ -107,7 +116,8 @@ internal sealed class StatePutCommand : WritingCommand
         HelpName = "ETAG",
     };
 
-    public StatePutCommand() : base("put", "Creates or replaces one entry, if it still has the etag, and the grain can read the value.")
+    public StatePutCommand()
+        : base("put", "Creates or replaces one entry, if it still has the etag, and the grain can read the value.")
     {
         _path.Arity = ArgumentArity.ZeroOrOne;
         Arguments.Add(_path);
@@ -115,9 +125,12 @@ internal sealed class StatePutCommand : WritingCommand
     }
 
     protected override string PathOf(ParseResult arguments) => arguments.GetValue(_path)
-        ?? (Console.IsInputRedirected ? DataFiles.Standard : throw new ArgumentException("Name a file, or pipe the entry into this command."));
+        ?? (Console.IsInputRedirected ? DataFiles.Standard : throw new ArgumentException(
+            "Name a file, or pipe the entry into this "
+            + "command."));
 
-    protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
+    protected override async Task<int> AskAsync(
+        AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var request = RequestOf(arguments);
         var check = new ImportRun(client, Input, request, fromLine: 1);
@@ -125,7 +138,9 @@ internal sealed class StatePutCommand : WritingCommand
         {
             await Input.ReadAsync(fromLine: 1, cancellationToken).CountAsync(cancellationToken).ConfigureAwait(false);
             if (Input.Summary.Entries != 1)
-                throw new ArgumentException($"The input has {Input.Summary.Entries} entries. Add the name to 'state get', or use 'import --overwrite'.");
+                throw new ArgumentException(
+                    $"The input has {Input.Summary.Entries} entries. Add the name to 'state get', or use 'import "
+                    + "--overwrite'.");
             request.Etag = arguments.GetValue(_etag) is { } text ? ParseETag(text) : Input.Summary.LastETag;
             await check.RunAsync(_ => { }, cancellationToken).ConfigureAwait(false);
         }).ConfigureAwait(false);
@@ -137,14 +152,17 @@ internal sealed class StatePutCommand : WritingCommand
         }
         catch (AdminException error)
         {
-            throw new AdminException(error.ExitCode, $"{error.Message} 'state get' shows what is stored now: a large journal may be empty.", error);
+            throw new AdminException(
+                error.ExitCode, $"{error.Message} 'state get' shows what is stored now: a large entry may be empty.", error);
         }
 
         NoteUntyped(arguments, check.Untyped);
         var reply = write.Last;
         report.Write(
             new { Entry = reply.Changed, Etag = VersionETag.Format(reply.Import.Etag) },
-            people => people.Line($"Stored {StateCommands.Describe(reply)}. Its etag is {reply.Import.Etag}.{StateCommands.ActivationOf(reply)}"));
+            people => people.Line(
+                $"Stored {StateCommands.Describe(reply)}. Its etag is "
+                + $"{reply.Import.Etag}.{StateCommands.ActivationOf(reply)}"));
         return ExitCodes.Done;
     }
 }
@@ -161,7 +179,8 @@ internal sealed class StateDeleteCommand : DataCommand
         Required = true,
     };
 
-    public StateDeleteCommand() : base("delete", "Deletes one entry, if it still has the etag. Also works if the grain cannot read it.")
+    public StateDeleteCommand()
+        : base("delete", "Deletes one entry, if it still has the etag. Also works if the grain cannot read it.")
     {
         Arguments.Add(_grain);
         Arguments.Add(_name);
@@ -169,7 +188,8 @@ internal sealed class StateDeleteCommand : DataCommand
         Options.Add(Provider);
     }
 
-    protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
+    protected override async Task<int> AskAsync(
+        AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var request = new DeleteRequest
         {
@@ -179,7 +199,8 @@ internal sealed class StateDeleteCommand : DataCommand
         };
         if (arguments.GetValue(_name) is { } name)
             request.Name = name;
-        var reply = await client.AskDataAsync(new() { Delete = request }, destination: null, cancellationToken).ConfigureAwait(false);
+        var reply = await client.AskDataAsync(new() { Delete = request }, destination: null, cancellationToken)
+            .ConfigureAwait(false);
         report.Write(
             new { Entry = reply.Changed, Deleted = true },
             people => people.Line($"Deleted {StateCommands.Describe(reply)}.{StateCommands.ActivationOf(reply)}"));

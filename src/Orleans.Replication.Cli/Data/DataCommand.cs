@@ -3,7 +3,10 @@ using Orleans.Replication.Groups.Tables;
 
 namespace Orleans.Replication.Cli;
 
-/// <summary>A command for the data of grains. The catalog finds the groups. Messages may quote that data, so they are made printable.</summary>
+/// <summary>
+/// A command for the data of grains. The catalog finds the groups. Messages may quote that data, so they are made
+/// printable.
+/// </summary>
 internal abstract class DataCommand : RemoteCommand
 {
     protected DataCommand(string name, string description) : base(name, description) =>
@@ -17,11 +20,13 @@ internal abstract class DataCommand : RemoteCommand
 
     protected Option<DirectoryInfo?> Scratch { get; } = new("--scratch")
     {
-        Description = "The folder for an unpacked backup, or a copy of the standard input. Default: the system's temporary folder.",
+        Description =
+            "The folder for an unpacked backup, or a copy of the standard input. Default: the system's temporary folder.",
         HelpName = "DIR",
     };
 
-    protected static void Note(ParseResult arguments, string text) => arguments.InvocationConfiguration.Error.WriteLine(DataFiles.Printable(text));
+    protected static void Note(ParseResult arguments, string text) =>
+        arguments.InvocationConfiguration.Error.WriteLine(DataFiles.Printable(text));
 
     /// <returns>0 for <c>none</c>.</returns>
     protected static long ParseETag(string text) => text == "none" ? 0
@@ -33,12 +38,14 @@ internal abstract class DataCommand : RemoteCommand
         try
         {
             if (arguments.GetResult("--group") is System.CommandLine.Parsing.OptionResult { Implicit: false })
-                throw new ArgumentException("This command finds the groups in the catalog. Leave out --group. --provider selects data.");
+                throw new ArgumentException(
+                    "This command finds the groups in the catalog. Leave out --group. --provider selects data.");
             return await base.RunAsync(arguments, report, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception error) when (error is AdminException or ArgumentException)
         {
-            throw new AdminException((error as AdminException)?.ExitCode ?? ExitCodes.WrongArguments, DataFiles.Printable(error.Message), error);
+            throw new AdminException(
+                (error as AdminException)?.ExitCode ?? ExitCodes.WrongArguments, DataFiles.Printable(error.Message), error);
         }
     }
 }

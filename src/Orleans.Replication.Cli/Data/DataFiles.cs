@@ -55,7 +55,8 @@ internal static class DataFiles
         this AdminClient client, DataRequest request, Stream? destination, CancellationToken cancellationToken)
     {
         request.PatienceMilliseconds = (uint)Math.Min(client.Timeout.TotalMilliseconds, 60_000);
-        var response = await client.AskAsync(new() { Data = request }, ReplicationGroups.Default, destination, cancellationToken).ConfigureAwait(false);
+        var response = await client.AskAsync(new() { Data = request }, ReplicationGroups.Default, destination, cancellationToken)
+            .ConfigureAwait(false);
         return response.Data;
     }
 
@@ -66,10 +67,13 @@ internal static class DataFiles
             return text;
         var printable = new StringBuilder();
         foreach (var character in text)
-            _ = IsSpecial(character) ? printable.Append(CultureInfo.InvariantCulture, $"\\u{(int)character:x4}") : printable.Append(character);
+            _ = IsSpecial(character)
+                ? printable.Append(CultureInfo.InvariantCulture, $"\\u{(int)character:x4}")
+                : printable.Append(character);
         return printable.ToString();
 
-        static bool IsSpecial(char character) => char.IsControl(character) || character is >= '\u2028' and <= '\u202e' or >= '\u2066' and <= '\u2069';
+        static bool IsSpecial(char character) =>
+            char.IsControl(character) || character is >= '\u2028' and <= '\u202e' or >= '\u2066' and <= '\u2069';
     }
 
     /// <summary>True if the standard error is a terminal.</summary>
@@ -80,7 +84,8 @@ internal static class DataFiles
     {
         if (!ShowsProgress)
             return work(_ => { });
-        return AnsiConsole.Create(new() { Out = new AnsiConsoleOutput(Console.Error), Interactive = InteractionSupport.Yes }).Progress()
+        return AnsiConsole.Create(new() { Out = new AnsiConsoleOutput(Console.Error), Interactive = InteractionSupport.Yes })
+            .Progress()
             .Columns(new TaskDescriptionColumn(), new ProgressBarColumn(), new PercentageColumn(), new RemainingTimeColumn())
             .AutoClear(true)
             .StartAsync(context =>

@@ -14,9 +14,13 @@ namespace Orleans.Replication.Cli;
 /// <param name="Entries">The number of entries that end in this batch.</param>
 /// <param name="ResumeLine">The first line of the first entry that does not end in this batch.</param>
 /// <param name="Position">The bytes of the file that were read.</param>
-internal sealed record LineBatch(ByteString Lines, long FirstLine, long PartsBefore, bool IsOpen, int Entries, long ResumeLine, long Position);
+internal sealed record LineBatch(
+    ByteString Lines, long FirstLine, long PartsBefore, bool IsOpen, int Entries, long ResumeLine, long Position);
 
-/// <summary>The input of <c>import</c> and <c>state put</c>. Checks that its entries and exports are whole, and cuts it into batches.</summary>
+/// <summary>
+/// The input of <c>import</c> and <c>state put</c>. Checks that its entries and exports are whole, and cuts it into
+/// batches.
+/// </summary>
 internal sealed class ImportFile(FileStream file) : IAsyncDisposable
 {
     /// <summary>A batch ends with the first entry that reaches this size.</summary>
@@ -30,7 +34,9 @@ internal sealed class ImportFile(FileStream file) : IAsyncDisposable
     /// <summary>What the last reading has seen.</summary>
     public FileSummary Summary { get; private set; } = new();
 
-    /// <summary>Opens a file; <c>-</c> is the standard input. A pipe is copied to a temporary file, because it is read twice.</summary>
+    /// <summary>
+    /// Opens a file; <c>-</c> is the standard input. A pipe is copied to a temporary file, because it is read twice.
+    /// </summary>
     public static async Task<ImportFile> OpenAsync(string path, string? scratch, CancellationToken cancellationToken)
     {
         if (path != DataFiles.Standard && !File.Exists(path))
@@ -57,7 +63,8 @@ internal sealed class ImportFile(FileStream file) : IAsyncDisposable
     /// <param name="fromLine">Entries that start before this line are left out.</param>
     /// <param name="cancellationToken">Ends the reading.</param>
     /// <exception cref="ArgumentException">A line is invalid, or the file is cut off.</exception>
-    public async IAsyncEnumerable<LineBatch> ReadAsync(long fromLine, [EnumeratorCancellation] CancellationToken cancellationToken)
+    public async IAsyncEnumerable<LineBatch> ReadAsync(
+        long fromLine, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var text = await OpenTextAsync(cancellationToken).ConfigureAwait(false);
         await using var closing = (text == file ? Stream.Null : text).ConfigureAwait(false);
@@ -108,7 +115,8 @@ internal sealed class ImportFile(FileStream file) : IAsyncDisposable
         {
             [0xFF, 0xFE] => Encoding.CreateTranscodingStream(file, Encoding.Unicode, Encoding.UTF8, leaveOpen: true),
             [0xFE, 0xFF] => Encoding.CreateTranscodingStream(file, Encoding.BigEndianUnicode, Encoding.UTF8, leaveOpen: true),
-            [0x1F, 0x8B] => throw new ArgumentException("The input is compressed. Unpack it: gunzip -c FILE | orleans-replication import -"),
+            [0x1F, 0x8B] => throw new ArgumentException(
+                "The input is compressed. Unpack it: gunzip -c FILE | orleans-replication import -"),
             _ => file,
         };
     }
@@ -148,7 +156,8 @@ internal sealed class FileSummary
 
     /// <returns>No bytes at the end of the file.</returns>
     /// <exception cref="ArgumentException">The line is invalid.</exception>
-    public async ValueTask<(ReadOnlyMemory<byte> Bytes, DataLine? Line)> ReadAsync(LineReader lines, CancellationToken cancellationToken)
+    public async ValueTask<(ReadOnlyMemory<byte> Bytes, DataLine? Line)> ReadAsync(
+        LineReader lines, CancellationToken cancellationToken)
     {
         var number = Lines + 1;
         try
@@ -184,7 +193,8 @@ internal sealed class FileSummary
     private void Add(DataLine? line)
     {
         if (_open is { } open && line is not null && (line as RecordLine)?.Id != open.Id)
-            throw new FormatException($"The entry that starts in line {EntryLine} has not ended. Its last line, which has 'parts', is missing.");
+            throw new FormatException(
+                $"The entry that starts in line {EntryLine} has not ended. Its last line, which has 'parts', is missing.");
         switch (line)
         {
             case StartLine when _export is { } unended:
@@ -194,7 +204,8 @@ internal sealed class FileSummary
                 break;
             case EndLine end when Entries - _export?.Entries is { } found && end.Entries is { } exported && found != exported:
                 throw new FormatException(
-                    $"The export had {exported} entries, but {found} are here. If you have changed it on purpose, remove 'entries' from this line.");
+                    $"The export had {exported} entries, but {found} are here. "
+                    + "If you have changed it on purpose, remove 'entries' from this line.");
             case EndLine end:
                 (_export, Counter, Time) = (null, Math.Max(Counter, end.Counter), end.Time > Time ? end.Time : Time);
                 break;
@@ -211,7 +222,9 @@ internal sealed class FileSummary
             _open = (line.Id, found, found.HeadKey(line.Id, service: null));
         if (_open is not var (_, layout, head))
         {
-            Entries += line is { Part: null, Parts: null } ? 1 : throw new FormatException($"The provider '{line.Id.Provider}' has no parts.");
+            Entries += line is { Part: null, Parts: null }
+                ? 1
+                : throw new FormatException($"The provider '{line.Id.Provider}' has no parts.");
             return;
         }
 
@@ -222,7 +235,8 @@ internal sealed class FileSummary
         }
 
         if (line.Parts != _parts.Count)
-            throw new FormatException($"'parts' must be the number of lines with a 'part' before this one, and there are {_parts.Count}.");
+            throw new FormatException(
+                $"'parts' must be the number of lines with a 'part' before this one, and there are {_parts.Count}.");
         if (line.Bytes is null && layout.CreateHead(_parts.Count) is null)
             throw new FormatException("This record has no JSON form. Keep the 'base64' of its export.");
         layout.RequireWhole(head, line, _parts);

@@ -7,7 +7,7 @@ namespace Orleans.Replication.Cli;
 /// <param name="fromLine">The line from which entries are sent.</param>
 internal sealed class ImportRun(AdminClient client, ImportFile file, ImportRequest template, long fromLine)
 {
-    /// <summary>A silo serves four requests of a peer at a time, and may still count one that has just ended.</summary>
+    /// <summary>More would only wait in the memory of the silo.</summary>
     private const int MaxRunning = 3;
 
     private readonly Queue<(LineBatch Batch, Task<DataReply> Reply)> _running = [];
@@ -39,7 +39,8 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
                 // The batches of one entry are written in their order.
                 while (_running.Count >= (batch.PartsBefore > 0 ? 1 : MaxRunning))
                     await EndOldestAsync().ConfigureAwait(false);
-                _running.Enqueue((batch, batch.PartsBefore > 0 && _skipsEntry ? Task.FromResult(Skip(batch)) : SendAsync(batch, cancellationToken)));
+                var isSkipped = batch.PartsBefore > 0 && _skipsEntry;
+                _running.Enqueue((batch, isSkipped ? Task.FromResult(Skip(batch)) : SendAsync(batch, cancellationToken)));
                 progressed(batch.Position);
             }
 
@@ -66,7 +67,11 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
 
     private DataReply Skip(LineBatch batch) => new()
     {
-        Import = new() { SkipsRest = batch.IsOpen, Existing = new() { Count = batch.Entries, FirstLine = ResumeLine, First = "a journal" } },
+        Import = new()
+        {
+            SkipsRest = batch.IsOpen,
+            Existing = new() { Count = batch.Entries, FirstLine = ResumeLine, First = "a large entry" },
+        },
     };
 
     private Task<DataReply> SendAsync(LineBatch batch, CancellationToken cancellationToken) => client.AskDataAsync(
@@ -85,7 +90,8 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
         var (batch, answer) = _running.Peek();
         Last = await answer.ConfigureAwait(false);
         _running.Dequeue();
-        (ResumeLine, Entries, _skipsEntry) = (batch.ResumeLine, Entries + batch.Entries, template.Writes && Last.Import.SkipsRest);
+        (ResumeLine, Entries, _skipsEntry) =
+            (batch.ResumeLine, Entries + batch.Entries, template.Writes && Last.Import.SkipsRest);
         Add(Existing, Last.Import.Existing);
         Add(Untyped, Last.Import.Untyped);
         Groups.UnionWith(Last.Import.Groups);

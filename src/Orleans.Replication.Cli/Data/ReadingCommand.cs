@@ -8,10 +8,17 @@ namespace Orleans.Replication.Cli;
 /// <summary>A command that reads entries from a running cluster, or from a backup.</summary>
 internal abstract class ReadingCommand : DataCommand
 {
-    private readonly Option<FileInfo?> _from = new("--from") { Description = "Reads a backup file, and needs no silo.", HelpName = "BACKUP" };
-    private readonly Option<string?> _type = DataFiles.VerbatimOption("--type", "TYPE", "Only this grain type, as in a grain id.");
-    private readonly Option<string?> _prefix = DataFiles.VerbatimOption("--prefix", "TEXT", "Only grains whose key starts with this text.");
-    private readonly Option<string?> _name = DataFiles.VerbatimOption("--name", "NAME", "Only states and reminders with this name.");
+    private readonly Option<FileInfo?> _from = new("--from")
+    {
+        Description = "Reads a backup file, and needs no silo.",
+        HelpName = "BACKUP",
+    };
+    private readonly Option<string?> _type = DataFiles.VerbatimOption(
+        "--type", "TYPE", "Only this grain type, as in a grain id.");
+    private readonly Option<string?> _prefix = DataFiles.VerbatimOption(
+        "--prefix", "TEXT", "Only grains whose key starts with this text.");
+    private readonly Option<string?> _name = DataFiles.VerbatimOption(
+        "--name", "NAME", "Only states and reminders with this name.");
 
     protected ReadingCommand(string name, string description, bool hasFilter) : base(name, description)
     {
@@ -32,12 +39,15 @@ internal abstract class ReadingCommand : DataCommand
         if (!backup.IsWhole)
             Note(arguments, $"This backup has only the group '{archive.Groups[0]}'. Data in other groups and shards is not in it.");
         var export = new EntryExport(await backup.OpenAsync(cancellationToken).ConfigureAwait(false), services: null);
-        return await ReadAsync((request, to) => export.WriteAsync(request, to, cancellationToken), arguments, report).ConfigureAwait(false);
+        return await ReadAsync((request, to) => export.WriteAsync(request, to, cancellationToken), arguments, report)
+            .ConfigureAwait(false);
     }
 
-    protected sealed override Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken) =>
+    protected sealed override Task<int> AskAsync(
+        AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken) =>
         ReadAsync(
-            async (request, to) => (await client.AskDataAsync(new() { Read = request }, to, cancellationToken).ConfigureAwait(false)).Entries,
+            async (request, to) =>
+                (await client.AskDataAsync(new() { Read = request }, to, cancellationToken).ConfigureAwait(false)).Entries,
             arguments,
             report);
 
@@ -50,7 +60,9 @@ internal abstract class ReadingCommand : DataCommand
         {
             Form = form,
             Provider = arguments.GetValue(Provider) ?? "",
-            GrainType = arguments.GetValue(_type) is "" ? throw new ArgumentException("--type is empty.") : arguments.GetValue(_type) ?? "",
+            GrainType = arguments.GetValue(_type) is ""
+                ? throw new ArgumentException("--type is empty.")
+                : arguments.GetValue(_type) ?? "",
             KeyPrefix = arguments.GetValue(_prefix) ?? "",
         };
         if (arguments.GetValue(_name) is { } name)

@@ -6,7 +6,10 @@ namespace Orleans.Replication.Cli;
 /// <summary>A command that writes the entries in a file, after it has checked all of them.</summary>
 internal abstract class WritingCommand : DataCommand
 {
-    private readonly Option<bool> _unchecked = new("--unchecked") { Description = "Also stores values that the grain could not read." };
+    private readonly Option<bool> _unchecked = new("--unchecked")
+    {
+        Description = "Also stores values that the grain could not read.",
+    };
 
     private readonly Option<string[]> _map = new("--map")
     {
@@ -29,7 +32,8 @@ internal abstract class WritingCommand : DataCommand
     /// <summary>Reads a pipe to its end before it connects, because the other command may take long.</summary>
     protected sealed override async Task<int> RunAsync(ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
-        _file = await ImportFile.OpenAsync(DataFiles.Resolve(PathOf(arguments)), arguments.GetValue(Scratch)?.FullName, cancellationToken)
+        _file = await ImportFile.OpenAsync(
+            DataFiles.Resolve(PathOf(arguments)), arguments.GetValue(Scratch)?.FullName, cancellationToken)
             .ConfigureAwait(false);
         await using (_file.ConfigureAwait(false))
             return await base.RunAsync(arguments, report, cancellationToken).ConfigureAwait(false);
@@ -41,8 +45,10 @@ internal abstract class WritingCommand : DataCommand
         var request = new ImportRequest { Unchecked = arguments.GetValue(_unchecked) };
         foreach (var pair in arguments.GetValue(_map) ?? [])
         {
-            if (pair.Split('=', 2) is not [var from, var to] || from.Split('/')[0] != to.Split('/')[0] || !request.Providers.TryAdd(from, to))
-                throw new ArgumentException($"--map is '{pair}'. Write two providers of one kind, such as storage/Default=storage/orders, once.");
+            if (pair.Split('=', 2) is not [var from, var to] || from.Split('/')[0] != to.Split('/')[0]
+                || !request.Providers.TryAdd(from, to))
+                throw new ArgumentException(
+                    $"--map is '{pair}'. Write two providers of one kind, such as storage/Default=storage/orders, once.");
         }
 
         return request;
@@ -58,7 +64,8 @@ internal abstract class WritingCommand : DataCommand
         catch (Exception error) when (error is AdminException or ArgumentException)
         {
             var message = error.Message.Replace(" The request may still have an effect.", "", StringComparison.Ordinal);
-            throw new AdminException((error as AdminException)?.ExitCode ?? ExitCodes.WrongArguments, $"{message} Nothing was written.", error);
+            throw new AdminException(
+                (error as AdminException)?.ExitCode ?? ExitCodes.WrongArguments, $"{message} Nothing was written.", error);
         }
     }
 

@@ -8,7 +8,9 @@ using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Data;
 
-/// <summary>Reads the entries in a backup file. Verifies and unpacks only the groups that are read, and opens one at a time.</summary>
+/// <summary>
+/// Reads the entries in a backup file. Verifies and unpacks only the groups that are read, and opens one at a time.
+/// </summary>
 internal sealed class BackupData(BackupArchive archive, string scratch) : IDisposable
 {
     private (string Group, PinnedState State)? _open;
@@ -40,7 +42,7 @@ internal sealed class BackupData(BackupArchive archive, string scratch) : IDispo
         var place = only.LastIndexOf('.') is > 0 and var end && only[(end + 1)..].All(char.IsAsciiDigit) ? only[..end] : only;
         return
             from layout in RecordLayout.All
-            from name in layout.Kind switch
+            from name in layout.CatalogKind switch
             {
                 DataNames.States => [place],
                 DataNames.Reminders => [""],
@@ -52,7 +54,8 @@ internal sealed class BackupData(BackupArchive archive, string scratch) : IDispo
     private static IEnumerable<string> NamesIn(IStateReader table) =>
         DataRange.FieldsAfter([], table).Select(name => System.Text.Encoding.UTF8.GetString(name));
 
-    private async IAsyncEnumerable<RecordPage> ScanAsync(string group, RecordScan scan, [EnumeratorCancellation] CancellationToken cancellationToken)
+    private async IAsyncEnumerable<RecordPage> ScanAsync(
+        string group, RecordScan scan, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         foreach (var page in scan.Read(await UnpackAsync(group, cancellationToken).ConfigureAwait(false)))
         {

@@ -149,7 +149,11 @@ internal sealed record RecordLine(EntryId Id) : DataLine
 /// <summary>Writes lines to a stream, in pieces of bounded size.</summary>
 internal sealed class LineWriter(Stream destination) : IDisposable
 {
-    public static readonly JsonWriterOptions Writing = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, MaxDepth = 1024 };
+    public static readonly JsonWriterOptions Writing = new()
+    {
+        Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+        MaxDepth = 1024,
+    };
 
     private const int PieceBytes = 64 << 10;
 

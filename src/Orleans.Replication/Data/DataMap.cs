@@ -5,16 +5,20 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Data;
 
 /// <summary>A provider with data of grains, and where the data is.</summary>
-/// <param name="Name">The provider's name in the catalog.</param>
+/// <param name="Name">The provider's name in the catalog; for collections, with their own kind.</param>
 /// <param name="Place">The group or shard set.</param>
 /// <param name="Groups">The group, or the shards in their order.</param>
 internal sealed record DataProvider(string Name, RecordLayout Layout, string Place, IReadOnlyList<string> Groups)
 {
     public string GroupOf(GrainId grain) => Groups[Groups.Count == 1 ? 0 : ShardKey.GetShard(grain, Groups.Count)];
 
+    /// <summary>True for its name and its kind. Those of replicated states also stand for their collections.</summary>
+    public bool Has(string name) =>
+        name == Name || name == Layout.Kind || name == Layout.CatalogKind || name == Layout.CatalogNameOf(Name);
+
     /// <summary>True if both names lead to the same records. The keys of replicated states have no provider.</summary>
     public bool SharesRecordsWith(DataProvider other) =>
-        Name == other.Name || (Layout == other.Layout && Layout.Kind == DataNames.States && Place == other.Place);
+        Name == other.Name || (Layout == other.Layout && Layout.CatalogKind == DataNames.States && Place == other.Place);
 }
 
 /// <summary>The providers of a cluster or of a backup, at one version of the catalog.</summary>
@@ -38,14 +42,15 @@ internal sealed class DataMap(CatalogContent catalog, string? service, IReadOnly
         return new(catalog, catalog.Find(DataNames.Service)?.Places[0],
         [
             .. from name in names.Distinct()
-               let layout = RecordLayout.Of(name)
-               where layout is not null
+               from layout in RecordLayout.All
+               where layout.CatalogKind == DataNames.KindOf(name)
                let place = catalog.PlaceOf(name)!
-               select new DataProvider(name, layout, place, GroupsOf(catalog, place)),
+               select new DataProvider(layout.NameIn(name), layout, place, GroupsOf(catalog, place)),
         ]);
     }
 
-    public static IReadOnlyList<string> GroupsOf(CatalogContent catalog, string place) => catalog.CountOf(place) is > 0 and var count
+    public static IReadOnlyList<string> GroupsOf(CatalogContent catalog, string place) =>
+        catalog.CountOf(place) is > 0 and var count
         ? [.. Enumerable.Range(0, count).Select(shard => ShardSets.GroupOf(place, shard))]
         : [place];
 
@@ -56,7 +61,7 @@ internal sealed class DataMap(CatalogContent catalog, string? service, IReadOnly
     public IReadOnlyList<DataProvider> Select(string? name)
     {
         var found = new List<DataProvider>();
-        foreach (var provider in providers.Where(provider => name is null || provider.Name == name || provider.Layout.Kind == name))
+        foreach (var provider in providers.Where(provider => name is null || provider.Has(name)))
         {
             if (!found.Exists(provider.SharesRecordsWith))
                 found.Add(provider);
@@ -70,17 +75,22 @@ internal sealed class DataMap(CatalogContent catalog, string? service, IReadOnly
 
     /// <summary>The entry of the catalog that a grain class has registered for a state; null if there is none.</summary>
     public CatalogEntry? FindDeclaration(GrainId grain, string name) => catalog.Find(DataNames.Of(
-        DataNames.Grain, DataNames.Of(System.Text.Encoding.UTF8.GetString(DataNames.WithoutArguments(grain.Type.AsSpan())), name)));
+        DataNames.Grain, DataNames.Of(
+            System.Text.Encoding.UTF8.GetString(DataNames.WithoutArguments(grain.Type.AsSpan())), name)));
 
-    /// <summary>Returns the name by which the grain class knows a provider; null if it does not declare the state there.</summary>
+    /// <summary>
+    /// Returns the name by which the grain class knows a provider; null if it does not declare the state there.
+    /// </summary>
     public string? FindDeclared(DataProvider provider, GrainId grain, string name) =>
-        FindDeclaration(grain, name)?.Places.FirstOrDefault(place => Find(place)?.SharesRecordsWith(provider) == true);
+        FindDeclaration(grain, name)?.Places.Where(place => DataNames.KindOf(place) == provider.Layout.CatalogKind)
+            .Select(provider.Layout.NameIn).FirstOrDefault(declared => Find(declared)?.SharesRecordsWith(provider) == true);
 
     /// <summary>Reads a grain id that an operator has typed. The catalog knows the grain types that contain a slash.</summary>
     /// <exception cref="ArgumentException">The text is not a grain id.</exception>
     public GrainId ParseGrain(string text)
     {
-        var slash = catalog.Entries.Where(entry => entry.GrainType.Length > 0 && text.StartsWith($"{entry.GrainType}/", StringComparison.Ordinal))
+        var slash = catalog.Entries.Where(
+            entry => entry.GrainType.Length > 0 && text.StartsWith($"{entry.GrainType}/", StringComparison.Ordinal))
             .Max(entry => (int?)entry.GrainType.Length) ?? text.IndexOf('/', StringComparison.Ordinal);
         return slash > 0
             ? GrainId.Create(GrainType.Create(text[..slash]), IdSpan.Create(text[(slash + 1)..]))

@@ -9,7 +9,6 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Providers.Storage.Moves;
-using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;
@@ -26,7 +25,8 @@ internal sealed partial class DataRequests(
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Data);
 
-    public async Task<DataReply> AnswerAsync(RpcCall<AdminResponse> call, DataRequest request, CancellationToken cancellationToken)
+    public async Task<DataReply> AnswerAsync(
+        RpcCall<AdminResponse> call, DataRequest request, CancellationToken cancellationToken)
     {
         var answer = new PatientAnswer(call, TimeSpan.FromMilliseconds(request.PatienceMilliseconds));
         return await answer.WaitAsync(RunAsync(call, request, answer, cancellationToken)).ConfigureAwait(false);
@@ -38,7 +38,10 @@ internal sealed partial class DataRequests(
         // Work that never waits must not keep the caller from receiving signs of life.
         await Task.Yield();
         if (request.Usage is not null)
-            return new() { Usage = await services.GetRequiredService<DataUsage>().MeasureAsync(cancellationToken).ConfigureAwait(false) };
+            return new()
+            {
+                Usage = await services.GetRequiredService<DataUsage>().MeasureAsync(cancellationToken).ConfigureAwait(false),
+            };
         var reader = await listing.OpenAsync(cancellationToken).ConfigureAwait(false);
         var writer = new EntryWriter(reader, routes, services.GetRequiredService<IReplicationHost>()
             .GetGroup(ReplicationGroups.Default).Settings.MaxCommandBytes, time);
@@ -53,7 +56,10 @@ internal sealed partial class DataRequests(
                 await using (destination.ConfigureAwait(false))
                 {
                     var export = new EntryExport(reader, services);
-                    return new() { Entries = await export.WriteAsync(request.Read, destination, cancellationToken).ConfigureAwait(false) };
+                    return new()
+                    {
+                        Entries = await export.WriteAsync(request.Read, destination, cancellationToken).ConfigureAwait(false),
+                    };
                 }
 
             case DataRequest.KindOneofCase.Import:
@@ -73,9 +79,13 @@ internal sealed partial class DataRequests(
     private async Task<DataReply> ImportAsync(
         string peer, ImportRequest request, EntryReader reader, EntryWriter writer, CancellationToken cancellationToken)
     {
-        var entries = await new LineDecoder(reader.Map, request, writer.MaxBytes, services).DecodeAsync(cancellationToken).ConfigureAwait(false);
+        var entries = await new LineDecoder(reader.Map, request, writer.MaxBytes, services).DecodeAsync(cancellationToken)
+            .ConfigureAwait(false);
         await AnnounceMovedRowsAsync(entries, request.Writes, cancellationToken).ConfigureAwait(false);
-        var reply = new DataReply { Import = await new EntryImport(request, reader, writer).RunAsync(entries, cancellationToken).ConfigureAwait(false) };
+        var reply = new DataReply
+        {
+            Import = await new EntryImport(request, reader, writer).RunAsync(entries, cancellationToken).ConfigureAwait(false),
+        };
         if (request is { Writes: true, HasEtag: true } && entries is [{ Head: not null } put])
             await ChangedAsync(peer, "replaced", put.Id, reply, cancellationToken).ConfigureAwait(false);
         return reply;
@@ -107,7 +117,8 @@ internal sealed partial class DataRequests(
     private async Task RaiseAsync(string group, RaiseRequest request, EntryWriter writer, CancellationToken cancellationToken)
     {
         var source = new DateTimeOffset(request.TimeTicks, TimeSpan.Zero);
-        var now = await routes.ClientOf(group).ScanAsync(new(DataNames.States, []), cancellationToken).FirstAsync(cancellationToken).ConfigureAwait(false);
+        var now = await routes.ClientOf(group).ScanAsync(new(Groups.States.IStatesTable.TableName, []), cancellationToken)
+            .FirstAsync(cancellationToken).ConfigureAwait(false);
         if (now.Counter < request.Counter || (now.Time < source && source > time.GetUtcNow() - ClockMargin))
             await writer.CreateLoad(group).RaiseAsync(request.Counter, source, cancellationToken).ConfigureAwait(false);
     }
@@ -116,39 +127,59 @@ internal sealed partial class DataRequests(
         string peer, DeleteRequest request, EntryReader reader, EntryWriter writer, CancellationToken cancellationToken)
     {
         var grain = reader.Map.ParseGrain(request.Grain);
-        var filter = new StateFilter { Provider = request.Provider.Length > 0 ? request.Provider : null, Name = request.HasName ? request.Name : null };
-        var found = await reader.ReadAsync(filter, grain, withValues: false, cancellationToken).Where(record => record.Part is null)
-            .ToListAsync(cancellationToken).ConfigureAwait(false);
-        if (found.Count > 1)
-            throw new ArgumentException($"The grain has {string.Join(", and ", found.Take(10).Select(one => one.Entry))}. Add the name, or --provider.");
-        if (found is not [var (entry, layout, _, head)])
-            throw new RpcException(FailureKind.Rejected, $"{grain} has no such state. Nothing was deleted.");
+        var filter = new StateFilter
+        {
+            Provider = request.Provider.Length > 0 ? request.Provider : null,
+            Name = request.HasName ? request.Name : null,
+        };
+        var found = await reader.ReadAsync(filter, grain, withValues: false, cancellationToken)
+            .Where(record => record.Part is null).ToListAsync(cancellationToken).ConfigureAwait(false);
 
-        var place = new EntryPlace(layout, reader.Map.Find(entry.Provider)!.GroupOf(grain), head.Key.ToArray());
+        // The name of replicated states also selects their collections.
+        if (found.FindAll(one => request.Provider == one.Entry.Provider || request.Provider == one.Layout.Kind) is [var exact])
+            found = [exact];
+        if (found is not [var (entry, layout, _, head)])
+        {
+            var all = string.Join(", and ", found.Take(10).Select(one => one.Entry));
+            throw found.Count == 0
+                ? new RpcException(FailureKind.Rejected, $"{grain} has no such state. Nothing was deleted.")
+                : new RpcException(FailureKind.Invalid, $"The grain has {all}. Add the name, or --provider.");
+        }
 
         var isInOtherStore = !layout.Tombstone.IsEmpty && new[] { DataNames.MoveIn, DataNames.MoveOut }
             .Any(kind => reader.Map.Catalog.Find(DataNames.Of(kind, entry.Provider)) is not null);
         if (isInOtherStore && layout.IsCleared(head.Value))
-            throw new RpcException(FailureKind.Rejected, $"{entry} is cleared. Its record stays, because another store may still have the state.");
+        {
+            throw new RpcException(
+                FailureKind.Rejected, $"{entry} is cleared. Its record stays, because another store may still have the state.");
+        }
 
-        // Unlike a load, the provider's own command also runs on a full disk.
-        var isDeleted = (isInOtherStore || layout.KeepsTombstone(services, DataNames.Split(entry.Provider).Name)) && !layout.IsCleared(head.Value)
-            ? (await routes.ClientOf(place.Group).ProposeAsync(new(layout.Table, place.Head, layout.Tombstone, request.Etag), cancellationToken)
-                .ConfigureAwait(false)).Status == CommandStatus.Ok
-            : head.Version == request.Etag && await writer.ReplaceAsync(place, [], null, request.Etag, cancellationToken).ConfigureAwait(false);
-        if (!isDeleted)
-            throw EntryImport.Conflict(entry, (await writer.FindAsync(place, cancellationToken).ConfigureAwait(false))?.Version ?? 0, request.Etag);
+        var place = new EntryPlace(layout, reader.Map.Find(entry.Provider)!.GroupOf(grain), head.Key.ToArray());
+        var leavesTombstone = !layout.IsCleared(head.Value)
+            && (isInOtherStore || layout.KeepsTombstone(services, DataNames.Split(entry.Provider).Name));
+        var deleting = head.Version != request.Etag ? Task.FromResult(false)
+            : leavesTombstone ? writer.ClearAsync(place, request.Etag, cancellationToken)
+            : writer.ReplaceAsync(place, [], head: null, request.Etag, cancellationToken);
+        if (!await deleting.ConfigureAwait(false))
+        {
+            var now = await writer.FindAsync(place, cancellationToken).ConfigureAwait(false);
+            throw EntryImport.Conflict(entry, now?.Version ?? 0, request.Etag);
+        }
+
         var reply = new DataReply();
         await ChangedAsync(peer, "deleted", entry, reply, cancellationToken).ConfigureAwait(false);
         return reply;
     }
 
-    /// <summary>Deactivates the grain, because it has a copy of the former value. Without that, its next write would fail.</summary>
-    private async Task ChangedAsync(string peer, string change, EntryId entry, DataReply reply, CancellationToken cancellationToken)
+    /// <summary>
+    /// Deactivates the grain, because it has a copy of the former value. Without that, its next write would fail.
+    /// </summary>
+    private async Task ChangedAsync(
+        string peer, string change, EntryId entry, DataReply reply, CancellationToken cancellationToken)
     {
         LogChanged(peer, change, entry);
         reply.Changed = entry.ToString();
-        if (DataNames.KindOf(entry.Provider) is DataNames.States or DataNames.Reminders)
+        if (RecordLayout.Of(entry.Provider)!.CatalogKind is DataNames.States or DataNames.Reminders)
             return;
         try
         {
@@ -181,7 +212,9 @@ internal sealed partial class DataRequests(
     [LoggerMessage(Level = LogLevel.Debug, Message = "Could not deactivate {Grain} after an operator has changed its state.")]
     private partial void LogNotDeactivated(Exception error, GrainId grain);
 
-    /// <summary>Sends the chunks of an answer, and empty ones while there are none. So the caller's time limit measures silence.</summary>
+    /// <summary>
+    /// Sends the chunks of an answer, and empty ones while there are none. So the caller's time limit measures silence.
+    /// </summary>
     private sealed class PatientAnswer(RpcCall<AdminResponse> call, TimeSpan patience)
     {
         private static readonly TimeSpan MinInterval = TimeSpan.FromMilliseconds(100);
@@ -205,7 +238,8 @@ internal sealed partial class DataRequests(
                     return await work.ConfigureAwait(false);
 
                 // If the caller is gone, the work is cancelled too.
-                await SendAsync(new() { Chunk = Google.Protobuf.ByteString.Empty }).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                await SendAsync(new() { Chunk = Google.Protobuf.ByteString.Empty }).AsTask()
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             }
         }
 

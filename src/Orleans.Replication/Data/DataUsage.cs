@@ -8,7 +8,9 @@ using Orleans.Replication.Groups.Tables;
 
 namespace Orleans.Replication.Data;
 
-/// <summary>Measures what fills the disks: the records of the cluster by provider and grain type, and the files of this silo.</summary>
+/// <summary>
+/// Measures what fills the disks: the records of the cluster by provider and grain type, and the files of this silo.
+/// </summary>
 internal sealed class DataUsage(StateListing listing, IReplicationHost host, IOptions<RaftReplicationOptions> options)
 {
     /// <summary>The largest rows are reported, and one more has the sum of the others.</summary>
@@ -20,7 +22,8 @@ internal sealed class DataUsage(StateListing listing, IReplicationHost host, IOp
     {
         var reader = await listing.OpenAsync(cancellationToken).ConfigureAwait(false);
         var rows = new List<UsageRow>();
-        foreach (var (_, place) in reader.Map.Catalog.Entries.Select(entry => DataNames.Split(entry.Name)).Where(name => name.Kind == DataNames.Group))
+        foreach (var (_, place) in reader.Map.Catalog.Entries.Select(entry => DataNames.Split(entry.Name))
+            .Where(name => name.Kind == DataNames.Group))
         {
             var groups = DataMap.GroupsOf(reader.Map.Catalog, place);
             foreach (var table in TablesOf(place, groups, reader.Map))
@@ -36,17 +39,19 @@ internal sealed class DataUsage(StateListing listing, IReplicationHost host, IOp
     }
 
     private static async Task<IEnumerable<UsageRow>> MeasureAsync(
-        EntryReader reader, string place, IReadOnlyList<string> groups, (string Name, IGrainTable? Owners) table, CancellationToken cancellationToken)
+        EntryReader reader, string place, IReadOnlyList<string> groups, (string Name, IGrainTable? Owners) table,
+        CancellationToken cancellationToken)
     {
-        var layout = RecordLayout.All.FirstOrDefault(layout => layout.Table == table.Name);
+        var layouts = RecordLayout.All.Where(layout => layout.Table == table.Name).ToList();
         var scan = EntryReader.WithoutValues(table.Name, [new(default, null)]) with { PastFences = true };
-        var rows = new Dictionary<(string? Provider, Runtime.GrainType Type), UsageRow>();
+        var rows = new Dictionary<(RecordLayout? Layout, string? Provider, Runtime.GrainType Type), UsageRow>();
         foreach (var group in groups)
         {
             await foreach (var record in reader.ScanAsync(group, scan, cancellationToken).ConfigureAwait(false))
             {
                 var owner = table.Owners?.FindOwner(record.Key.Span);
-                var key = (owner?.Provider, owner?.Grain.Type ?? default);
+                var layout = layouts.Find(layout => layout.Has(record.Key.Span));
+                var key = (layout, owner?.Provider, owner?.Grain.Type ?? default);
                 if (!rows.TryGetValue(key, out var row))
                     rows.Add(key, row = CreateRow(reader.Map, place, table.Name, layout, owner));
                 row.Bytes += record.Key.Length + record.Length;
@@ -62,7 +67,11 @@ internal sealed class DataUsage(StateListing listing, IReplicationHost host, IOp
 
     private static UsageRow CreateRow(DataMap map, string place, string table, RecordLayout? layout, RecordOwner? owner)
     {
-        var row = new UsageRow { Place = place, GrainType = owner is { } known ? Encoding.UTF8.GetString(known.Grain.Type.AsSpan()) : "" };
+        var row = new UsageRow
+        {
+            Place = place,
+            GrainType = owner is { } known ? Encoding.UTF8.GetString(known.Grain.Type.AsSpan()) : "",
+        };
         if (layout is null || owner is not { Provider: var name })
         {
             row.Provider = $"table {table}";
@@ -70,13 +79,13 @@ internal sealed class DataUsage(StateListing listing, IReplicationHost host, IOp
         }
 
         // The keys of reminders have the service id in place of a provider, and those of replicated states have none.
-        var provider = map.Providers.FirstOrDefault(provider => provider.Layout == layout && provider.Place == place && layout.Kind switch
+        var provider = map.Providers.FirstOrDefault(provider => provider.Layout == layout && provider.Place == place && layout.CatalogKind switch
         {
             DataNames.States => true,
             DataNames.Reminders => name == map.Service,
             _ => provider.Name == DataNames.Of(layout.Kind, name),
         });
-        row.Provider = provider?.Name ?? DataNames.Of(layout.Kind, layout.Kind == DataNames.States ? place : name);
+        row.Provider = provider?.Name ?? DataNames.Of(layout.Kind, layout.CatalogKind == DataNames.States ? place : name);
         row.IsUnused = provider is null;
         return row;
     }

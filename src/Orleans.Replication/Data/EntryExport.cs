@@ -23,7 +23,8 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         var grain = request.Form == DataForm.Get ? reader.Map.ParseGrain(request.Grain) : default(GrainId?);
         using var lines = new LineWriter(destination);
         if (request.Form == DataForm.Export)
-            await lines.WriteAsync(new StartLine(reader.Map.Service, DateTimeOffset.UtcNow), cancellationToken).ConfigureAwait(false);
+            await lines.WriteAsync(new StartLine(reader.Map.Service, DateTimeOffset.UtcNow), cancellationToken)
+                .ConfigureAwait(false);
         var entries = request.Form is DataForm.List or DataForm.Count
             ? await ListAsync(filter, request, lines, cancellationToken).ConfigureAwait(false)
             : await WriteValuesAsync(filter, grain, lines, cancellationToken).ConfigureAwait(false);
@@ -33,10 +34,12 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         return entries;
     }
 
-    private async Task<long> ListAsync(StateFilter filter, ReadDataRequest request, LineWriter lines, CancellationToken cancellationToken)
+    private async Task<long> ListAsync(
+        StateFilter filter, ReadDataRequest request, LineWriter lines, CancellationToken cancellationToken)
     {
         if (request.Form == DataForm.Count)
-            return await reader.ReadAsync(filter, null, withValues: false, cancellationToken).LongCountAsync(cancellationToken).ConfigureAwait(false);
+            return await reader.ReadAsync(filter, null, withValues: false, cancellationToken)
+                .LongCountAsync(cancellationToken).ConfigureAwait(false);
         var entries = 0L;
         await foreach (var state in reader.ListAsync(filter, cancellationToken).ConfigureAwait(false))
         {
@@ -49,14 +52,16 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
     }
 
     /// <summary>A head is read first and written last. So an import never sees an entry before all its parts.</summary>
-    private async Task<long> WriteValuesAsync(StateFilter filter, GrainId? grain, LineWriter lines, CancellationToken cancellationToken)
+    private async Task<long> WriteValuesAsync(
+        StateFilter filter, GrainId? grain, LineWriter lines, CancellationToken cancellationToken)
     {
         var (head, parts, entries) = (default(EntryRecord?), 0L, 0L);
         await foreach (var found in reader.ReadAsync(filter, grain, withValues: true, cancellationToken).ConfigureAwait(false))
         {
             if (found.Part is not null)
             {
-                await lines.WriteAsync(WithValue(new(found.Entry) { Part = found.Part }, found), cancellationToken).ConfigureAwait(false);
+                await lines.WriteAsync(WithValue(new(found.Entry) { Part = found.Part }, found), cancellationToken)
+                    .ConfigureAwait(false);
                 parts++;
                 continue;
             }

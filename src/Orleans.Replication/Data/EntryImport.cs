@@ -41,11 +41,13 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         var reply = new ImportReply
         {
             Existing = Count(_existing.Where(entry => entry.Head is not null)),
-            Untyped = Count(entries.Where(entry => entry is { Head: not null, Format.KnowsType: false, Place.Layout.IsContiguous: true })),
+            Untyped = Count(entries.Where(
+                entry => entry is { Head: not null, Format.KnowsType: false, Place.Layout.IsContiguous: true })),
             Groups = { entries.Select(entry => entry.Place.Group).Distinct() },
             SkipsRest = _existing.Any(entry => entry.Head is null),
         };
-        if (request.HasEtag && entries is [var only] && (request.Writes ? only.Head is not null || reply.SkipsRest : only.PartsBefore == 0))
+        if (request.HasEtag && entries is [var only]
+            && (request.Writes ? only.Head is not null || reply.SkipsRest : only.PartsBefore == 0))
         {
             reply.Etag = (await writer.FindAsync(only.Place, cancellationToken).ConfigureAwait(false))?.Version ?? 0;
             if (request.Writes ? !_existing.IsEmpty : reply.Etag != request.Etag)
@@ -70,7 +72,8 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
             var all = new RecordRange(heads[0].Place.Head, RecordRange.Key(heads[^1].Place.Head).End);
             if (await reader.SeekAsync(group, table, all, cancellationToken).ConfigureAwait(false) is null)
                 continue;
-            foreach (var some in heads.Chunk(Math.Clamp(MaxKeyBytesAtOnce / heads.Max(entry => entry.Place.Head.Length), 1, MaxKeysAtOnce)))
+            var atOnce = Math.Clamp(MaxKeyBytesAtOnce / heads.Max(entry => entry.Place.Head.Length), 1, MaxKeysAtOnce);
+            foreach (var some in heads.Chunk(atOnce))
             {
                 var scan = EntryReader.WithoutValues(table, [.. some.Select(entry => RecordRange.Key(entry.Place.Head))]);
                 var found = await reader.ScanAsync(group, scan, cancellationToken).Select(record => record.Key)
@@ -86,7 +89,8 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         var limits = new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken };
         var single = entries.Where(entry => !entry.Place.Layout.HasParts).GroupBy(entry => entry.Place.Group);
         await Parallel.ForEachAsync(single, limits, LoadAsync).ConfigureAwait(false);
-        await Parallel.ForEachAsync(entries.Where(entry => entry.Place.Layout.HasParts), limits, WriteWithPartsAsync).ConfigureAwait(false);
+        await Parallel.ForEachAsync(entries.Where(entry => entry.Place.Layout.HasParts), limits, WriteWithPartsAsync)
+            .ConfigureAwait(false);
     }
 
     /// <summary>Writes entries of one record each, many in a command.</summary>
@@ -111,12 +115,16 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         if (entry.PartsBefore > 0)
         {
             var count = entry.PartsBefore + entry.Parts.Count;
-            isWritten = await writer.ContinueAsync(place, entry.Parts, entry.Head, count, cancellationToken).ConfigureAwait(false);
+            isWritten = await writer.ContinueAsync(place, entry.Parts, entry.Head, count, cancellationToken)
+                .ConfigureAwait(false);
         }
         else
         {
-            var expected = request.Overwrites ? (await writer.FindAsync(place, cancellationToken).ConfigureAwait(false))?.Version : request.Etag;
-            isWritten = await writer.ReplaceAsync(place, entry.Parts, entry.Head, expected ?? 0, cancellationToken).ConfigureAwait(false);
+            var expected = request.Overwrites
+                ? (await writer.FindAsync(place, cancellationToken).ConfigureAwait(false))?.Version
+                : request.Etag;
+            isWritten = await writer.ReplaceAsync(place, entry.Parts, entry.Head, expected ?? 0, cancellationToken)
+                .ConfigureAwait(false);
         }
 
         if (!isWritten)

@@ -12,7 +12,11 @@ internal delegate IAsyncEnumerable<RecordPage> Scanner(string group, RecordScan 
 
 /// <summary>A record of an entry.</summary>
 /// <param name="Part">Null for the head.</param>
-internal readonly record struct EntryRecord(EntryId Entry, RecordLayout Layout, string? Part, ScannedRecord Record);
+internal readonly record struct EntryRecord(EntryId Entry, RecordLayout Layout, string? Part, ScannedRecord Record)
+{
+    /// <summary>The size of the parts that come before the head.</summary>
+    public long BytesBefore { get; init; }
+}
 
 /// <summary>Finds the entries that match a filter, in constant memory. Lives for one request.</summary>
 internal sealed class EntryReader(DataMap map, Scanner scanner)
@@ -34,11 +38,13 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
         new(table, ranges) { ValuesAfter = RecordScan.NoValues, SmallBytes = SmallBytes };
 
     /// <inheritdoc cref="IStateListing.ListAsync(StateFilter, CancellationToken)"/>
-    public async IAsyncEnumerable<ListedState> ListAsync(StateFilter filter, [EnumeratorCancellation] CancellationToken cancellationToken)
+    public async IAsyncEnumerable<ListedState> ListAsync(
+        StateFilter filter, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var (open, partBytes) = (default(ListedState), 0L);
-        await foreach (var (entry, layout, part, record) in ReadAsync(filter, null, false, cancellationToken).ConfigureAwait(false))
+        await foreach (var found in ReadAsync(filter, null, false, cancellationToken).ConfigureAwait(false))
         {
+            var (entry, layout, part, record) = found;
             if (part is not null)
             {
                 partBytes += record.Length;
@@ -47,15 +53,19 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
 
             if (open is not null)
                 yield return partBytes == 0 ? open : open with { Bytes = open.Bytes + partBytes };
-            open = layout.IsCleared(record.Value) ? null : new(entry.Provider, entry.Grain, entry.Name, record.Version, layout.SizeOf(record));
-            partBytes = 0;
+            open = layout.IsCleared(record.Value)
+                ? null
+                : new(entry.Provider, entry.Grain, entry.Name, record.Version, layout.SizeOf(record));
+            partBytes = found.BytesBefore;
         }
 
         if (open is not null)
             yield return open with { Bytes = open.Bytes + partBytes };
     }
 
-    /// <summary>Returns the head of each entry, followed by its parts. With values, an entry is from one state of its group.</summary>
+    /// <summary>
+    /// Returns the head of each entry, followed by its parts. With values, an entry is from one state of its group.
+    /// </summary>
     /// <param name="filter">The entries.</param>
     /// <param name="grain">If set, only the entries of this grain.</param>
     /// <param name="withValues">False to read only the sizes.</param>
@@ -81,8 +91,10 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
                             continue;
                         }
 
-                        var whole = new RecordScan(layout.Table, [RecordRange.Key(found.Record.Key), .. layout.PartRanges(found.Record.Key)]);
-                        await foreach (var record in ReadAsync(provider, group, whole, match, cancellationToken).ConfigureAwait(false))
+                        var whole = new RecordScan(
+                            layout.Table, [RecordRange.Key(found.Record.Key), .. layout.PartRanges(found.Record.Key)]);
+                        await foreach (var record in ReadAsync(provider, group, whole, match, cancellationToken)
+                            .ConfigureAwait(false))
                             yield return record;
                     }
                 }
@@ -90,7 +102,9 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
         }
     }
 
-    /// <summary>Returns the records of a scan. One without values continues after a lost silo, or a pause of the caller.</summary>
+    /// <summary>
+    /// Returns the records of a scan. One without values continues after a lost silo, or a pause of the caller.
+    /// </summary>
     public async IAsyncEnumerable<ScannedRecord> ScanAsync(
         string group, RecordScan scan, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
@@ -124,10 +138,12 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
     }
 
     /// <summary>Returns the first record of a range, without its value.</summary>
-    public async Task<ScannedRecord?> SeekAsync(string group, string table, RecordRange range, CancellationToken cancellationToken)
+    public async Task<ScannedRecord?> SeekAsync(
+        string group, string table, RecordRange range, CancellationToken cancellationToken)
     {
         var scan = WithoutValues(table, [range with { MaxRecords = 1 }]);
-        return await ScanAsync(group, scan, cancellationToken).ToListAsync(cancellationToken).ConfigureAwait(false) is [var first, ..] ? first : null;
+        return await ScanAsync(group, scan, cancellationToken).ToListAsync(cancellationToken)
+            .ConfigureAwait(false) is [var first, ..] ? first : null;
     }
 
     private async IAsyncEnumerable<EntryRecord> ReadAsync(
@@ -135,7 +151,7 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
     {
         var layout = provider.Layout;
         var isShared = map.Providers.Count(provider.SharesRecordsWith) > 1;
-        var (head, parts) = (default(EntryRecord), (IReadOnlyList<RecordRange>)[]);
+        var (head, parts, passed) = (default(EntryRecord), (IReadOnlyList<RecordRange>)[], 0L);
         await foreach (var record in ScanAsync(group, scan, cancellationToken).ConfigureAwait(false))
         {
             if (Contains(parts, record.Key))
@@ -146,22 +162,32 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
             }
 
             parts = [];
-            if (layout.ReadHead(provider.Name, record.Key.Span) is not { } entry || !match.Has(entry))
+            if (layout.ReadHead(provider.Name, record.Key.Span) is not { } entry)
+            {
+                passed = !layout.IsContiguous && layout.Has(record.Key.Span) ? passed + record.Length : 0;
+                continue;
+            }
+
+            (var before, passed) = (passed, 0);
+            if (!match.Has(entry))
                 continue;
             if (isShared && map.FindDeclared(provider, entry.Grain, entry.Name) is { } declared)
                 entry = entry with { Provider = declared };
             if (layout.IsCleared(record.Value) && layout.Tombstone.IsEmpty)
                 continue;
             parts = layout.PartRanges(record.Key);
-            yield return head = new(entry, layout, null, record);
+            yield return head = new(entry, layout, null, record) { BytesBefore = before };
         }
 
         static bool Contains(IReadOnlyList<RecordRange> ranges, ReadOnlyMemory<byte> key) =>
             ranges.Count > 0 && ranges.Any(range => range.Contains(RecordRange.Key(key)));
     }
 
-    /// <summary>Keys sort by the length of the grain key first. So a key prefix has a range for each length that occurs.</summary>
-    private async Task<List<RecordRange>> FindRangesAsync(DataProvider provider, string group, Match match, CancellationToken cancellationToken)
+    /// <summary>
+    /// Keys sort by the length of the grain key first. So a key prefix has a range for each length that occurs.
+    /// </summary>
+    private async Task<List<RecordRange>> FindRangesAsync(
+        DataProvider provider, string group, Match match, CancellationToken cancellationToken)
     {
         var layout = provider.Layout;
         if (match.Grain is { } grain)
@@ -203,6 +229,7 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
         public bool Has(EntryId entry) => (grain is null || entry.Grain == grain) && (Name is null || entry.Name == Name)
             && entry.Grain.Key.AsSpan().StartsWith(KeyPrefix)
             && (Type is null
-                || (IsOpenGeneric ? DataNames.WithoutArguments(entry.Grain.Type.AsSpan()) : entry.Grain.Type.AsSpan()).SequenceEqual(Type));
+                || (IsOpenGeneric ? DataNames.WithoutArguments(entry.Grain.Type.AsSpan()) : entry.Grain.Type.AsSpan())
+                    .SequenceEqual(Type));
     }
 }

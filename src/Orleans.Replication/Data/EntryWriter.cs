@@ -1,4 +1,5 @@
 using Orleans.Replication.Groups;
+using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Data;
@@ -21,7 +22,8 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
     /// <summary>The maximum size of the records of one command.</summary>
     public int MaxBytes => maxCommandBytes - CommandOverheadBytes;
 
-    public BulkLoad CreateLoad(string group, Action<LoadedRecord>? skipped = null) => new(routes.ClientOf(group), maxCommandBytes, time)
+    public BulkLoad CreateLoad(string group, Action<LoadedRecord>? skipped = null) =>
+        new(routes.ClientOf(group), maxCommandBytes, time)
     {
         Flags = skipped is null ? LoadFlags.None : LoadFlags.SkipConflicts,
         Skipped = skipped,
@@ -31,6 +33,15 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
     public Task<ScannedRecord?> FindAsync(EntryPlace place, CancellationToken cancellationToken) =>
         reader.SeekAsync(place.Group, place.Layout.Table, RecordRange.Key(place.Head), cancellationToken);
 
+    /// <summary>Leaves a tombstone. Unlike a load, the provider's own command also runs on a full disk.</summary>
+    /// <returns>False if the head has another version.</returns>
+    public async Task<bool> ClearAsync(EntryPlace place, long expected, CancellationToken cancellationToken)
+    {
+        var command = new Command(place.Layout.Table, place.Head, place.Layout.Tombstone, expected);
+        var result = await routes.ClientOf(place.Group).ProposeAsync(command, cancellationToken).ConfigureAwait(false);
+        return result.Status == CommandStatus.Ok;
+    }
+
     /// <summary>Replaces an entry.</summary>
     /// <param name="place">The entry.</param>
     /// <param name="parts">The new parts.</param>
@@ -39,11 +50,14 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
     /// <param name="cancellationToken">Stops waiting. The change may still happen.</param>
     /// <returns>False if the head has another version.</returns>
     public async Task<bool> ReplaceAsync(
-        EntryPlace place, IReadOnlyList<LoadedRecord> parts, ReadOnlyMemory<byte>? head, long expected, CancellationToken cancellationToken)
+        EntryPlace place, IReadOnlyList<LoadedRecord> parts, ReadOnlyMemory<byte>? head, long expected,
+        CancellationToken cancellationToken)
     {
         // The parts change only together with their head, so the condition also covers these keys.
-        var former = await PartsOf(place, cancellationToken).Take(MaxDeleted + 1).ToListAsync(cancellationToken).ConfigureAwait(false);
-        List<LoadedRecord> all = [.. former.Select(part => LoadedRecord.Delete(part.Key)), .. parts, new(place.Head, head, 0, expected)];
+        var former = await PartsOf(place, cancellationToken).Take(MaxDeleted + 1).ToListAsync(cancellationToken)
+            .ConfigureAwait(false);
+        List<LoadedRecord> all =
+            [.. former.Select(part => LoadedRecord.Delete(part.Key)), .. parts, new(place.Head, head, 0, expected)];
         if (!place.Layout.IgnoresLooseParts || (former.Count <= MaxDeleted && all.Sum(record => (long)record.Bytes) <= MaxBytes))
             return await TryWriteAsync(place, all, cancellationToken).ConfigureAwait(false);
 
@@ -62,7 +76,8 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
     /// <param name="cancellationToken">Stops waiting. The change may still happen.</param>
     /// <returns>False if the grain has written the entry meanwhile.</returns>
     public async Task<bool> ContinueAsync(
-        EntryPlace place, IReadOnlyList<LoadedRecord> parts, ReadOnlyMemory<byte>? head, long count, CancellationToken cancellationToken)
+        EntryPlace place, IReadOnlyList<LoadedRecord> parts, ReadOnlyMemory<byte>? head, long count,
+        CancellationToken cancellationToken)
     {
         if (!await WriteLooseAsync(place, parts.ToAsyncEnumerable(), cancellationToken).ConfigureAwait(false))
             return false;
@@ -73,11 +88,14 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
                 && await TryWriteAsync(place, [new(place.Head, head, 0, 0)], cancellationToken).ConfigureAwait(false));
     }
 
-    private IAsyncEnumerable<ScannedRecord> PartsOf(EntryPlace place, CancellationToken cancellationToken) => place.Layout.HasParts
-        ? reader.ScanAsync(place.Group, EntryReader.WithoutValues(place.Layout.Table, place.Layout.PartRanges(place.Head)), cancellationToken)
+    private IAsyncEnumerable<ScannedRecord> PartsOf(EntryPlace place, CancellationToken cancellationToken) =>
+        place.Layout.HasParts
+        ? reader.ScanAsync(
+            place.Group, EntryReader.WithoutValues(place.Layout.Table, place.Layout.PartRanges(place.Head)), cancellationToken)
         : AsyncEnumerable.Empty<ScannedRecord>();
 
-    private Task<bool> WriteLooseAsync(EntryPlace place, IAsyncEnumerable<LoadedRecord> parts, CancellationToken cancellationToken) =>
+    private Task<bool> WriteLooseAsync(
+        EntryPlace place, IAsyncEnumerable<LoadedRecord> parts, CancellationToken cancellationToken) =>
         TryAsync(
             new(routes.ClientOf(place.Group), maxCommandBytes, time) { Guard = new(place.Layout.Table, place.Head, Version: 0) },
             async load =>
@@ -87,7 +105,8 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
             },
             cancellationToken);
 
-    private Task<bool> TryWriteAsync(EntryPlace place, IReadOnlyList<LoadedRecord> records, CancellationToken cancellationToken) =>
+    private Task<bool> TryWriteAsync(
+        EntryPlace place, IReadOnlyList<LoadedRecord> records, CancellationToken cancellationToken) =>
         TryAsync(CreateLoad(place.Group), load => load.AddAsync(place.Layout.Table, records, 0, cancellationToken), cancellationToken);
 
     private static async Task<bool> TryAsync(BulkLoad load, Func<BulkLoad, ValueTask> add, CancellationToken cancellationToken)

@@ -16,10 +16,15 @@ internal sealed record DecodedEntry(long Line, EntryId Id, EntryPlace Place, Val
     public ReadOnlyMemory<byte>? Head { get; set; }
 }
 
-/// <summary>Turns a batch of lines into records, and refuses what a grain could not read. The tool has checked their order.</summary>
+/// <summary>
+/// Turns a batch of lines into records, and refuses what a grain could not read. The tool has checked their order.
+/// </summary>
 internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxBytes, IServiceProvider services)
 {
     private readonly StateTypes _types = new(map, services);
+
+    /// <summary>Most lines have the same provider, grain type and name as the line before them.</summary>
+    private (EntryId Asked, DataProvider Provider, string Name, ValueFormat Format)? _last;
 
     private bool AsksGrains => !request.Writes && !request.Unchecked;
 
@@ -43,7 +48,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
                 var record = new LoadedRecord(line.Part is null ? head : layout.PartKey(head, line.Part), value);
                 bytes = layout.IgnoresLooseParts ? record.Bytes + head.Length : bytes + record.Bytes;
                 if (bytes > maxBytes)
-                    throw new FormatException($"It needs {bytes} bytes in one command, and the limit is {maxBytes}. Raise MaxCommandBytes.");
+                    throw new FormatException(
+                        $"It needs {bytes} bytes in one command, and the limit is {maxBytes}. Raise MaxCommandBytes.");
                 if (line.Part is not null)
                     open.Parts.Add(record);
                 else
@@ -61,25 +67,44 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
     private DecodedEntry Begin(RecordLine line, long number, long partsBefore)
     {
         var id = line.Id;
-        var declared = map.FindDeclaration(id.Grain, id.Name);
-        var name = id.Provider.Length > 0 ? request.Providers.GetValueOrDefault(id.Provider, id.Provider)
-            : declared is { Places: [var only] } && map.Find(only) is { Layout.HasParts: false } ? only
-            : throw new FormatException($"It needs a 'provider', because the catalog does not tell where {id.Grain} keeps '{id.Name}'.");
-        var provider = map.Find(name) ?? throw new FormatException($"{map.Unknown(name)} To use another one, add --map {name}=PROVIDER.");
-        id = id with { Provider = map.FindDeclared(provider, id.Grain, id.Name) ?? name };
-        if (AsksGrains && declared is not null && DataRange.HasGrains(name))
-            RequireReadable(id, declared);
+        if (_last?.Asked is not { } last || (last.Provider, last.Grain.Type, last.Name) != (id.Provider, id.Grain.Type, id.Name))
+            _last = Resolve(id);
+        var (_, provider, name, format) = _last.Value;
+        id = id with { Provider = name };
         var place = new EntryPlace(provider.Layout, provider.GroupOf(id.Grain), provider.Layout.HeadKey(id, map.Service));
-        return new(number, id, place, _types.FormatOf(provider.Layout, id), partsBefore);
+        return new(number, id, place, format, partsBefore);
     }
 
-    private void RequireReadable(EntryId id, CatalogEntry declared)
+    private (EntryId Asked, DataProvider Provider, string Name, ValueFormat Format) Resolve(EntryId asked)
     {
-        if (!declared.Places.Contains(id.Provider))
+        var id = asked;
+        var declared = map.FindDeclaration(id.Grain, id.Name);
+        var name = id.Provider.Length > 0 ? Mapped(id.Provider)
+            : declared is { Places: [var only] } && map.Find(only) is { Layout.HasParts: false } ? only
+            : throw new FormatException(
+                $"It needs a 'provider', because the catalog does not tell where {id.Grain} keeps '{id.Name}'.");
+        var provider = map.Find(name)
+            ?? throw new FormatException($"{map.Unknown(name)} To use another one, add --map {name}=PROVIDER.");
+        id = id with { Provider = map.FindDeclared(provider, id.Grain, id.Name) ?? name };
+        if (AsksGrains && declared is not null && provider.Layout.SortsByGrain)
+            RequireReadable(id, provider.Layout.CatalogNameOf(id.Provider), declared);
+        return (asked, provider, id.Provider, _types.FormatOf(provider.Layout, id));
+    }
+
+    /// <summary>A mapping of replicated states also applies to the collections of their group.</summary>
+    private string Mapped(string provider) => request.Providers.Count == 0 ? provider
+        : request.Providers.TryGetValue(provider, out var mapped) ? mapped
+        : RecordLayout.Of(provider) is { } layout && request.Providers.TryGetValue(layout.CatalogNameOf(provider), out mapped)
+            ? layout.NameIn(mapped)
+            : provider;
+
+    private void RequireReadable(EntryId id, string place, CatalogEntry declared)
+    {
+        if (!declared.Places.Contains(place))
         {
             throw new FormatException(
                 $"The grain would not see {id}, because it uses {string.Join(" and ", declared.Places)}. Add --map "
-                + $"{id.Provider}=PROVIDER to store it there, or --unchecked to store it as it is.");
+                + $"{place}=PROVIDER to store it there, or --unchecked to store it as it is.");
         }
 
         if (!services.GetRequiredService<IDeclaredStates>().HasClass(id.Grain.Type))
@@ -89,7 +114,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
         }
     }
 
-    private async ValueTask<ReadOnlyMemory<byte>> EncodeAsync(DecodedEntry entry, RecordLine line, CancellationToken cancellationToken)
+    private async ValueTask<ReadOnlyMemory<byte>> EncodeAsync(
+        DecodedEntry entry, RecordLine line, CancellationToken cancellationToken)
     {
         var layout = entry.Place.Layout;
         var hasValue = !line.Json.IsEmpty || line.Bytes is not null;
@@ -106,7 +132,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
         {
             return line is { Bytes: { } whole, Json.IsEmpty: true }
                 ? Valid(layout, line, whole, start: -1)
-                : throw new FormatException("This record has no JSON form. Keep the 'base64' of its export, and write no 'value'.");
+                : throw new FormatException(
+                    "This record has no JSON form. Keep the 'base64' of its export, and write no 'value'.");
         }
 
         if (!hasValue)
@@ -119,7 +146,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
         return record;
     }
 
-    private static async ValueTask CheckAsync(ValueFormat format, RecordLine line, ReadOnlyMemory<byte> value, CancellationToken cancellationToken)
+    private static async ValueTask CheckAsync(
+        ValueFormat format, RecordLine line, ReadOnlyMemory<byte> value, CancellationToken cancellationToken)
     {
         try
         {
@@ -131,7 +159,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
         }
 
         if (line is { Json.IsEmpty: false, Bytes: not null } && !format.Agrees(value, line.Json))
-            throw new FormatException("'value' and 'base64' differ. Remove the one that is not meant. --unchecked stores 'base64'.");
+            throw new FormatException(
+                "'value' and 'base64' differ. Remove the one that is not meant. --unchecked stores 'base64'.");
     }
 
     private ReadOnlyMemory<byte> Valid(RecordLayout layout, RecordLine line, ReadOnlyMemory<byte> record, int start)

@@ -4,7 +4,9 @@ using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;
 
-/// <summary>Reads the fields of a line. A field that is unknown or repeated is an error, so that a typing error loses nothing.</summary>
+/// <summary>
+/// Reads the fields of a line. A field that is unknown or repeated is an error, so that a typing error loses nothing.
+/// </summary>
 internal sealed class LineFields
 {
     private static readonly string[] OfStart = ["export", "service", "created"];
@@ -41,7 +43,8 @@ internal sealed class LineFields
     /// <exception cref="FormatException">The text is something else.</exception>
     public static DateTimeOffset ParseTime(string name, string? text) =>
         text is not null && (text.EndsWith('Z') || text is [.., '+' or '-', _, _, ':', _, _])
-        && DateTimeOffset.TryParseExact(text, "yyyy-MM-dd'T'HH:mm:ss.FFFFFFFK", CultureInfo.InvariantCulture, default, out var time)
+        && DateTimeOffset.TryParseExact(
+            text, "yyyy-MM-dd'T'HH:mm:ss.FFFFFFFK", CultureInfo.InvariantCulture, default, out var time)
             ? time
             : throw new FormatException($"'{name}' must be a time with its zone, such as \"2030-01-31T12:00:00Z\".");
 
@@ -137,7 +140,8 @@ internal sealed class LineFields
 
     private GrainId Grain()
     {
-        var text = Text("grain") ?? throw new FormatException("It has no 'grain'. Write the id as Orleans prints it, such as \"cart/42\".");
+        var text = Text("grain")
+            ?? throw new FormatException("It has no 'grain'. Write the id as Orleans prints it, such as \"cart/42\".");
         if (Text("grainHex") is { } hex)
         {
             return hex.Split('/') is [{ Length: > 0 } type, var key]

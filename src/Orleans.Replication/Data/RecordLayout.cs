@@ -10,28 +10,36 @@ namespace Orleans.Replication.Data;
 /// has the version of the head. The defaults fit keys of the form <c>provider | grain | name | suffix</c>, where the head has
 /// the lowest suffix. RecordLayouts.cs has the layouts.
 /// </summary>
-/// <param name="kind">The kind of provider (<see cref="DataNames"/>).</param>
-internal abstract class RecordLayout(string kind)
+/// <param name="kind">The kind of provider in lines and listings.</param>
+/// <param name="facets">The generic types with which grains declare such entries. Their last argument is the stored type.</param>
+internal abstract class RecordLayout(string kind, params Type[] facets)
 {
     public static IReadOnlyList<RecordLayout> All { get; } =
     [
         new StorageLayout(), new StatesLayout(), new ReminderLayout(), new JournalLayout(), new TransactionLayout(),
-        new DurableJournalLayout(),
+        new DurableJournalLayout(), new DictionaryLayout(), new LogLayout(),
     ];
+
+    private static Dictionary<string, RecordLayout> ByKind { get; } = All.ToDictionary(layout => layout.Kind);
 
     public string Kind => kind;
 
-    public string Table { get; } = DataRange.TableOf(kind)!;
+    /// <summary>The kind of the names in the catalog that decide where these entries are (<see cref="DataNames"/>).</summary>
+    public virtual string CatalogKind => kind;
+
+    public virtual string Table => field ??= DataRange.TableOf(kind)!;
 
     /// <summary>True if the grain follows <see cref="Prefix"/> in the keys.</summary>
     public virtual bool SortsByGrain => true;
 
     public virtual bool HasParts => false;
 
-    /// <summary>True if parts without a head do no harm. Then a large entry is written in several commands, the head last.</summary>
+    /// <summary>
+    /// True if parts without a head do no harm. Then a large entry is written in several commands, the head last.
+    /// </summary>
     public virtual bool IgnoresLooseParts => false;
 
-    /// <summary>False if the parts do not follow their head directly.</summary>
+    /// <summary>False if the parts do not follow their head directly. Then each entry needs a scan of its own.</summary>
     public virtual bool IsContiguous => true;
 
     /// <summary>The bytes of a record before its value, unless a line has others.</summary>
@@ -48,11 +56,25 @@ internal abstract class RecordLayout(string kind)
     protected IGrainTable Owners => field ??= RecordOwners.Of(Table)!;
 
     /// <summary>Returns null for a name of the catalog that is not a provider with data of grains.</summary>
-    public static RecordLayout? Of(string provider) => All.FirstOrDefault(layout => layout.Kind == DataNames.KindOf(provider));
+    public static RecordLayout? Of(string provider) => ByKind.GetValueOrDefault(DataNames.KindOf(provider));
+
+    /// <summary>Returns the name of this layout's entries in a provider of the catalog.</summary>
+    public string NameIn(string catalogName) => DataNames.Of(kind, DataNames.Split(catalogName).Name);
+
+    /// <summary>The inverse of <see cref="NameIn"/>.</summary>
+    public string CatalogNameOf(string provider) => DataNames.Of(CatalogKind, DataNames.Split(provider).Name);
+
+    /// <summary>Returns the stored type in a grain's declaration; null if that is for something else.</summary>
+    public Type? TypeIn(Type declared) =>
+        declared.IsGenericType && facets.Contains(declared.GetGenericTypeDefinition()) ? declared.GenericTypeArguments[^1] : null;
+
+    /// <summary>False for a record of another layout in the same table.</summary>
+    public virtual bool Has(ReadOnlySpan<byte> key) => true;
 
     /// <summary>The start of the keys of all heads of a provider.</summary>
     /// <param name="service">The service id; null if unknown.</param>
-    public virtual byte[] Prefix(string provider, string? service) => FieldWriter.Key().Text(DataNames.Split(provider).Name).ToKey();
+    public virtual byte[] Prefix(string provider, string? service) =>
+        FieldWriter.Key().Text(DataNames.Split(provider).Name).ToKey();
 
     /// <summary>A range that has all heads of a grain.</summary>
     public virtual RecordRange RangeOf(EntryId entry, string? service) =>
@@ -64,19 +86,21 @@ internal abstract class RecordLayout(string kind)
 
     /// <summary>Returns the entry of a head; null for a part.</summary>
     public virtual EntryId? ReadHead(string provider, ReadOnlySpan<byte> key) =>
-        Owners.FindOwner(key) is { } owner && key[owner.UnitBytes..].SequenceEqual(HeadSuffix) ? new(provider, owner.Grain, owner.Name) : null;
+        Owners.FindOwner(key) is { } owner && key[owner.UnitBytes..].SequenceEqual(HeadSuffix)
+            ? new(provider, owner.Grain, owner.Name)
+            : null;
 
     /// <summary>The keys that the parts of an entry can have, in their order.</summary>
     public virtual IReadOnlyList<RecordRange> PartRanges(ReadOnlyMemory<byte> head) =>
         HasParts ? [new((byte[])[.. head.Span, 0], RecordRange.Prefix(head[..^HeadSuffix.Length]).End)] : [];
 
     /// <summary>Returns the name of a record in <see cref="PartRanges"/>; null if the head does not use it.</summary>
-    public virtual string? PartName(in ScannedRecord head, ReadOnlySpan<byte> key) =>
-        Convert.ToHexStringLower(key[(head.Key.Length - HeadSuffix.Length)..]);
+    public virtual string? PartName(in ScannedRecord head, ReadOnlySpan<byte> key) => null;
 
     /// <summary>The inverse of <see cref="PartName"/>.</summary>
     /// <exception cref="FormatException">There is no such part.</exception>
-    public virtual byte[] PartKey(ReadOnlySpan<byte> head, string part) => [.. head[..^HeadSuffix.Length], .. Convert.FromHexString(part)];
+    public virtual byte[] PartKey(ReadOnlySpan<byte> head, string part) =>
+        throw new FormatException("This provider has no parts.");
 
     /// <summary>Returns where the serialized value starts; -1 if the record has none, and is passed on as it is.</summary>
     /// <param name="part">Null for the head.</param>

@@ -5,14 +5,17 @@ using System.Text.Json;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.EventSourcing;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.Journals;
 using Orleans.Replication.Providers.Reminders;
 using Orleans.Replication.Providers.Storage;
 using Orleans.Replication.Providers.Transactions;
+using Orleans.Runtime;
 using Orleans.Serialization;
 using Orleans.Storage;
 using Orleans.Transactions.Abstractions;
@@ -21,13 +24,14 @@ namespace Orleans.Replication.Data;
 
 // The names of the parts are in users' exports: do not change them.
 
-internal sealed class StorageLayout() : RecordLayout(DataNames.Storage)
+internal sealed class StorageLayout() : RecordLayout(DataNames.Storage, typeof(IPersistentState<>), typeof(Grain<>))
 {
     public override ReadOnlySpan<byte> Frame => GrainRecord.StateHeader;
 
     public override ReadOnlyMemory<byte> Tombstone => GrainRecord.Tombstone;
 
-    public override bool IsValid(string? part, ReadOnlyMemory<byte> record, IServiceProvider services) => record.Span.StartsWith(Frame);
+    public override bool IsValid(string? part, ReadOnlyMemory<byte> record, IServiceProvider services) =>
+        record.Span.StartsWith(Frame);
 
     public override IGrainStorageSerializer? SerializerOf(IServiceProvider services, string name) =>
         services.OptionsOf<RaftGrainStorageOptions>(name).GrainStorageSerializer;
@@ -36,7 +40,7 @@ internal sealed class StorageLayout() : RecordLayout(DataNames.Storage)
         !services.OptionsOf<RaftGrainStorageOptions>(name).DeleteStateOnClear;
 }
 
-internal sealed class StatesLayout() : RecordLayout(DataNames.States)
+internal sealed class StatesLayout() : RecordLayout(DataNames.States, typeof(IReplicatedState<>))
 {
     public override byte[] Prefix(string provider, string? service) => [];
 
@@ -69,6 +73,10 @@ internal sealed class ReminderLayout() : RecordLayout(DataNames.Reminders)
     public override byte[] HeadKey(EntryId entry, string? service) => entry.Grain.Key.AsSpan().IsEmpty || entry.Name.Length == 0
         ? throw new ArgumentException("A reminder needs a grain with a key, and a 'name'.")
         : ReminderStateTable.Key(service ?? "", entry.Grain, entry.Name);
+
+    /// <remarks>A move from another store keeps notes under a service id with a zero.</remarks>
+    public override EntryId? ReadHead(string provider, ReadOnlySpan<byte> key) =>
+        FieldReader.Key(key).Span().Contains((byte)0) ? null : base.ReadHead(provider, key);
 
     public override bool IsValid(string? part, ReadOnlyMemory<byte> record, IServiceProvider services) =>
         ReminderRecord.Decode(record).Kind == ReminderRecordKind.Reminder;
@@ -103,7 +111,7 @@ internal sealed class ReminderLayout() : RecordLayout(DataNames.Reminders)
 }
 
 /// <summary>The parts of a journal are its events, numbered from 0.</summary>
-internal sealed class JournalLayout() : RecordLayout(DataNames.Journals)
+internal sealed class JournalLayout() : RecordLayout(DataNames.Journals, typeof(JournaledGrain<,>))
 {
     private static readonly byte[] EventFrame = new JournalEvent(Guid.Empty, default).Encode();
 
@@ -130,7 +138,8 @@ internal sealed class JournalLayout() : RecordLayout(DataNames.Journals)
     /// The incarnation is new, so that an activation which knows a former journal reads this one from its start. It is
     /// negative, so it is not the index of any command.
     /// </remarks>
-    public override byte[]? CreateHead(long parts) => new JournalHeader(Random.Shared.NextInt64(long.MinValue, 0), parts, false).Encode();
+    public override byte[]? CreateHead(long parts) =>
+        new JournalHeader(Random.Shared.NextInt64(long.MinValue, 0), parts, false).Encode();
 
     public override void RequireWhole(byte[] head, RecordLine line, in PartKeys parts)
     {
@@ -142,8 +151,10 @@ internal sealed class JournalLayout() : RecordLayout(DataNames.Journals)
         services.OptionsOf<RaftLogConsistencyOptions>(name).GrainStorageSerializer;
 }
 
-/// <summary>The head of a transactional state has the data of the protocol. The parts are the committed and the prepared states.</summary>
-internal sealed class TransactionLayout() : RecordLayout(DataNames.Transactions)
+/// <summary>
+/// The head of a transactional state has the data of the protocol. The parts are the committed and the prepared states.
+/// </summary>
+internal sealed class TransactionLayout() : RecordLayout(DataNames.Transactions, typeof(ITransactionalState<>))
 {
     private const string Committed = "committed";
 
@@ -158,7 +169,8 @@ internal sealed class TransactionLayout() : RecordLayout(DataNames.Transactions)
         part == Committed ? TransactionStateTable.Committed(head) : TransactionStateTable.Prepared(head, PartNumbers.Parse(part));
 
     public override int ValueStart(string? part, ReadOnlyMemory<byte> record) =>
-        part is null ? -1 : part == Committed || record.IsEmpty ? Frame.Length : record.Length - PreparedState.Decode(record).State.Length;
+        part is null ? -1 : part == Committed
+            || record.IsEmpty ? Frame.Length : record.Length - PreparedState.Decode(record).State.Length;
 
     public override void RequireWhole(byte[] head, RecordLine line, in PartKeys parts)
     {
@@ -178,7 +190,8 @@ internal sealed class TransactionLayout() : RecordLayout(DataNames.Transactions)
         services.OptionsOf<RaftTransactionalStateOptions>(name).GrainStorageSerializer;
 
     private static bool Reads<T>(ReadOnlyMemory<byte> bytes, IServiceProvider services) =>
-        Nesting.DepthOf(bytes.Span) <= Nesting.MaxDepth && services.GetRequiredService<Serializer>().Deserialize<T>(bytes.Span) is not null;
+        Nesting.DepthOf(bytes.Span) <= Nesting.MaxDepth
+            && services.GetRequiredService<Serializer>().Deserialize<T>(bytes.Span) is not null;
 }
 
 /// <summary>
@@ -223,7 +236,9 @@ internal sealed class DurableJournalLayout() : RecordLayout(DataNames.DurableJou
     }
 
     public override byte[] PartKey(ReadOnlySpan<byte> head, string part) =>
-        part == Properties ? UnitOf(head)[1].Prefix : FieldWriter.Key().Rest(UnitOf(head)[2].Prefix).Int64(PartNumbers.Parse(part)).ToArray();
+        part == Properties
+            ? UnitOf(head)[1].Prefix
+            : FieldWriter.Key().Rest(UnitOf(head)[2].Prefix).Int64(PartNumbers.Parse(part)).ToArray();
 
     public override int ValueStart(string? part, ReadOnlyMemory<byte> record) => -1;
 
@@ -232,8 +247,10 @@ internal sealed class DurableJournalLayout() : RecordLayout(DataNames.DurableJou
     public override void RequireWhole(byte[] head, RecordLine line, in PartKeys parts)
     {
         var (first, end, _) = Read(line.Bytes ?? default);
-        var (count, lowest) = parts.First.One?.Length == head.Length ? (parts.Count - 1, parts.First.Two) : (parts.Count, parts.First.One);
-        if (count != end - first || (count > 0 && (PartNumbers.Of(lowest) != first || PartNumbers.Of(parts.Last) != end - 1)))
+        var (count, lowest) = parts.First.One?.Length == head.Length
+            ? (parts.Count - 1, parts.First.Two)
+            : (parts.Count, parts.First.One);
+        if (!PartNumbers.AreAll(first, end, count, lowest, parts.Last))
             throw new FormatException($"The journal needs its {end - first} segments, from part \"{first}\" on.");
     }
 
@@ -247,10 +264,118 @@ internal sealed class DurableJournalLayout() : RecordLayout(DataNames.DurableJou
         RecordOwners.UnitOf(Table, head, Owners.FindOwner(head)!.Value);
 }
 
+/// <summary>Collections are where the replicated states of their group are. The items come before the head.</summary>
+internal abstract class CollectionLayout(string kind, params Type[] facets) : RecordLayout(kind, facets)
+{
+    public override string CatalogKind => DataNames.States;
+
+    public override string Table => ICollectionsTable.TableName;
+
+    public override bool HasParts => true;
+
+    public override bool IgnoresLooseParts => true;
+
+    public override bool IsContiguous => false;
+
+    public override bool Has(ReadOnlySpan<byte> key) => HeadSuffix[0] - key[CollectionKeys.KindAt(key)] is 0 or 1;
+
+    public override byte[] Prefix(string provider, string? service) => [];
+
+    public override byte[] HeadKey(EntryId entry, string? service) =>
+        entry.Name.Length > 0 ? base.HeadKey(entry, service) : throw new ArgumentException("A collection needs a 'name'.");
+
+    public override IReadOnlyList<RecordRange> PartRanges(ReadOnlyMemory<byte> head) =>
+        [RecordRange.Prefix(CollectionKeys.ItemsOf(head.Span))];
+
+    public override IGrainStorageSerializer? SerializerOf(IServiceProvider services, string name) =>
+        new OrleansGrainStorageSerializer(services.GetRequiredService<Serializer>());
+}
+
+/// <summary>The name of a part is its key after the kind, in hexadecimal. The garbage of a clear is left out.</summary>
+internal sealed class DictionaryLayout() : CollectionLayout("dictionaries", typeof(IReplicatedDictionary<,>))
+{
+    public override ReadOnlySpan<byte> Frame => [FieldWriter.Format, 0, 0, 0, 0, 0, 0, 0, 0, FieldWriter.Format];
+
+    protected override ReadOnlySpan<byte> HeadSuffix => [CollectionKeys.DictionaryHeader];
+
+    public override string? PartName(in ScannedRecord head, ReadOnlySpan<byte> key) =>
+        GenerationOf(key, head.Key.Length) == Read(head.Value).Generation
+            ? Convert.ToHexStringLower(key[head.Key.Length..])
+            : null;
+
+    public override byte[] PartKey(ReadOnlySpan<byte> head, string part) => part.Length > 2 * (sizeof(long) + 1)
+        ? [.. CollectionKeys.ItemsOf(head), .. Convert.FromHexString(part)]
+        : throw new FormatException($"A dictionary has no part '{part}'.");
+
+    public override int ValueStart(string? part, ReadOnlyMemory<byte> record) =>
+        part is not null && part.AsSpan(2 * sizeof(long)).StartsWith("00") ? Frame.Length : -1;
+
+    public override void RequireWhole(byte[] head, RecordLine line, in PartKeys parts)
+    {
+        var (generation, count) = Read(line.Bytes ?? default);
+        if (parts.Count < count || parts.Count > 2 * count || (count > 0
+            && (GenerationOf(parts.First.One, head.Length) != generation || GenerationOf(parts.Last, head.Length) != generation)))
+        {
+            throw new FormatException($"The dictionary needs the {count} items of its export. Only their values can be edited.");
+        }
+    }
+
+    private static long GenerationOf(ReadOnlySpan<byte> key, int headBytes) =>
+        BinaryPrimitives.ReadInt64BigEndian(key[headBytes..]);
+
+    private static (long Generation, long Count) Read(ReadOnlyMemory<byte> head)
+    {
+        var reader = FieldReader.Record(head);
+        var (_, generation, _, _) = (reader.Int64(), reader.Int64(), reader.Int64(), reader.Text());
+        return (generation, reader.Int64());
+    }
+}
+
+/// <summary>Logs and queues. The parts are the items, by their offsets.</summary>
+internal sealed class LogLayout() : CollectionLayout("logs", typeof(IReplicatedLog<>), typeof(IReplicatedQueue<>))
+{
+    /// <summary>The format, the time, the bytes of the earlier items, and the format of the value.</summary>
+    private const int FrameBytes = 2 + (2 * sizeof(long));
+
+    protected override ReadOnlySpan<byte> HeadSuffix => [CollectionKeys.LogHeader];
+
+    public override string? PartName(in ScannedRecord head, ReadOnlySpan<byte> key) =>
+        (PartNumbers.Of(key), Read(head.Value)) is var (offset, (first, end)) && offset >= first && offset < end
+            ? PartNumbers.Format(offset)
+            : null;
+
+    public override byte[] PartKey(ReadOnlySpan<byte> head, string part) =>
+        FieldWriter.Key().Rest(CollectionKeys.ItemsOf(head)).Int64(PartNumbers.Parse(part)).ToArray();
+
+    public override int ValueStart(string? part, ReadOnlyMemory<byte> record) =>
+        part is null ? -1 : record.Length == FrameBytes - 1 ? record.Length : FrameBytes;
+
+    public override void RequireWhole(byte[] head, RecordLine line, in PartKeys parts)
+    {
+        var (first, end) = Read(line.Bytes ?? default);
+        if (!PartNumbers.AreAll(first, end, parts.Count, parts.First.One, parts.Last))
+            throw new FormatException($"The log needs its {end - first} items, from part \"{first}\" on.");
+    }
+
+    /// <summary>Returns the offsets of the items. Trimmed ones that are still stored are left out.</summary>
+    private static (long First, long End) Read(ReadOnlyMemory<byte> head)
+    {
+        var reader = FieldReader.Record(head);
+        var (_, _, first, tail) = (reader.Int64(), reader.Int64(), reader.Int64(), reader.Int64());
+        return (first, tail);
+    }
+}
+
 /// <summary>The names of parts whose keys end with a number.</summary>
 file static class PartNumbers
 {
     public static long Of(ReadOnlySpan<byte> key) => BinaryPrimitives.ReadInt64BigEndian(key[^sizeof(long)..]);
+
+    /// <summary>
+    /// True if some rising keys are exactly those from <paramref name="first"/> to before <paramref name="end"/>.
+    /// </summary>
+    public static bool AreAll(long first, long end, long count, byte[]? lowest, byte[]? highest) =>
+        count == end - first && (count == 0 || (Of(lowest) == first && Of(highest) == end - 1));
 
     public static string Format(long number) => number.ToString(CultureInfo.InvariantCulture);
 

@@ -6,7 +6,8 @@ namespace Orleans.Replication.Data;
 /// <summary>Reads the entries of the running cluster, from a silo or a client.</summary>
 internal sealed class StateListing(DataRoutes routes) : IStateListing
 {
-    public async IAsyncEnumerable<ListedState> ListAsync(StateFilter filter, [EnumeratorCancellation] CancellationToken cancellationToken)
+    public async IAsyncEnumerable<ListedState> ListAsync(
+        StateFilter filter, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(filter);
         var reader = await OpenAsync(cancellationToken).ConfigureAwait(false);
@@ -15,7 +16,9 @@ internal sealed class StateListing(DataRoutes routes) : IStateListing
     }
 
     /// <summary>Returns a reader for the current catalog. If data moves meanwhile, its former group refuses the reader.</summary>
-    /// <exception cref="ReplicationUnavailableException">The group <c>default</c> has not answered, or has no catalog yet.</exception>
+    /// <exception cref="ReplicationUnavailableException">
+    /// The group <c>default</c> has not answered, or has no catalog yet.
+    /// </exception>
     public async Task<EntryReader> OpenAsync(CancellationToken cancellationToken)
     {
         var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);

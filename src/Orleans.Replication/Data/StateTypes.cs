@@ -11,8 +11,8 @@ internal interface IDeclaredStates
 {
     bool HasClass(GrainType grainType);
 
-    /// <summary>Returns the type that a grain stores in an entry; null if this silo does not know it.</summary>
-    Type? TypeOf(EntryId entry);
+    /// <summary>Returns the type of the parameter or base class that declares a state; null if this silo knows none.</summary>
+    Type? FindDeclaration(GrainType grainType, string place, string stateName);
 }
 
 /// <summary>Finds the <see cref="ValueFormat"/> of entries. Lives for one request.</summary>
@@ -52,16 +52,22 @@ internal sealed class StateTypes(DataMap map, IServiceProvider? services)
         // The records that this library keeps among those of a provider have formats of their own.
         if (entry.Grain.Type.AsSpan().StartsWith("sys."u8))
             return new(isJson: null);
-        var isHere = layout.Kind == DataNames.States || services?.GetServices<ProviderClaim>().Any(own => own.Name == entry.Provider) == true;
-        if (services is null || !isHere || layout.SerializerOf(services, DataNames.Split(entry.Provider).Name) is not { } serializer)
+        var isHere = layout.CatalogKind == DataNames.States
+            || services?.GetServices<ProviderClaim>().Any(own => own.Name == entry.Provider) == true;
+        if (services is null || !isHere
+            || layout.SerializerOf(services, DataNames.Split(entry.Provider).Name) is not { } serializer)
         {
-            var isBinary = layout.Kind == DataNames.States
-                || map.Catalog.Find(entry.Provider)?.Serializers.LastOrDefault() == typeof(OrleansGrainStorageSerializer).ToString();
+            var isBinary = layout.CatalogKind == DataNames.States
+                || map.Catalog.Find(entry.Provider)?.Serializers.LastOrDefault() == typeof(OrleansGrainStorageSerializer)
+                    .ToString();
             return new(isBinary ? false : null);
         }
 
-        return services.GetRequiredService<IDeclaredStates>().TypeOf(entry) is { } type
-            ? (ValueFormat)Activator.CreateInstance(typeof(ValueFormat<>).MakeGenericType(type), serializer, WritesJson(serializer), services)!
+        var declared = services.GetRequiredService<IDeclaredStates>()
+            .FindDeclaration(entry.Grain.Type, layout.CatalogNameOf(entry.Provider), entry.Name);
+        return declared is not null && layout.TypeIn(declared) is { } type
+            ? (ValueFormat)Activator.CreateInstance(typeof(ValueFormat<>)
+                .MakeGenericType(type), serializer, WritesJson(serializer), services)!
             : new(WritesJson(serializer));
     }
 }

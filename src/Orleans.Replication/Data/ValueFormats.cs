@@ -12,7 +12,9 @@ using Nsj = Newtonsoft.Json;
 
 namespace Orleans.Replication.Data;
 
-/// <summary>Converts stored values to JSON and back. This class knows no type, so it passes on only what is stored as JSON.</summary>
+/// <summary>
+/// Converts stored values to JSON and back. This class knows no type, so it passes on only what is stored as JSON.
+/// </summary>
 /// <param name="isJson">Whether the provider's serializer writes JSON; null if unknown.</param>
 internal class ValueFormat(bool? isJson)
 {
@@ -26,7 +28,8 @@ internal class ValueFormat(bool? isJson)
     {
         // A few bytes of a binary format can look like a number.
         var text = stored.Span.Trim(" \t\r\n"u8);
-        if (isJson == false || text.IsEmpty || text[0] == 'n' || (isJson is null && text[0] is not ((byte)'{' or (byte)'[')) || !IsValid(text))
+        if (isJson == false || text.IsEmpty || text[0] == 'n' || (isJson is null && text[0] is not ((byte)'{' or (byte)'['))
+            || !IsValid(text))
             return default;
         if (text.Length == stored.Length && !text.ContainsAny((byte)'\r', (byte)'\n'))
             return (stored, true);
@@ -49,10 +52,12 @@ internal class ValueFormat(bool? isJson)
     /// <exception cref="FormatException">The JSON cannot be converted.</exception>
     public virtual ReadOnlyMemory<byte> FromJson(ReadOnlyMemory<byte> json) => isJson != false
         ? json
-        : throw new FormatException("The provider does not store JSON, and this silo does not know the type of the state. Write 'base64'.");
+        : throw new FormatException(
+            "The provider does not store JSON, and this silo does not know the type of the state. Write 'base64'.");
 
     /// <exception cref="FormatException">The grain cannot read the value.</exception>
-    public virtual ValueTask CheckAsync(ReadOnlyMemory<byte> stored, CancellationToken cancellationToken) => isJson != true || IsValid(stored.Span)
+    public virtual ValueTask CheckAsync(ReadOnlyMemory<byte> stored, CancellationToken cancellationToken) =>
+        isJson != true || IsValid(stored.Span)
         ? default
         : throw new FormatException("The provider stores JSON, but the bytes are something else.");
 
@@ -65,7 +70,8 @@ internal class ValueFormat(bool? isJson)
         return JsonElement.DeepEquals(one.RootElement, other.RootElement);
     }
 
-    private static JsonDocument Parse(ReadOnlyMemory<byte> json) => JsonDocument.Parse(json, new() { MaxDepth = DataLine.Reading.MaxDepth });
+    private static JsonDocument Parse(ReadOnlyMemory<byte> json) =>
+        JsonDocument.Parse(json, new() { MaxDepth = DataLine.Reading.MaxDepth });
 
     private static bool IsValid(ReadOnlySpan<byte> json)
     {

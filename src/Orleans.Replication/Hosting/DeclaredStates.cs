@@ -9,7 +9,8 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Hosting;
 
 /// <inheritdoc cref="IDeclaredStates"/>
-internal sealed class DeclaredStates(GrainClassMap classes, IEnumerable<ProviderClaim> providers, IServiceProviderIsKeyedService registered)
+internal sealed class DeclaredStates(
+    GrainClassMap classes, IEnumerable<ProviderClaim> providers, IServiceProviderIsKeyedService registered)
     : IDeclaredStates, IStateDeclarations
 {
     private readonly GrainClaims _claims = new(providers.Select(provider => provider.Name).ToHashSet(), registered);
@@ -21,9 +22,11 @@ internal sealed class DeclaredStates(GrainClassMap classes, IEnumerable<Provider
 
     public bool HasClass(GrainType grainType) => FindClass(grainType) is not null;
 
-    public Type? TypeOf(EntryId entry) => FindClass(entry.Grain.Type) is { } found ? _claims.TypeOf(found, entry.Provider, entry.Name) : null;
+    public Type? FindDeclaration(GrainType grainType, string place, string stateName) =>
+        FindClass(grainType) is { } found ? _claims.FindDeclaration(found, place, stateName) : null;
 
-    public Type? TypeOf(string provider, StateId state) => TypeOf(new EntryId(provider, state.Grain, state.Name));
+    public Type? TypeOf(string provider, StateId state) =>
+        FindDeclaration(state.Grain.Type, provider, state.Name) is { } declared ? RecordLayout.Of(provider)?.TypeIn(declared) : null;
 
     public bool IsElsewhere(string provider, StateId state) =>
         FindClass(state.Grain.Type) is { } found && _claims.PlacesOf(found, state.Name).ToList() is [_, ..] places && !places.Contains(provider);

@@ -36,16 +36,9 @@ internal sealed class GrainClaims(IReadOnlySet<string> providers, IServiceProvid
             },
         };
 
-    /// <summary>Returns the type of the values of a state, or of the events of a journal.</summary>
-    /// <returns>Null for an unknown state, and where Orleans stores a class of its own around the state.</returns>
-    public Type? TypeOf(Type grainClass, string place, string stateName) =>
-        StatesOf(grainClass).FirstOrDefault(state => state.Place == place && state.Name == stateName).Declared switch
-        {
-            { GenericTypeArguments: [_, var events] } => DataNames.KindOf(place) == DataNames.Journals ? events : null,
-            { GenericTypeArguments: [var state] } declared => DataNames.KindOf(place) == DataNames.Storage
-                && declared.GetGenericTypeDefinition() == typeof(ITransactionalState<>) ? null : state,
-            _ => null,
-        };
+    /// <summary>Returns the type of the parameter or base class that declares a state; null if there is none.</summary>
+    public Type? FindDeclaration(Type grainClass, string place, string stateName) =>
+        StatesOf(grainClass).FirstOrDefault(state => state.Place == place && state.Name == stateName).Declared;
 
     /// <summary>Returns the places in which a class declares a state.</summary>
     public IEnumerable<string?> PlacesOf(Type grainClass, string stateName) =>

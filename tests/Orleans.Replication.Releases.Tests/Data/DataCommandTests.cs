@@ -61,7 +61,8 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
         var file = await _plain.ExportAsync("all");
         await _sharded.SucceedAsync("import", file);
 
-        List<JsonObject> before = [.. File.ReadLines(file).Select(line => JsonNode.Parse(line)!.AsObject()).Where(line => line["grain"] is not null)];
+        List<JsonObject> before = [.. File.ReadLines(file).Select(line => JsonNode.Parse(line)!.AsObject())
+            .Where(line => line["grain"] is not null)];
         var after = await _sharded.LinesAsync("all");
         Assert.Equal(6, before.Select(line => (string?)line["provider"]).Distinct().Count());
         Assert.True(after.Where(line => line["etag"] is not null).Min(VersionOf) > before.Max(VersionOf));
@@ -80,6 +81,31 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
     }
 
     [Fact]
+    public async Task Collections_are_exported_without_cleared_items_and_can_be_edited_and_deleted()
+    {
+        var (source, target) = (_plain.Grains.GetGrain<IShelfGrain>("shelf"), _sharded.Grains.GetGrain<IShelfGrain>("shelf"));
+        await source.Add("cleared");
+        await source.Clear();
+        await source.Add("one");
+        await source.Add("expires");
+        var lines = await _plain.LinesAsync("shelf");
+        var items =
+            lines.Where(line => (string?)line["provider"] == "dictionaries/default" && line["value"] is not null).ToList();
+        Assert.Equal(["expires", "one"], items.Select(line => (string?)line["value"]!["Text"]));
+        items[1]["value"]!["Text"] = "edited";
+
+        await _sharded.SucceedAsync("import", _sharded.Save(lines.Select(line => line.ToJsonString())));
+        await target.Add("new");
+
+        Assert.Equal("3 edited 4 cleared", await target.Read());
+        var listed = await _sharded.Get<IStateListing>().ListAsync(GrainType.Create("shelf")).ToListAsync();
+        Assert.Equal(["jobs", "notes"], listed.Select(state => state.Name).Order());
+        foreach (var state in listed)
+            await _sharded.SucceedAsync("state", "delete", "shelf/shelf", state.Name, "--etag", $"{state.Version}");
+        Assert.DoesNotContain("shelf", await _sharded.SucceedAsync("usage"), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Listing_finds_a_key_prefix_among_keys_of_many_lengths()
     {
         string[] wanted = ["len", "len1", "len22", "len" + new string('x', 124), "len" + new string('x', 125), "len" + new string('x', 300)];
@@ -90,15 +116,18 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
 
         foreach (var listing in (IStateListing[])[_sharded.Get<IStateListing>(), client.Services.GetRequiredService<IStateListing>()])
         {
-            var found = await listing.ListAsync(GrainType.Create("page"), "len").Select(state => state.Grain.Key.ToString()).ToListAsync();
+            var found = await listing.ListAsync(GrainType.Create("page"), "len").Select(state => state.Grain.Key.ToString())
+                .ToListAsync();
             Assert.Equal(wanted.Order(), found.Order());
         }
 
         await client.StopAsync();
         Assert.Matches("^page/len22\ttext\tstorage/plain\t\\d+\t4\\s*$", await _sharded.SucceedAsync("state", "list", "--type", "page", "--prefix", "len2"));
-        Assert.Single((await _sharded.SucceedAsync("state", "list", "--prefix", "len", "--limit", "1", "--json")).Trim().Split('\n'));
+        Assert.Single(
+            (await _sharded.SucceedAsync("state", "list", "--prefix", "len", "--limit", "1", "--json")).Trim().Split('\n'));
         var usage = JsonNode.Parse(await _sharded.SucceedAsync("usage", "--json"))!;
-        var row = usage["data"]!.AsArray().Single(row => (string?)row!["provider"] == "storage/plain" && (string?)row["grainType"] == "page")!;
+        var row = usage["data"]!.AsArray()
+            .Single(row => (string?)row!["provider"] == "storage/plain" && (string?)row["grainType"] == "page")!;
         Assert.True((long)row["entries"]! >= 8 && (long)row["cleared"]! >= 1 && (long)usage["files"]!["log"]! > 0, usage.ToJsonString());
     }
 
@@ -146,18 +175,18 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
     [Fact]
     public async Task A_grain_comes_back_from_a_backup_through_a_pipe()
     {
-        var (grain, backup) = (_plain.Grains.GetGrain<IEventsGrain>("back"), _plain.NewPath());
-        var page = _plain.Grains.GetGrain<IPageGrain>("back");
+        var (grain, backup) = (_sharded.Grains.GetGrain<IEventsGrain>("back"), _sharded.NewPath());
+        var page = _sharded.Grains.GetGrain<IPageGrain>("back");
         await Task.WhenAll(grain.Add("kept"), page.Write("kept"));
-        await _plain.SucceedAsync("backup", backup);
+        await _sharded.SucceedAsync("backup", backup);
         await Task.WhenAll(grain.Add("mistake"), page.Write("mistake"));
-        var etag = (await _plain.LinesAsync("back")).Single(line => line["parts"] is not null)["etag"]!.ToString();
+        var etag = (await _sharded.LinesAsync("back")).Single(line => line["parts"] is not null)["etag"]!.ToString();
 
         var old = await DataSilo.PipeAsync("", "state", "get", "events/back", "--from", backup);
-        await DataSilo.PipeAsync(old, ["state", "put", "--etag", etag, .. _plain.At]);
-        var exported = _plain.NewPath();
+        await DataSilo.PipeAsync(old, ["state", "put", "--etag", etag, .. _sharded.At]);
+        var exported = _sharded.NewPath();
         await Tool.SucceedAsync("export", exported, "--type", "page", "--prefix", "back", "--from", backup);
-        await _plain.SucceedAsync("import", exported, "--overwrite", "--unchecked");
+        await _sharded.SucceedAsync("import", exported, "--overwrite", "--unchecked");
 
         Assert.Equal("kept+ from kept,+", (await grain.Read()).Value);
         Assert.EndsWith("|kept|4", await page.Read(), StringComparison.Ordinal);
@@ -245,7 +274,8 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
         await replacing;
 
         var replaced = Assert.Single(await ListAsync());
-        await _sharded.SucceedAsync("state", "delete", "events/large", "--etag", replaced.Version.ToString(CultureInfo.InvariantCulture));
+        await _sharded.SucceedAsync(
+            "state", "delete", "events/large", "--etag", replaced.Version.ToString(CultureInfo.InvariantCulture));
         var usage = JsonNode.Parse(await _sharded.SucceedAsync("usage", "--json"))!["data"]!.AsArray();
         Assert.All(usage.Where(row => (string?)row!["grainType"] == "events"), row => Assert.InRange((long)row!["bytes"]!, 0, 100_000));
     }

@@ -11,7 +11,9 @@ using Orleans.Replication.Testing.Silos;
 
 namespace Orleans.Replication.Releases.Tests.Data;
 
-/// <summary>Two clusters of one silo with every provider: one with a single group, and one with shards and small commands.</summary>
+/// <summary>
+/// Two clusters of one silo with every provider: one with a single group, and one with shards and small commands.
+/// </summary>
 public sealed class DataClusters : IAsyncLifetime
 {
     internal DataSilo Plain { get; } = new(shards: 0);
@@ -45,7 +47,8 @@ internal sealed class DataSilo(int shards) : IAsyncDisposable
     /// <summary>Runs the tool as a process, with pipes.</summary>
     public static async Task<string> PipeAsync(string input, params string[] arguments)
     {
-        var start = new ProcessStartInfo("dotnet", [Path.Combine(AppContext.BaseDirectory, "orleans-replication.dll"), .. arguments]);
+        var start = new ProcessStartInfo(
+            "dotnet", [Path.Combine(AppContext.BaseDirectory, "orleans-replication.dll"), .. arguments]);
         start.RedirectStandardInput = start.RedirectStandardOutput = start.RedirectStandardError = true;
         using var tool = Process.Start(start)!;
         var (output, errors) = (tool.StandardOutput.ReadToEndAsync(), tool.StandardError.ReadToEndAsync());
@@ -99,7 +102,8 @@ internal sealed class DataSilo(int shards) : IAsyncDisposable
             silo.ConfigureEndpoints(IPAddress.Loopback, _ports[1], _ports[2]);
             silo.AddRaftReplication(options =>
             {
-                (options.DataDirectory, options.AdminToken, options.AccessToken) = (Path.Combine(_folder, "data"), Token, "access-" + Token);
+                (options.DataDirectory, options.AdminToken, options.AccessToken) =
+                    (Path.Combine(_folder, "data"), Token, "access-" + Token);
                 options.ListenAddresses = [$"/ip4/127.0.0.1/tcp/{_ports[0]}"];
                 options.ProposalTimeout = options.ReadTimeout = TimeSpan.FromSeconds(30);
                 if (shards > 0)
@@ -110,7 +114,8 @@ internal sealed class DataSilo(int shards) : IAsyncDisposable
             silo.AddRaftLogConsistencyProvider("events", options => options.Group = group);
             silo.AddRaftTransactionalStateStorageAsDefault(options => options.Group = group);
             silo.AddRaftJournalStorageAsDefault(options => options.Group = group);
-            silo.Configure<JsonJournalOptions>(options => options.SerializerOptions.TypeInfoResolver = new DefaultJsonTypeInfoResolver());
+            silo.Configure<JsonJournalOptions>(
+                options => options.SerializerOptions.TypeInfoResolver = new DefaultJsonTypeInfoResolver());
         });
         _host = builder.Build();
         using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(2));
@@ -123,7 +128,8 @@ internal sealed class DataSilo(int shards) : IAsyncDisposable
     public async Task<IHost> ConnectAsync()
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.UseOrleansClient(client => client.UseLocalhostClustering(_ports[2], Service, Service).AddRaftReplication(options =>
+        builder.UseOrleansClient(client => client.UseLocalhostClustering(_ports[2], Service, Service)
+            .AddRaftReplication(options =>
             (options.Seeds, options.AccessToken) = ([$"127.0.0.1:{_ports[0]}"], "access-" + Token)));
         var host = builder.Build();
         await host.StartAsync();
@@ -162,7 +168,34 @@ public sealed class PageGrain(
         await odd.WriteAsync(new Odd(text.Length));
     }
 
-    public async Task<string> Read() => $"{stored.State.Text}|{(await replicated.ReadAsync()).Text}|{(await odd.ReadAsync()).Hidden()}";
+    public async Task<string> Read() =>
+        $"{stored.State.Text}|{(await replicated.ReadAsync()).Text}|{(await odd.ReadAsync()).Hidden()}";
+}
+
+public interface IShelfGrain : IGrainWithStringKey
+{
+    Task Add(string text);
+
+    Task Clear();
+
+    Task<string> Read();
+}
+
+[GrainType("shelf")]
+public sealed class ShelfGrain(
+    [ReplicatedState("notes")] IReplicatedDictionary<string, Note> notes,
+    [ReplicatedState("jobs")] IReplicatedQueue<Note> jobs) : Grain, IShelfGrain
+{
+    public async Task Add(string text)
+    {
+        await notes.SetAsync(text, new() { Text = text }, timeToLive: text.Length > 3 ? TimeSpan.FromDays(1) : null);
+        await jobs.EnqueueAsync(new() { Text = text });
+    }
+
+    public Task Clear() => notes.ClearAsync().AsTask();
+
+    public async Task<string> Read() =>
+        $"{await notes.CountAsync()} {(await notes.TryGetValueAsync("one"))?.Value.Text} {await jobs.CountAsync()} {(await jobs.PeekAsync()).Text}";
 }
 
 public interface ICarefulGrain : IGrainWithStringKey

@@ -40,6 +40,9 @@ internal sealed partial class AdminService(
     /// <remarks>A line of an import can have the largest state twice: as JSON, and in base64.</remarks>
     public override int MaxRequestBytes => (4 * options.Value.MaxCommandBytes) + (4 << 20);
 
+    /// <remarks>An import has three requests on their way, and each may still count for a moment after its answer.</remarks>
+    public override int MaxStreamsPerPeer => 16;
+
     public override long MaxHeldBytes => base.MaxHeldBytes + (3L * MaxRequestBytes);
 
     public override string KindOf(AdminRequest request) => request.KindCase.ToString();
