@@ -5,7 +5,7 @@ var root = new RootCommand(
     """
     Manages the replication groups of Orleans.Replication.
 
-    Commands for a running silo, over the network (--at): status, catalog, members, shards, incarnations, settings, stores, raise-version, transfer, snapshot, compact, backup.
+    Commands for a running silo, over the network (--at): status, catalog, move, members, shards, incarnations, settings, stores, raise-version, transfer, snapshot, compact, backup.
     Commands for the data of grains: state list, state get, state put, state delete, usage, export, import.
     Commands for local files, while the silo is stopped: keygen, verify, restore, migrate, log dump, recover, quarantine undo.
 
@@ -19,6 +19,7 @@ var root = new RootCommand(
     new UsageCommand(),
     new ExportCommand(),
     new ImportCommand(),
+    new MoveCommand(),
     new MembersCommand(),
     new ShardsCommand(),
     new IncarnationsCommand(),

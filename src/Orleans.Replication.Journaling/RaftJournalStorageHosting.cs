@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Journaling;
 using Orleans.Providers;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Journaling;
@@ -25,7 +26,7 @@ public static class RaftJournalStorageSiloBuilderExtensions
         builder.AddRaftJournalStorage(ProviderConstants.DEFAULT_STORAGE_PROVIDER_NAME, configureOptions);
 
     /// <summary>
-    /// Stores the journals of durable grains in a Raft group, with a named provider. The provider adds a table to the group. So add the provider, with the same
+    /// Stores the journals of durable grains in a Raft group, with a named provider. The provider adds a table to the groups. So add the provider, with the same
     /// group, to every silo with a replica. In a running cluster, do this before any grain uses the provider.
     /// </summary>
     /// <param name="builder">The silo.</param>
@@ -34,8 +35,6 @@ public static class RaftJournalStorageSiloBuilderExtensions
     public static ISiloBuilder AddRaftJournalStorage(this ISiloBuilder builder, string name, Action<RaftJournalStorageOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
-        var options = new RaftJournalStorageOptions();
-        configureOptions?.Invoke(options);
         builder.Services.AddProviderOptions("Journal storage", name, configureOptions, configured => configured.Group, canShard: true);
         ProviderClaim.Add<RaftJournalStorageOptions>(
             builder.Services,
@@ -45,8 +44,14 @@ public static class RaftJournalStorageSiloBuilderExtensions
             services => services.GetRequiredService<IOptions<JournaledStateManagerOptions>>().Value.JournalFormatKey);
         builder.Services.AddTransient<IConfigurationValidator>(services => new RaftJournalStorageOptionsValidator(
             name, services.GetRequiredService<IOptionsMonitor<RaftJournalStorageOptions>>().Get(name)));
-        if (!string.IsNullOrEmpty(options.Group))
-            builder.Services.AddReplicatedTable<JournalSegmentTable>(options.Group);
+
+        // Every group gets the table, once, so that the journals can move.
+        if (!builder.Services.Any(service => service.ServiceType == typeof(JournalSegmentTable)))
+        {
+            builder.Services.AddTransient<JournalSegmentTable>();
+            GroupTables.Register(builder.Services, (services, _) => services.GetRequiredService<JournalSegmentTable>());
+        }
+
         return builder.AddJournalStorage(name, services => RaftJournalStorageProvider.Create(services, name));
     }
 }

@@ -47,8 +47,14 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
         var snapshots = new ConcurrentQueue<IStateSnapshot>();
         try
         {
-            await groups().ForEachAsync(
-                async (group, stop) => snapshots.Enqueue(await group.ReadAsync(JournalSegmentTable.TableName, ranges, stop).ConfigureAwait(false)), cancellationToken).ConfigureAwait(false);
+            await groups.FollowAsync(all =>
+            {
+                while (snapshots.TryDequeue(out var former))
+                    former.Dispose();
+                return all.ForEachAsync(
+                    async (group, stop) => snapshots.Enqueue(await group.ReadAsync(JournalSegmentTable.TableName, ranges, stop).ConfigureAwait(false)),
+                    cancellationToken);
+            }).ConfigureAwait(false);
             var found = snapshots.SelectMany(snapshot => snapshot.Scan(headers).Select(row => (row.Key, Snapshot: snapshot)));
             foreach (var (key, snapshot) in snapshots.Count == 1 ? found : found.OrderBy(row => row.Key, ByBytes))
             {

@@ -103,6 +103,7 @@ internal sealed class EntryApplier
     public void Install(string checkpoint)
     {
         _store.Install(checkpoint);
+        _store.Watches.Collectors.ForEach(collector => collector.AddAny());
         ReloadTables();
         _store.Watches.SignalAll();
     }
@@ -228,6 +229,8 @@ internal sealed class EntryApplier
             _store.Commit(_batch, _deferred, position);
         else
             _store.Commit(_batch, position);
+        foreach (var collector in _store.Watches.Collectors)
+            collector.Add(_batch.Keys.Concat(_deferred.Keys));
         if (isRaised)
         {
             ReloadTables();

@@ -9,7 +9,15 @@ internal sealed class RecordWatches
     private readonly Lock _gate = new();
     private readonly Dictionary<byte[], ImmutableArray<RecordWatch>> _byKey = new(ByteKeyComparer.Instance);
     private ImmutableArray<RecordWatch> _ofTables = [];
+    private ImmutableList<ChangedKeys> _collectors = [];
     private volatile string? _ended;
+
+    /// <summary>The collectors of changed keys.</summary>
+    public ImmutableList<ChangedKeys> Collectors => Volatile.Read(ref _collectors);
+
+    public void Add(ChangedKeys collector) => ImmutableInterlocked.Update(ref _collectors, all => all.Add(collector));
+
+    public void Remove(ChangedKeys collector) => ImmutableInterlocked.Update(ref _collectors, all => all.Remove(collector));
 
     /// <summary>Adds a watch for a key. The key includes the table's prefix.</summary>
     public RecordWatch Add(byte[] key)

@@ -26,6 +26,7 @@ internal interface ICatalogCheck
 internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplicationOptions> options)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan ShortestDelay = TimeSpan.FromMilliseconds(5);
 
     private readonly ConcurrentDictionary<(string Provider, string Group), DataRoute> _routes = [];
     private readonly Lock _lock = new();
@@ -35,8 +36,22 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
     public CatalogView View
     {
         get => _view;
-        set => _view = value;
+        set
+        {
+            var isChanged = value.Catalog != _view.Catalog;
+            if (isChanged)
+                ShardSets.Learn(options.Value, value.Catalog);
+            _view = value;
+            if (isChanged)
+                Changed.Notify();
+        }
     }
+
+    /// <summary>Notified after the <see cref="View"/> has got another catalog.</summary>
+    public Subscribers Changed { get; } = new();
+
+    /// <summary>True on a silo with replicas.</summary>
+    public bool HasReplicas => services.GetService<IReplicationHost>() is not null;
 
     /// <summary>Returns the route of a provider.</summary>
     /// <param name="kind">The kind of provider (<see cref="DataNames"/>).</param>
@@ -50,7 +65,7 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
     /// <summary>The number of shards of a set; 0 for a group. A process without replicas need not have the set in its options.</summary>
     public int CountOf(string place, CatalogContent catalog) => options.Value.Shards.TryGetValue(place, out var set)
         ? set.Count
-        : catalog.CountOf(place) is > 0 and var count && services.GetService<IReplicationHost>() is null ? count : 0;
+        : catalog.CountOf(place) is > 0 and var count && !HasReplicas ? count : 0;
 
     /// <summary>Brings <see cref="View"/> up to date. Callers at the same time share one attempt.</summary>
     /// <exception cref="ReplicationException">The group <c>default</c> has not answered.</exception>
@@ -84,6 +99,23 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
         }
     }
 
+    /// <summary>Waits a moment before a call is repeated that a gate has refused.</summary>
+    /// <param name="refusal">The refusal.</param>
+    /// <param name="since">The result of the last pause of this call; null for the first.</param>
+    /// <param name="cancellationToken">Cancels the waiting.</param>
+    /// <exception cref="ReplicationUnavailableException">The call has waited too long.</exception>
+    public async ValueTask<long> PauseAsync(Exception refusal, long? since, CancellationToken cancellationToken)
+    {
+        var time = services.GetRequiredService<TimeProvider>();
+        var began = since ?? time.GetTimestamp();
+        var waited = time.GetElapsedTime(began);
+        if (waited >= 2 * options.Value.ProposalTimeout)
+            throw new ReplicationUnavailableException($"The call has waited {waited.TotalSeconds:F0} s for a move. {refusal.Message}");
+        await Task.Delay(TimeSpan.FromTicks(Math.Clamp(waited.Ticks / 4, ShortestDelay.Ticks, RetryDelay.Ticks)), time, cancellationToken)
+            .ConfigureAwait(false);
+        return began;
+    }
+
     /// <summary>Reads the catalog, linearizably. Only its header is read while it is unchanged.</summary>
     /// <exception cref="ReplicationUnavailableException">The group <c>default</c> has not answered.</exception>
     public async Task<CatalogContent> ReadCatalogAsync(CancellationToken cancellationToken)
@@ -109,7 +141,7 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
         if (services.GetService<ICatalogCheck>() is { } silo)
             await silo.CheckAsync().ConfigureAwait(false);
         else if (await ReadCatalogAsync(CancellationToken.None).ConfigureAwait(false) is var catalog && catalog != _view.Catalog)
-            _view = new(catalog, []);
+            View = new(catalog, []);
     }
 }
 
@@ -121,6 +153,23 @@ internal sealed class DataRoute(DataRoutes routes, string provider, string named
     private volatile Place? _place;
 
     public DataRoutes Routes => routes;
+
+    /// <inheritdoc cref="DataMove.Floor"/>
+    public long Floor => routes.View.Catalog.Find(provider)?.Move?.Floor ?? 0;
+
+    /// <inheritdoc cref="IGroupClient.WasLocal"/>
+    public bool WasLocal => Find(routes.View).WasLocal;
+
+    /// <summary>Checks that a group of <see cref="All"/> still has the data.</summary>
+    /// <exception cref="ReplicationConfigurationException">The data has moved.</exception>
+    public void RequireIn(string group)
+    {
+        if (Find(routes.View) is var place && !place.Groups.Contains(group))
+        {
+            throw new ReplicationConfigurationException(
+                $"The data of '{provider}' has moved from '{group}' to '{place.Name}'. Nothing was written. Start the watch or the listing again.");
+        }
+    }
 
     /// <summary>Returns a client for the data of a grain. It follows the data when that moves.</summary>
     /// <exception cref="ReplicationConfigurationException">The group does not exist, or the catalog has the data elsewhere.</exception>
@@ -167,11 +216,11 @@ internal sealed class DataRoute(DataRoutes routes, string provider, string named
         if (_place is { } known && ReferenceEquals(known.Catalog, view.Catalog))
             return known;
         var name = view.Catalog.Route(provider, named);
-        var count = routes.CountOf(name, view.Catalog);
-        return _place = new(view.Catalog, count == 0 ? [name] : [.. Enumerable.Range(0, count).Select(i => ShardSets.GroupOf(name, i))]);
+        var wasLocal = name != named && routes.CountOf(named, view.Catalog) == 0 && routes.HasReplicas;
+        return _place = new(view.Catalog, name, ShardSets.GroupsOf(name, routes.CountOf(name, view.Catalog)), wasLocal);
     }
 
-    private sealed record Place(CatalogContent Catalog, string[] Groups);
+    private sealed record Place(CatalogContent Catalog, string Name, string[] Groups, bool WasLocal);
 }
 
 internal static class DataRouteExtensions

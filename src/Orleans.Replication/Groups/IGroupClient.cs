@@ -19,6 +19,9 @@ internal interface IGroupClient
     /// <summary>True when this process always has a replica. False for a shard, whose replica may move to another silo at any time.</summary>
     bool HasReplica { get; }
 
+    /// <summary>True if the data has moved away from a group for which <see cref="HasReplica"/> holds. Callers may rely on that.</summary>
+    bool WasLocal => false;
+
     /// <summary>False when this process already knows that the group is unavailable. Does not send a request.</summary>
     bool HasLeader { get; }
 

@@ -88,7 +88,7 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     {
         try
         {
-            record = Get(IStatesTable.TableName, state);
+            record = Get(IStatesTable.TableName, state, mayBeStale: true);
             return true;
         }
         catch (Exception error) when (RaftErrors.OfRead(error, Name) is { } translated)
@@ -117,9 +117,13 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     }
 
     /// <inheritdoc/>
-    public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, GroupVersion? fromVersion) => state is null
-        ? StateWatch.AllAsync(group, History, fromVersion?.Number)
-        : StateWatch.OneAsync(group, History, state, fromVersion?.Number);
+    public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, GroupVersion? fromVersion)
+    {
+        var watch = state is null
+            ? StateWatch.AllAsync(group, History, fromVersion?.Number)
+            : StateWatch.OneAsync(group, History, state, fromVersion?.Number);
+        return _fences is null ? watch : watch.UntilFencedAsync(_fences, IStatesTable.TableName, state ?? []);
+    }
 
     /// <inheritdoc cref="AppliedVersion"/>
     public static GroupVersion AppliedVersionOf(RaftGroup group) => new(group.Replica?.State.Position.Commands ?? 0);
@@ -159,10 +163,12 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     }
 
     // Get a new reader each time: it throws when the replica is out of service.
-    private StateRecord Get(string table, ReadOnlySpan<byte> key)
+    private StateRecord Get(string table, ReadOnlySpan<byte> key, bool mayBeStale = false)
     {
+        // A gate may open or close during the read.
+        _fences?.RequireHere(table, key, mayBeStale);
         var found = group.GetReader(table).TryGet(key, out var record) ? record : default;
-        _fences?.RequireHere(table, key);
+        _fences?.RequireHere(table, key, mayBeStale);
         return found;
     }
 
@@ -182,9 +188,24 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
 
     private LocalSnapshot Open(string table, IReadOnlyList<RecordRange> ranges)
     {
+        RequireHere(table, ranges);
+        var snapshot = new LocalSnapshot(group.OpenSnapshot(table), group.Name);
+        try
+        {
+            RequireHere(table, ranges);
+            return snapshot;
+        }
+        catch
+        {
+            snapshot.Dispose();
+            throw;
+        }
+    }
+
+    private void RequireHere(string table, IReadOnlyList<RecordRange> ranges)
+    {
         for (var i = 0; i < ranges.Count; i++)
             _fences?.RequireHere(table, ranges[i].First.Span);
-        return new LocalSnapshot(group.OpenSnapshot(table), group.Name);
     }
 
     // Called before the read, so that the data that is read cannot be older than the age that is checked.

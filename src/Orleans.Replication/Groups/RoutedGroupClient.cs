@@ -1,3 +1,6 @@
+using System.Runtime.CompilerServices;
+using System.Runtime.ExceptionServices;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
@@ -7,7 +10,7 @@ namespace Orleans.Replication.Groups;
 
 /// <summary>
 /// Uses the group that the catalog names for some data. When that group refuses a call, and the catalog has the data elsewhere
-/// by now, the call is repeated there. Fails while the settings of this silo contradict the catalog.
+/// by now, the call is repeated there. During the switch of a move, it waits. Fails while the settings of this silo contradict the catalog.
 /// </summary>
 internal sealed class RoutedGroupClient : IGroupClient
 {
@@ -31,6 +34,8 @@ internal sealed class RoutedGroupClient : IGroupClient
     public string PeerId => Current.PeerId;
 
     public bool HasReplica => Current.HasReplica;
+
+    public bool WasLocal => _route.WasLocal;
 
     public bool HasLeader => Current.HasLeader;
 
@@ -57,19 +62,32 @@ internal sealed class RoutedGroupClient : IGroupClient
     public ValueTask<IStateSnapshot> ReadAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) =>
         UseAsync((table, ranges), static (group, what, stop) => group.ReadAsync(what.table, what.ranges, stop), cancellationToken);
 
-    /// <remarks>Is not repeated in another group: a replica of that group may not have the records yet.</remarks>
+    /// <remarks>After a move, the gate of a replica opens only when it has all records.</remarks>
     public ValueTask<IStateSnapshot> ReadAgainAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) =>
-        Current.ReadAgainAsync(table, ranges, cancellationToken);
+        UseAsync((table, ranges), static (group, what, stop) => group.ReadAgainAsync(what.table, what.ranges, stop), cancellationToken, needsLeader: false);
 
+    /// <remarks>A group refuses a scan only before its first page.</remarks>
     public IAsyncEnumerable<RecordPage> ScanAsync(RecordScan scan, CancellationToken cancellationToken) =>
-        Current.ScanAsync(scan, cancellationToken);
+        FollowAsync<RecordPage>((group, _, _) => group.ScanAsync(scan, default), cancellationToken);
 
     public ValueTask<ReadOnlyMemory<byte>> QueryAsync(CollectionQuery query, CancellationToken cancellationToken) => UseAsync(
         query, static (group, query, stop) => group.QueryAsync(query, stop), cancellationToken, needsLeader: query.Consistency != ReadConsistency.Stale);
 
-    public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) => Current.WatchJournal(journal, changed);
+    public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) =>
+        new RoutedJournalWatch(_route, () => Current, journal.ToArray(), changed);
 
-    public bool TryReadReplica(byte[] state, out StateRecord record) => Current.TryReadReplica(state, out record);
+    public bool TryReadReplica(byte[] state, out StateRecord record)
+    {
+        try
+        {
+            return Current.TryReadReplica(state, out record);
+        }
+        catch (ReplicationConfigurationException error) when (MoveGates.HasRefused(error))
+        {
+            record = default;
+            return false;
+        }
+    }
 
     public ValueTask<StateRecord> ReadStateAsync(
         byte[] state, ReadConsistency consistency, TimeSpan? maxStaleness, CancellationToken cancellationToken) => UseAsync(
@@ -81,8 +99,14 @@ internal sealed class RoutedGroupClient : IGroupClient
     public ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken) =>
         UseAsync((state, version), static (group, what, stop) => group.ReadStateAtAsync(what.state, what.version, stop), cancellationToken);
 
+    /// <remarks>
+    /// Records keep their versions in a move, so a watch continues after its last change. A watch for new changes that has none
+    /// yet does not know its start. It continues from the first version, and so reports the state as compacted.
+    /// </remarks>
     public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, GroupVersion? fromVersion) =>
-        Current.WatchStates(state, fromVersion);
+        FollowAsync<IReadOnlyList<RecordedChange>>(
+            (group, last, isRepeated) => group.WatchStates(state, last is null ? fromVersion ?? (isRepeated ? new(1) : null) : new(last[^1].Version)),
+            CancellationToken.None);
 
     private Target Resolve(CatalogView view) => new(view, _route.Resolve(view, _grain, _others, _pinned));
 
@@ -95,7 +119,7 @@ internal sealed class RoutedGroupClient : IGroupClient
     {
         if (needsLeader && !_route.Routes.View.IsConfirmed)
             await _route.Routes.ConfirmAsync(isWrite, cancellationToken).ConfigureAwait(false);
-        while (true)
+        for (long? waitsSince = null; ;)
         {
             var group = Current;
             try
@@ -104,12 +128,60 @@ internal sealed class RoutedGroupClient : IGroupClient
             }
             catch (ReplicationException error) when (error is ReplicationConfigurationException or OperationRejectedException)
             {
-                // Nothing was written. If the catalog cannot be read, the caller gets the first error.
-                await _route.Routes.RefreshAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                if (Current.Name == group.Name)
-                    throw;
+                waitsSince = await PrepareRepetitionAsync(group, error, waitsSince, cancellationToken).ConfigureAwait(false);
             }
         }
+    }
+
+    /// <summary>Returns the items of a watch or a scan, and continues it where the data has moved.</summary>
+    /// <param name="begin">Receives the group, the last item, and whether a group has refused.</param>
+    /// <param name="cancellationToken">Ends the enumeration.</param>
+    private async IAsyncEnumerable<T> FollowAsync<T>(
+        Func<IGroupClient, T?, bool, IAsyncEnumerable<T>> begin, [EnumeratorCancellation] CancellationToken cancellationToken)
+        where T : class
+    {
+        var (last, waitsSince, refusedBy) = (default(T), default(long?), default(IGroupClient));
+        while (true)
+        {
+            var group = Current;
+            var items = begin(group, last, refusedBy is not null).GetAsyncEnumerator(cancellationToken);
+            await using var closing = items.ConfigureAwait(false);
+            while (true)
+            {
+                var begun = _route.Routes.View.Catalog;
+                try
+                {
+                    if (!await items.MoveNextAsync().ConfigureAwait(false))
+                        yield break;
+                }
+                catch (ReplicationConfigurationException error)
+                {
+                    // A quiet watch may have served since its last wait, until the next move.
+                    var isSameWait = refusedBy == group && begun == _route.Routes.View.Catalog;
+                    waitsSince = await PrepareRepetitionAsync(group, error, isSameWait ? waitsSince : null, cancellationToken).ConfigureAwait(false);
+                    refusedBy = group;
+                    break;
+                }
+
+                yield return last = items.Current;
+                waitsSince = null;
+            }
+        }
+    }
+
+    /// <summary>Throws the error of a group, unless the data is elsewhere now, or will be served soon. Nothing was written.</summary>
+    /// <returns>Since when the call waits for a move.</returns>
+    private async ValueTask<long?> PrepareRepetitionAsync(IGroupClient group, Exception error, long? waitsSince, CancellationToken cancellationToken)
+    {
+        // If the catalog cannot be read, the caller gets the first error.
+        await _route.Routes.RefreshAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (_pinned is not null)
+            _route.RequireIn(_pinned);
+        if (Current.Name != group.Name)
+            return waitsSince;
+        if (!MoveGates.HasRefused(error))
+            ExceptionDispatchInfo.Throw(error);
+        return await _route.Routes.PauseAsync(error, waitsSince, cancellationToken).ConfigureAwait(false);
     }
 
     private sealed record Target(CatalogView View, IGroupClient Client);

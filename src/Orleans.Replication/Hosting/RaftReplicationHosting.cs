@@ -10,6 +10,7 @@ using Orleans.Replication.Cluster.Backups;
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Joining;
+using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Restores;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
@@ -180,6 +181,7 @@ public static partial class RaftReplicationExtensions
         BuiltInTables.AddTo(services);
         ClaimSource.AddCatalog(services);
         services.AddSingleton<CatalogCommands>();
+        MoveService.AddTo(services);
         DeclaredStates.AddDataRequests(services);
 
         services.AddSingleton<ShardReplicas>();
@@ -190,6 +192,7 @@ public static partial class RaftReplicationExtensions
             ? ActivatorUtilities.CreateInstance<ShardGroupClient>(provider, name!)
             : new LocalGroupClient(provider.GetRequiredService<IReplicationHost>().GetGroup((string)name!)));
         services.AddStates();
+        services.AddSingleton<GrainGroups>();
         services.TryAddSingleton<IReplicaLocator, ReplicaLocator>();
         services.TryAddSingleton<LifecycleLoops>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, CollectionSweeper>();

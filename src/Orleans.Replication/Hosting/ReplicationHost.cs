@@ -7,6 +7,7 @@ using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
@@ -288,8 +289,7 @@ internal sealed partial class ReplicationHost(
         }
 
         await _guards!.RecordAsync(cancellationToken).ConfigureAwait(false);
-        if (options.Value.Shards.Count == 0)
-            return;
+        ShardSets.Learn(options.Value, CatalogTable.ReadLocal(GetGroup(ReplicationGroups.Default)));
         await ShardMaps.OpenAsync(GetGroup(ReplicationGroups.Default), options.Value, cancellationToken).ConfigureAwait(false);
         _shards = services.GetRequiredService<ShardReplicas>();
         await _shards.StartAsync(cancellationToken).ConfigureAwait(false);

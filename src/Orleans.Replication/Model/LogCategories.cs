@@ -27,6 +27,7 @@ internal static class LogCategories
     public const string JoinClient = "Orleans.Replication.Joining.JoinClient";
     public const string JoinService = "Orleans.Replication.Joining.JoinService";
     public const string JournalProtocolServices = "Orleans.Replication.Journals.JournalProtocolServices";
+    public const string Moves = "Orleans.Replication.Moves";
     public const string GroupActivations = "Orleans.Replication.Placement.GroupActivations";
     public const string Restore = "Orleans.Replication.Restore";
     public const string RpcHost = "Orleans.Replication.Rpc.RpcHost";

@@ -7,8 +7,9 @@ public sealed class RaftShardSetOptions
     internal const int MaxCount = 256;
 
     /// <summary>
-    /// The number of shards: 1 to 256 in all sets together. It cannot be changed after the first start, because it
-    /// determines where the data of each grain is. Must be the same on every silo. There is no default.
+    /// The number of shards: 1 to 256 in all sets together. It determines where the data of each grain is, so a set
+    /// keeps it: <c>orleans-replication move</c> brings the data to a set with another number. Must be the same on every silo.
+    /// There is no default.
     /// </summary>
     public int Count { get; set; }
 
@@ -17,6 +18,9 @@ public sealed class RaftShardSetOptions
     /// Must be the same on every silo.
     /// </summary>
     public int Replicas { get; set; } = 3;
+
+    /// <summary>True for a set that is not in the settings: a move has created it.</summary>
+    internal bool IsFromCatalog { get; init; }
 
     /// <inheritdoc/>
     public override string ToString() => $"{Count} shards with {Replicas} replicas";

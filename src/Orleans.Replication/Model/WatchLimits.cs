@@ -11,9 +11,9 @@ internal static class WatchLimits
     /// <summary>The watches of the application, beside one for each shard. Before cluster version 3: all watches.</summary>
     public const int Basic = 32;
 
-    /// <summary>The number of shards in all sets. Also works with options that are not validated yet.</summary>
+    /// <summary>The number of shards in the settings, which all silos know from their start. Also works with invalid options.</summary>
     public static int ShardsOf(RaftReplicationOptions options) =>
-        (int)Math.Clamp(options.Shards.Values.Sum(set => (long?)set?.Count ?? 0), 0, RaftShardSetOptions.MaxCount);
+        (int)Math.Clamp(options.Shards.Values.Sum(set => set is { IsFromCatalog: false } ? (long)set.Count : 0), 0, RaftShardSetOptions.MaxCount);
 
     /// <summary>
     /// The watches that shards and further groups add: each has one for its journals, and each shard one for the application.

@@ -3,7 +3,9 @@ using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Backups;
 using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Raft.Adapter;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Log;
@@ -70,6 +72,8 @@ internal static class Breaks
         new("a cut ignores an early end", typeof(LocalBackupSource), "HasHeld", nameof(True), World: "backups") { Rule = CutCheck.OneCut },
         new("a cut keeps later writes", typeof(RewindPoint), nameof(RewindPoint.Note), nameof(Nothing), World: "backups") { Rule = CutCheck.OneCut },
         new("the holds of a cut have no limit", typeof(HoldExpiry), "EndAsync", nameof(Done), World: "backups"),
+        new("a move holds no writes", typeof(MoveGates), nameof(MoveGates.FindReason), nameof(Nothing), World: "moves"),
+        new("a move switches before the last changes", typeof(MoveRules), nameof(MoveRules.MaySwitch), nameof(True), World: "moves"),
     ];
 
     // Harmony finds its arguments by these names. A replacement that returns false skips the product's method.

@@ -8,7 +8,7 @@ namespace Orleans.Replication.Simulator;
 /// one place in one history, and checking it needs no search.
 /// </summary>
 /// <param name="isOther">Whether the replica that opens has another history, which no client may see.</param>
-internal sealed class LedgerTable(History history, Machine machine, Func<bool>? isOther = null) : IReplicatedTable
+internal sealed class LedgerTable(History history, Machine machine, Func<bool>? isOther = null) : IReplicatedTable, IGrainTable
 {
     public const string TableName = "ledger";
 
@@ -46,6 +46,9 @@ internal sealed class LedgerTable(History history, Machine machine, Func<bool>? 
     /// <summary>Returns the write with this number; null if the state has none.</summary>
     public static Mark? Read(IStateReader state, long number) =>
         state.TryGet(KeyOf(number), out var record) ? Mark.Decode(record.Value.Span) : null;
+
+    /// <summary>No record belongs to a grain, so the data of providers may leave the group.</summary>
+    public RecordOwner? FindOwner(ReadOnlySpan<byte> key) => null;
 
     public CommandOutcome Apply(in CommandContext context, IStateTransaction state)
     {

@@ -6,6 +6,7 @@ using Orleans.Hosting;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Hosting;
@@ -62,6 +63,12 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
         Read(group, replica => SiloCluster.IsShard(group) ? _running!.Shards.FindServing(group) : replica) is { } serving
             ? new Client(Sim, _running!.Process, serving, cluster.Histories[group])
             : null;
+
+    /// <summary>Runs a call of an application in the process of this silo.</summary>
+    /// <exception cref="ReplicationUnavailableException">The silo does not serve.</exception>
+    public Task<T> CallAsync<T>(Func<IServiceProvider, Task<T>> call) => _serving is ({ IsDead: false } process, var services) && !IsStopping
+        ? process.RunAsync(() => call(services))
+        : Task.FromException<T>(new ReplicationUnavailableException($"{this} is down."));
 
     /// <summary>Reads through the provider in the settings. Requires that a silo with changed settings gives no answer.</summary>
     /// <returns>False if the silo is down, or the read has failed.</returns>
@@ -240,6 +247,8 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
         var lifecycle = new SiloLifecycleSubject(NullLogger<SiloLifecycleSubject>.Instance);
         host.Participate(lifecycle);
         provider.GetRequiredService<CatalogWatch>().Participate(lifecycle);
+        provider.GetRequiredService<MoveService>().Participate(lifecycle);
+        cluster.Starting?.Invoke(provider);
         await lifecycle.OnStart();
         _serving = (process, provider);
     }

@@ -64,6 +64,9 @@ internal sealed class SiloCluster
 
     public NameServer Names { get; }
 
+    /// <summary>Receives the services of each new process.</summary>
+    public Action<IServiceProvider>? Starting { get; init; }
+
     public IReadOnlyList<Silo> Silos { get; }
 
     /// <summary>The history of the group <c>default</c> and of each shard.</summary>

@@ -17,7 +17,7 @@ internal sealed class SimulatedClaims(SiloSettings settings, SiloLayout layout) 
 {
     public const string RightData = "the catalog: a silo with a changed setting reads and writes nothing";
 
-    private const string Provider = "ledger";
+    public const string Provider = "ledger";
 
     public IReadOnlyList<CatalogEntry> Own { get; } =
     [

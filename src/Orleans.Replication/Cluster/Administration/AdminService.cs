@@ -5,6 +5,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Backups;
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Model;
@@ -23,7 +24,8 @@ namespace Orleans.Replication.Cluster.Administration;
 internal sealed partial class AdminService(
     IReplicationHost host, ReplicationManager manager, IOptions<RaftReplicationOptions> options, ILoggerFactory loggers, ShardBalancer? shards = null,
     CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
-    ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null, StoreMoves? stores = null)
+    ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null, StoreMoves? stores = null,
+    MoveCommands? moves = null)
     : RpcService<AdminRequest, AdminResponse>
 {
     private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
@@ -62,7 +64,8 @@ internal sealed partial class AdminService(
             return new AdminResponse { Folders = incarnations.DescribeFolders() };
         if (request.Data is not null && data is not null)
             return new AdminResponse { Data = await data.AnswerAsync(call, request.Data, cancellationToken).ConfigureAwait(false) };
-        LogRequest(request.KindCase, group, call.Peer);
+        if (request.Move is not { Action: MoveAction.Show })
+            LogRequest(request.KindCase, group, call.Peer);
         call.MayHaveChanged = true;
         switch (request.KindCase)
         {
@@ -72,6 +75,8 @@ internal sealed partial class AdminService(
                 return new AdminResponse { Catalog = await catalog.AnswerAsync(request.Catalog, cancellationToken).ConfigureAwait(false) };
             case AdminRequest.KindOneofCase.Compact when compaction is not null:
                 return new AdminResponse { Compact = await compaction.AnswerAsync(call, request.Compact, cancellationToken).ConfigureAwait(false) };
+            case AdminRequest.KindOneofCase.Move when moves is not null:
+                return new AdminResponse { Move = await moves.AnswerAsync(request.Move, cancellationToken).ConfigureAwait(false) };
             case AdminRequest.KindOneofCase.Transfer:
                 await manager.TransferLeadershipAsync(group, request.Transfer.To.Length == 0 ? null : request.Transfer.To, cancellationToken).ConfigureAwait(false);
                 return Done();

@@ -197,18 +197,7 @@ internal sealed partial class CatalogCheck(
         }
     }
 
-    private CatalogContent ReadLocal()
-    {
-        try
-        {
-            using var table = Replica?.OpenSnapshot(CatalogTable.TableName);
-            return table is null ? CatalogContent.Empty : CatalogTable.Read(table);
-        }
-        catch (GroupUnavailableException)
-        {
-            return CatalogContent.Empty;
-        }
-    }
+    private CatalogContent ReadLocal() => CatalogTable.ReadLocal(Replica);
 
     [LoggerMessage(Level = LogLevel.Error, Message = "This silo contradicts the catalog, and refuses the calls for this data. {Conflict}")]
     private partial void LogConflict(string conflict);

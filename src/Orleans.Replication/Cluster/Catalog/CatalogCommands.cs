@@ -8,7 +8,7 @@ using Orleans.Replication.Raft;
 namespace Orleans.Replication.Cluster.Catalog;
 
 /// <summary>Answers <c>orleans-replication catalog</c>, <c>catalog set</c> and <c>catalog forget</c>.</summary>
-internal sealed partial class CatalogCommands(DataRoutes routes, CatalogWatch watch, ILoggerFactory loggers)
+internal sealed partial class CatalogCommands(DataRoutes routes, CatalogWatch watch, IClaimSource claims, ILoggerFactory loggers)
 {
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Catalog);
 
@@ -36,13 +36,18 @@ internal sealed partial class CatalogCommands(DataRoutes routes, CatalogWatch wa
     }
 
     /// <returns>Null if there is nothing to change.</returns>
-    private static CatalogChange? Plan(CatalogContent catalog, CatalogRequest request)
+    private CatalogChange? Plan(CatalogContent catalog, CatalogRequest request)
     {
         if (request is { Name: "", Places: [], Forget: false })
             return null;
         if (catalog.Version == 0)
             throw new ArgumentException("The cluster has no catalog before its version is 3. 'status' shows what the rise waits for.");
         var entry = catalog.Find(request.Name);
+        if (CatalogRules.FindObstacle(catalog, request.Name) is { } obstacle)
+            throw new ArgumentException($"{obstacle} Nothing was changed.");
+        if (request.Forget && entry is { Aliases.Count: > 0 } && (DataNames.KindOf(entry.Name) == DataNames.States
+            || claims.Own.Any(claim => claim.Name == entry.Name) || claims.ReadAll()?.Contains(entry.Name) == true))
+            throw new ArgumentException($"'{entry.Name}' has been moved, and silos find its data only through the catalog. Nothing was changed.");
         if (request.Forget)
             return entry is null ? null : new() { Remove = { entry.Name } };
         if (entry is null)

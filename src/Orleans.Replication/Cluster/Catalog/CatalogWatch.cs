@@ -1,5 +1,4 @@
 using System.Diagnostics.Metrics;
-using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
@@ -38,8 +37,7 @@ internal sealed partial class CatalogWatch(
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Catalog);
     private readonly Meter _meter = new("Orleans.Replication");
-    private readonly Channel<bool> _updates = Channel.CreateBounded<bool>(
-        new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
+    private readonly Wakeup _updates = new(time);
 
     private (CatalogContent? Catalog, ILookup<string, Fence>? Fences) _wanted;
     private (List<Unclaimed> Places, long At) _searched = ([], 0);
@@ -70,7 +68,7 @@ internal sealed partial class CatalogWatch(
     private async Task RunAsync(CancellationToken cancellationToken)
     {
         var table = host?.GetGroup(ReplicationGroups.Default).Tables.OfType<CatalogTable>().Single();
-        table?.Updated += Wake;
+        table?.Updated += _updates.Signal;
         try
         {
             for (var isStale = host is not null; ; isStale |= await WaitAsync(cancellationToken).ConfigureAwait(false) || host is null)
@@ -86,7 +84,8 @@ internal sealed partial class CatalogWatch(
                     FindUnclaimed();
                     await Task.WhenAll((host?.Groups ?? []).Where(group => group.Role == RaftRole.Leader)
                         .Select(group => (Group: group, Wanted: Wanted(group, routes.View.Catalog)))
-                        .Where(led => FenceTable.Of(led.Group)?.Current.ToHashSet().SetEquals(led.Wanted) == false)
+                        .Where(led => FenceTable.Of(led.Group)?.Current.ToHashSet().SetEquals(led.Wanted) == false
+                            || FindLeftGates(led.Group, routes.View.Catalog).Count > 0)
                         .Select(led => WriteFencesAsync(led.Group, cancellationToken))).ConfigureAwait(false);
                 }
                 catch (Exception error) when (error is ReplicationUnavailableException or GroupUnavailableException or OutcomeUnknownException)
@@ -97,21 +96,16 @@ internal sealed partial class CatalogWatch(
         }
         finally
         {
-            table?.Updated -= Wake;
+            table?.Updated -= _updates.Signal;
         }
     }
 
-    private void Wake() => _updates.Writer.TryWrite(true);
-
     /// <returns>True after a change; false after the interval.</returns>
-    private async Task<bool> WaitAsync(CancellationToken cancellationToken)
-    {
-        using var interval = new CancellationTokenSource(host is null ? RemoteInterval : Interval, time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(interval.Token, cancellationToken);
-        await ((Task)_updates.Reader.WaitToReadAsync(either.Token).AsTask()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        cancellationToken.ThrowIfCancellationRequested();
-        return _updates.Reader.TryRead(out _);
-    }
+    private Task<bool> WaitAsync(CancellationToken cancellationToken) => _updates.WaitAsync(host is null ? RemoteInterval : Interval, cancellationToken);
+
+    /// <summary>Returns the closed gates that no move controls any more.</summary>
+    private static List<Gate> FindLeftGates(RaftGroup group, CatalogContent catalog) =>
+        [.. FenceTable.Of(group)?.Gates.Closed.Where(gate => catalog.Find(gate.Provider)?.Move is not { IsActive: true }) ?? []];
 
     private IEnumerable<Fence> Wanted(RaftGroup group, CatalogContent catalog)
     {
@@ -122,7 +116,8 @@ internal sealed partial class CatalogWatch(
 
     private async Task WriteFencesAsync(RaftGroup group, CancellationToken cancellationToken)
     {
-        // An old copy of the catalog must not remove a fence.
+        // An old copy of the catalog must not remove a fence. A gate that closes after this belongs to a later catalog.
+        var gates = FenceTable.Of(group)!.Gates.Closed.ToList();
         var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
         if (group.ClusterVersion < CatalogTable.SinceVersion)
             return;
@@ -132,6 +127,15 @@ internal sealed partial class CatalogWatch(
             await group.ProposeAsync(FenceTable.Add(fence), cancellationToken).ConfigureAwait(false);
         foreach (var fence in table.Current.Except(wanted).ToList())
             await group.ProposeAsync(FenceTable.Remove(fence), cancellationToken).ConfigureAwait(false);
+
+        // The fences protect the data from now on. Only an older backup of the catalog is behind a gate: a change raises its version.
+        foreach (var gate in FindLeftGates(group, catalog).Intersect(gates))
+        {
+            var (target, command) = gate.Step < catalog.Version
+                ? (group, MoveGates.Set(new() { Provider = gate.Provider, State = GateState.Open, Step = catalog.Version }))
+                : (host!.GetGroup(ReplicationGroups.Default), CatalogTable.Change(catalog, new()));
+            await target.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
+        }
     }
 
     private void FindUnclaimed()

@@ -245,7 +245,7 @@ internal sealed partial class ShardBalancer(
         var silos = members.ToDictionary(member => member.Id, member => PresenceOf(group, member.Id));
         foreach (var (name, set) in options.Value.Shards)
         {
-            if (maps[name] is not var (map, version))
+            if (maps.GetValueOrDefault(name) is not var (map, version))
                 continue;
             if (map.Shards.Where((shard, i) => StateOf(shard, led.GetValueOrDefault(ShardSets.GroupOf(name, i)), shard.Silos.Length, answered) != ShardStates.Ok).Any())
                 _settled = null;

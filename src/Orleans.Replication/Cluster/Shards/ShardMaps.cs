@@ -25,7 +25,7 @@ internal static class ShardMaps
             {
                 throw new ReplicationConfigurationException(
                     $"{nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.Shards)}: set '{name}' has {map.Shards.Length} shards, and its {nameof(set.Count)} is {set.Count}. The number of shards cannot "
-                    + $"change, because it determines where the data of each grain is. Write {map.Shards.Length}. For another number, add a set with a new name, and let the application copy its data.");
+                    + $"change, because it determines where the data of each grain is. Write {map.Shards.Length}. For another number, run: orleans-replication move NAME --shards COUNT --at ADDRESS");
             }
         }
     }
@@ -56,7 +56,8 @@ internal static class ShardMaps
         }
     }
 
-    private static async Task TryCreateAsync(RaftGroup group, string name, RaftShardSetOptions set, CancellationToken cancellationToken)
+    /// <summary>Tries to write the map of a new set. Look for it afterwards.</summary>
+    public static async Task TryCreateAsync(RaftGroup group, string name, RaftShardSetOptions set, CancellationToken cancellationToken)
     {
         try
         {

@@ -82,13 +82,8 @@ internal sealed partial class ShardReplicas(
     /// <summary>Starts to follow the maps. Waits until the shards are founded, and the replicas of this silo are up to date, but not longer than <see cref="RaftReplicationOptions.CatchUpTimeout"/>.</summary>
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        var access = new RaftAccessOptions { RequestTimeout = 2 * options.Value.ProposalTimeout, SilenceTimeout = options.Value.MaxElectionTimeout };
-        _access = new AccessClient(access, options.Value.ClusterId ?? cluster.Value.ClusterId, transport, time, loggers)
-        {
-            Watches = new(WatchLimits.ShardsOf(options.Value)),
-        };
-        _running = Task.WhenAll(RunAsync(), balancer.RunAsync(_stopping.Token));
-
+        if (!Begin())
+            return;
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(options.Value.CatchUpTimeout);
         while (_shards.Count == 0 || !_shards.All(shard => IsReady(shard.Key, shard.Value)))
@@ -101,6 +96,21 @@ internal sealed partial class ShardReplicas(
                 return;
             }
         }
+    }
+
+    /// <summary>Starts to follow the maps, once the silo has a set. Idempotent, but not thread-safe.</summary>
+    /// <returns>False if this call has started nothing.</returns>
+    public bool Begin()
+    {
+        if (_access is not null || options.Value.Shards.Count == 0 || _stopping.IsCancellationRequested)
+            return false;
+        var access = new RaftAccessOptions { RequestTimeout = 2 * options.Value.ProposalTimeout, SilenceTimeout = options.Value.MaxElectionTimeout };
+        _access = new AccessClient(access, options.Value.ClusterId ?? cluster.Value.ClusterId, transport, time, loggers)
+        {
+            Watches = new(WatchLimits.ShardsOf(options.Value)),
+        };
+        _running = Task.WhenAll(RunAsync(), balancer.RunAsync(_stopping.Token));
+        return true;
     }
 
     /// <summary>Stops following the maps. The replicas stay open.</summary>

@@ -21,7 +21,7 @@ internal static class AccessChecks
                 + "Write the same ServiceId on both, or give the other service a cluster of its own.");
     }
 
-    /// <summary>Call this before each response to a read or a watch. So a watch ends with its next keep-alive.</summary>
+    /// <summary>Call this before each response to a read or a watch, and before a stale read: a gate may open during it.</summary>
     /// <exception cref="ReplicationConfigurationException">The data has left the group.</exception>
     public static void RequireDataHere(RaftGroup group, AccessRequest request)
     {
@@ -33,6 +33,6 @@ internal static class AccessChecks
         foreach (var key in request.Read?.Keys ?? [])
             fences.RequireHere(IStatesTable.TableName, key.Span);
         if ((request.ReadAt?.Key ?? request.Watch?.Key) is { } state)
-            fences.RequireHere(IStatesTable.TableName, state.Span);
+            fences.RequireHere(IStatesTable.TableName, state.Span, mayBeStale: true);
     }
 }

@@ -2,6 +2,7 @@ using Google.Protobuf;
 using Google.Protobuf.Collections;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Messages;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
@@ -49,6 +50,8 @@ internal sealed class AccessService(
         RequireVersion(call, request);
         AccessChecks.RequireSameService(request, cluster.Value.ServiceId);
         shards?.RequireServing(group);
+        if (request.Read is { Consistency: Consistency.Stale })
+            AccessChecks.RequireDataHere(group, request);
         if (request.OpenSession && group.ClusterVersion >= SessionsVersion)
             return Complete(new AccessResponse { Session = await group.OpenSessionAsync(cancellationToken).ConfigureAwait(false) });
         switch (request.KindCase)
@@ -57,10 +60,10 @@ internal sealed class AccessService(
                 var command = ToCommand(request.Propose);
                 if (command.Table is IStatesTable.TableName or ICollectionsTable.TableName)
                     CheckOrigin(command, call.Peer);
-                else if (command.Table != LoadTable.TableName)
+                else if (command.Table is not (LoadTable.TableName or FenceTable.TableName))
                     IRemoteTable.Require(group, command.Table);
                 else if (!IsMember(call.Peer))
-                    throw new ArgumentException("Only silos with a replica may load records. Nothing was written.");
+                    throw new ArgumentException($"Table '{command.Table}' is only for silos with a replica. Nothing was written.");
                 call.MayHaveChanged = true;
                 var result = await ProposeAsync(group, command, request.Propose.Number, cancellationToken).ConfigureAwait(false);
                 return Complete(new AccessResponse

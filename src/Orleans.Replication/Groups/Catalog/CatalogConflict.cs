@@ -51,7 +51,11 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
             _ => $"The catalog has the data of '{Claim.Name}' in {stored}, but this silo looks for it in {claimed}.",
         };
         if (IsOfCount)
-            return $"{found} The number of shards cannot change. Write the Count {DataNames.CountOf(Places[0])}.";
+        {
+            return $"{found} The number of shards cannot change; 'orleans-replication move' brings the data to a new set. "
+                + $"Write the Count {DataNames.CountOf(Places[0])}.";
+        }
+
         var effect = Kind == DataNames.Service ? "hand the data to this service" : "make the change on purpose, and leave the data behind";
         var command = Generation == 0
             ? ""

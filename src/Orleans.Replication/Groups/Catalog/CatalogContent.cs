@@ -1,4 +1,6 @@
 using System.Collections.Immutable;
+using System.Text;
+using Orleans.Runtime;
 
 namespace Orleans.Replication.Groups.Catalog;
 
@@ -28,4 +30,15 @@ internal sealed class CatalogContent(long version, IEnumerable<CatalogEntry> ent
     /// <summary>Returns where the data is that settings or attributes expect in <paramref name="named"/>.</summary>
     public string Route(string provider, string named) =>
         Find(provider) is { } entry && entry.Aliases.Contains(named) ? entry.Places[0] : named;
+
+    /// <summary>Like <see cref="Route"/>, for the data of a grain type. Replicated states come before other providers.</summary>
+    public string RouteGrain(GrainType type, string named)
+    {
+        var name = Encoding.UTF8.GetString(DataNames.WithoutArguments(type.AsSpan()));
+        var states = DataNames.Of(DataNames.States, named);
+        var providers = Entries.Where(entry => entry.GrainType == name).SelectMany(entry => entry.Places).ToList();
+        return providers.Count == 0 || providers.Contains(states)
+            ? Route(states, named)
+            : providers.Select(provider => Route(provider, named)).FirstOrDefault(place => place != named, named);
+    }
 }

@@ -42,7 +42,7 @@ internal static class CatalogRules
                 ? silo.FindElsewhere(claim) is { } found ? new CatalogConflict(claim, [found], 0) : null
                 : Replaces(claim, entry) ? new CatalogConflict(claim, entry.Places, entry.Generation) : null;
             var mayWrite = silo.HasReplicas || DataNames.KindOf(claim.Name) != DataNames.Group;
-            if (conflict is not null && (conflict.IsOfCount || !mayWrite || !IsPermitted(conflict)))
+            if (conflict is not null && (conflict.IsOfCount || !mayWrite || !IsPermitted(conflict) || FindObstacle(catalog, claim.Name) is not null))
             {
                 conflicts.Add(conflict);
                 continue;
@@ -91,6 +91,7 @@ internal static class CatalogRules
         Replace(next.Places, places.Distinct());
         Replace(next.Left, entry.Left.Union(entry.Places).Except(places));
         next.Aliases.Clear();
+        next.Replicas = 0;
         return next;
     }
 
@@ -102,11 +103,25 @@ internal static class CatalogRules
         return next;
     }
 
+    /// <summary>Returns why a name must keep its place because of a move; null if it need not.</summary>
+    public static string? FindObstacle(CatalogContent catalog, string name)
+    {
+        if (catalog.Find(name)?.Move is { IsActive: true })
+            return $"'{name}' is being moved. Wait for the end of that, or cancel it.";
+        return DataNames.Split(name) is (DataNames.Group, var place) && catalog.Entries.FirstOrDefault(entry => entry.Move is { } move
+            && (entry.Places[0] == place || (move.IsActive && (move.From == place || move.To == place)))) is { } moved
+            ? $"'{place}' has the data of '{moved.Name}'. Move that elsewhere first."
+            : null;
+    }
+
     /// <summary>Returns what each group or shard set must refuse: the data that has left it.</summary>
     public static ILookup<string, Fence> Fences(CatalogContent catalog) => (
         from entry in catalog.Entries
         let isGrain = DataNames.KindOf(entry.Name) == DataNames.Grain
         from left in entry.Left
+
+        // Data may return to a place. Its gate refuses the calls until the switch.
+        where entry.Move is not { IsCopying: true } || left != entry.Move.To
         let provider = isGrain ? left : entry.Name
         let place = isGrain ? catalog.PlaceOf(left) : left
         where place is not null && DataRange.TableOf(provider) is not null
@@ -130,8 +145,8 @@ internal static class CatalogRules
     {
         var keys = own.SelectMany(KeysOf).ToHashSet(StringComparer.Ordinal);
         var all = new Lazy<IReadOnlySet<string>?>(ofAll);
-        foreach (var entry in catalog.Entries.Where(entry =>
-            DataNames.KindOf(entry.Name) is not (DataNames.Service or DataNames.States or DataNames.MoveIn or DataNames.MoveOut)))
+        foreach (var entry in catalog.Entries.Where(entry => entry.Replicas == 0
+            && DataNames.KindOf(entry.Name) is not (DataNames.Service or DataNames.States or DataNames.MoveIn or DataNames.MoveOut)))
         {
             foreach (var place in entry.Places.Where(place => !keys.Contains(KeyOf(entry.Name, place))))
             {
@@ -167,7 +182,7 @@ internal static class CatalogRules
         (DataNames.Group, _) when DataNames.Split(entry.Name).Name == ReplicationGroups.Default => "This group always exists.",
         (DataNames.Group, [DataNames.Group]) => null,
         (DataNames.Group, _) when DataNames.CountOf(places[0]) == 0 => "Name group, or shards:COUNT.",
-        (DataNames.Group, _) => DataNames.CountOf(entry.Places[0]) == 0 ? null : "The number of shards cannot change.",
+        (DataNames.Group, _) => DataNames.CountOf(entry.Places[0]) == 0 ? null : "The number of shards cannot change. Use 'move'.",
         _ => RaftGroupOptions.IsName(places[0]) ? null : "Name a group or a shard set.",
     };
 

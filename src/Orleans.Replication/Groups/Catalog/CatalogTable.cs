@@ -36,6 +36,20 @@ internal sealed class CatalogTable() : ProviderTable<CatalogChange>(TableName), 
             .Select(row => CatalogEntry.Parser.ParseFrom(FieldReader.Record(row.Value.Value).Rest().Span)))
         : CatalogContent.Empty;
 
+    /// <summary>Reads the catalog from the replica of this silo; empty without one that is in service.</summary>
+    public static CatalogContent ReadLocal(RaftGroup? replica)
+    {
+        try
+        {
+            using var table = replica?.OpenSnapshot(TableName);
+            return table is null ? CatalogContent.Empty : Read(table);
+        }
+        catch (GroupUnavailableException)
+        {
+            return CatalogContent.Empty;
+        }
+    }
+
     public override void Changed(in RecordChange change) => _isChanged = true;
 
     public override void Reset() => _isChanged = true;

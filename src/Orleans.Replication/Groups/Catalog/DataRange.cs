@@ -13,14 +13,18 @@ internal sealed class DataRange
     /// <summary>The number of records of a grain type in which <see cref="HasRecords"/> looks for a state name.</summary>
     private const int MaxSampled = 64;
 
+    private readonly IReadOnlyList<string> _tables;
     private readonly byte[] _prefix;
     private readonly byte[] _grainType;
     private readonly byte[] _stateName;
 
-    private DataRange(string table, byte[] prefix, string grainType, string stateName) =>
-        (Table, _prefix, _grainType, _stateName) = (table, prefix, Encoding.UTF8.GetBytes(grainType), Encoding.UTF8.GetBytes(stateName));
+    private DataRange(IReadOnlyList<string> tables, byte[] prefix, string grainType, string stateName) =>
+        (_tables, _prefix, _grainType, _stateName) = (tables, prefix, Encoding.UTF8.GetBytes(grainType), Encoding.UTF8.GetBytes(stateName));
 
-    public string Table { get; }
+    public string Table => _tables[0];
+
+    /// <summary>The start of all keys of the provider, in each of its tables.</summary>
+    public ReadOnlyMemory<byte> Prefix => _prefix;
 
     /// <summary>Returns the range of a provider; null for a provider whose records only describe the running cluster.</summary>
     /// <param name="provider">The provider's name in the catalog.</param>
@@ -30,7 +34,7 @@ internal sealed class DataRange
     {
         var (kind, name) = DataNames.Split(provider);
         var prefix = kind is DataNames.States or DataNames.Reminders ? [] : FieldWriter.Key().Text(name).ToArray();
-        return TableOf(provider) is { } table ? new(table, prefix, grainType, stateName) : null;
+        return TablesOf(provider) is [_, ..] tables ? new(tables, prefix, grainType, stateName) : null;
     }
 
     /// <summary>The table of a provider; null if <see cref="Of"/> returns null.</summary>
@@ -45,6 +49,14 @@ internal sealed class DataRange
         _ => null,
     };
 
+    /// <summary>All tables of a provider. Fences and moves cover each of them.</summary>
+    public static IReadOnlyList<string> TablesOf(string provider) => TableOf(provider) switch
+    {
+        null => [],
+        IStatesTable.TableName => [IStatesTable.TableName, ICollectionsTable.TableName],
+        var table => [table],
+    };
+
     /// <summary>True for a provider whose keys continue with a grain.</summary>
     public static bool HasGrains(string provider) => DataNames.Split(provider)
         is (DataNames.States or DataNames.Storage or DataNames.Journals or DataNames.Transactions, { Length: > 0 });
@@ -55,6 +67,9 @@ internal sealed class DataRange
         where replica.Tables.Any(table => table.Name == TableOf(kind))
         from name in FieldsAfter([], replica.GetReader(TableOf(kind)!))
         select DataNames.Of(kind, Encoding.UTF8.GetString(name));
+
+    /// <summary>True if a key of any table is in this range.</summary>
+    public bool Contains(string table, ReadOnlySpan<byte> key) => _tables.Contains(table) && Contains(key);
 
     /// <summary>True if a key of the table is in this range. A key that ends too early is not.</summary>
     public bool Contains(ReadOnlySpan<byte> key)

@@ -10,7 +10,7 @@ namespace Orleans.Replication.Groups.Catalog;
 /// <summary>
 /// The data that has left a group. The leader refuses its commands, and every replica refuses to read it, whichever release
 /// the caller runs. Once the command that adds a fence has returned, no write of that data is accepted. Each group has this
-/// table, and follows the catalog (<see cref="CatalogRules.Fences"/>).
+/// table, and follows the catalog (<see cref="CatalogRules.Fences"/>). It also has the <see cref="MoveGates"/>.
 /// </summary>
 internal sealed class FenceTable : IVersionedTable, ICommandGuard
 {
@@ -22,7 +22,12 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
 
     public int Layout => CatalogTable.SinceVersion;
 
-    public bool IsEmpty => _fences.IsEmpty;
+    public bool IsEmpty => _fences.IsEmpty && Gates.AreOpen;
+
+    public MoveGates Gates { get; } = new();
+
+    /// <summary>Notified after a fence or a gate has changed, on the thread that applies entries.</summary>
+    public Subscribers Updated { get; } = new();
 
     /// <summary>The fences that this replica has applied.</summary>
     public IEnumerable<Fence> Current => _fences.Select(known => known.Fence);
@@ -37,16 +42,17 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
 
     /// <summary>Call this after a read, so that a fence that was applied while the read waited counts.</summary>
     /// <param name="key">The key of the record, or the first key of a range.</param>
-    /// <exception cref="ReplicationConfigurationException">The data has left this group.</exception>
-    public void RequireHere(string table, ReadOnlySpan<byte> key)
+    /// <param name="mayBeStale">See <see cref="MoveGates.FindReason"/>.</param>
+    /// <exception cref="ReplicationConfigurationException">The data has left this group, or is being moved.</exception>
+    public void RequireHere(string table, ReadOnlySpan<byte> key, bool mayBeStale = false)
     {
-        if (!_fences.IsEmpty && FindReason(table, key) is { } reason)
+        if (!IsEmpty && FindReason(table, key, mayBeStale) is { } reason)
             throw new ReplicationConfigurationException($"{reason} Nothing was read.");
     }
 
     public string? Refuse(IReplicatedTable table, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
     {
-        if (_fences.IsEmpty)
+        if (IsEmpty)
             return null;
         return FindReason(table.Name, key) ?? (table as IKeysInPayload)?.KeysOf(payload)
             .Select(other => FindReason(table.Name, other.Span)).FirstOrDefault(reason => reason is not null);
@@ -56,6 +62,8 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
 
     public CommandOutcome Apply(in CommandContext context, IStateTransaction state)
     {
+        if (MoveGates.IsOwn(context.Key))
+            return MoveGates.Apply(context, state);
         if (context.Payload.IsEmpty)
             state.Delete(context.Key);
         else if (context.Key.SequenceEqual(KeyOf(Decode(context.Payload).Fence)))
@@ -69,12 +77,40 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
 
     public void Changed(in RecordChange change)
     {
+        if (MoveGates.IsOwn(change.Key))
+        {
+            if (change.Value is { } record && Gates.Follow(change.Key, record.ToArray()))
+                Updated.Notify();
+            return;
+        }
+
         var key = change.Key.ToArray();
         var others = _fences.RemoveAll(known => key.AsSpan().SequenceEqual(KeyOf(known.Fence)));
         _fences = change.Value is { } value ? others.Add(Decode(value.ToArray())) : others;
+        Updated.Notify();
     }
 
-    public void Load(IStateReader state) => _fences = [.. state.Scan(default).Select(row => Decode(row.Value.Value))];
+    public void Load(IStateReader state)
+    {
+        Gates.Load(state);
+        _fences = [.. state.Scan(default).Where(row => !MoveGates.IsOwn(row.Key.Span)).Select(row => Decode(row.Value.Value))];
+        Updated.Notify();
+    }
+
+    /// <inheritdoc cref="MoveGates.FindReason"/>
+    public string? FindReason(string table, ReadOnlySpan<byte> key, bool mayBeStale = false)
+    {
+        // A gate comes first, because its caller waits for the catalog.
+        if (Gates.FindReason(table, key, mayBeStale) is { } moving)
+            return moving;
+        foreach (var (fence, range) in _fences)
+        {
+            if (range?.Contains(table, key) == true)
+                return fence.Reason;
+        }
+
+        return null;
+    }
 
     private static byte[] KeyOf(Fence fence) => FieldWriter.Key().Text(fence.Provider).Text(fence.GrainType).Text(fence.StateName).ToKey();
 
@@ -82,17 +118,6 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
     {
         var fence = Fence.Parser.ParseFrom(FieldReader.Record(record).Rest().Span);
         return (fence, DataRange.Of(fence.Provider, fence.GrainType, fence.StateName));
-    }
-
-    private string? FindReason(string table, ReadOnlySpan<byte> key)
-    {
-        foreach (var (fence, range) in _fences)
-        {
-            if (range?.Table == (table == ICollectionsTable.TableName ? States.IStatesTable.TableName : table) && range.Contains(key))
-                return fence.Reason;
-        }
-
-        return null;
     }
 }
 

@@ -25,7 +25,8 @@ namespace Orleans.Replication.Groups.Tables;
 /// stream-positions  provider | number of queues | queue
 /// shards            shard set
 /// catalog           name, without its length
-/// fences            provider | grain type | state name
+/// fences            provider | grain type | state name; or 0 | provider | source group, for a move
+/// moves             name in the catalog | source group
 /// incarnations      group
 /// </code>
 /// </remarks>

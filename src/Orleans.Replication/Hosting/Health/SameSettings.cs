@@ -94,8 +94,9 @@ internal sealed partial class SameSettings(IServiceProvider services, TimeProvid
         yield return (nameof(options.ReplaceDeadVoters), options.ReplaceDeadVoters);
         yield return (nameof(options.OperationsVersion), options.OperationsVersion);
         yield return (nameof(options.Groups), string.Join(',', options.Groups.Order(StringComparer.Ordinal)));
-        yield return (nameof(options.Shards), string.Join(',', options.Shards.Keys.Order(StringComparer.Ordinal)));
-        foreach (var (name, set) in options.Shards)
+        var sets = options.Shards.Where(set => !set.Value.IsFromCatalog).ToDictionary();
+        yield return (nameof(options.Shards), string.Join(',', sets.Keys.Order(StringComparer.Ordinal)));
+        foreach (var (name, set) in sets)
             yield return ($"{nameof(options.Shards)}:{name}:{nameof(set.Replicas)}", set.Replicas);
 
         var streams = services.GetRequiredService<IOptionsMonitor<RaftStreamOptions>>();

@@ -26,6 +26,7 @@ namespace Orleans.Replication.Providers.Placement;
 /// </summary>
 internal sealed partial class GroupActivations(
     IReplicaLocator replicas,
+    GrainGroups groups,
     IOptions<RaftReplicationOptions> options,
     GrainClassMap classes,
     IClusterManifestProvider manifest,
@@ -50,6 +51,8 @@ internal sealed partial class GroupActivations(
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.GroupActivations);
     private readonly ConcurrentDictionary<ClassInGroup, ConcurrentDictionary<ActivationId, IGrainContext>> _activations = [];
+    private readonly Lock _sorting = new();
+    private readonly Dictionary<ActivationId, ClassInGroup> _keys = [];
     private readonly Dictionary<ClassInGroup, (SiloAddress Leader, long Since)> _ledElsewhere = [];
 
     /// <summary>The activations with the same key have the same replicas, and the same silos can run them.</summary>
@@ -64,8 +67,7 @@ internal sealed partial class GroupActivations(
         configurator = null;
         if (!isReplicated && !(placement == nameof(StatePlacement) && CanMigrate(grainType, properties)))
             return false;
-        var name = properties.Properties.GetValueOrDefault(ReplicatedPlacement.GroupProperty, ReplicationGroups.Default);
-        configurator = new Configurator(activation => Add(activation, name, isReplicated));
+        configurator = new Configurator(activation => Add(activation, isReplicated));
         return true;
     }
 
@@ -79,25 +81,46 @@ internal sealed partial class GroupActivations(
     }
 
     /// <summary>Adds an activation, until it ends.</summary>
-    private void Add(IGrainContext activation, string name, bool isReplicated)
+    private void Add(IGrainContext activation, bool isReplicated) => activation.ObservableLifecycle.Subscribe(
+        nameof(GroupActivations),
+        GrainLifecycleStage.SetupState,
+        _ =>
+        {
+            Sort(activation, isReplicated, isNew: true);
+            return Task.CompletedTask;
+        },
+        _ =>
+        {
+            lock (_sorting)
+                Remove(activation);
+            return Task.CompletedTask;
+        });
+
+    /// <summary>Lists an activation under the group that it has now, unless it has ended.</summary>
+    private void Sort(IGrainContext activation, bool isReplicated, bool isNew)
     {
-        var group = ShardSets.GroupOf(options.Value, name, activation.GrainId);
-        if (isReplicated && !ShardSets.IsShard(options.Value, group))
-            return;
-        var activations = _activations.GetOrAdd(new(activation.GrainId.Type, group, isReplicated), static _ => []);
-        activation.ObservableLifecycle.Subscribe(
-            nameof(GroupActivations),
-            GrainLifecycleStage.SetupState,
-            _ =>
-            {
-                activations[activation.ActivationId] = activation;
-                return Task.CompletedTask;
-            },
-            _ =>
-            {
-                activations.TryRemove(activation.ActivationId, out IGrainContext? _);
-                return Task.CompletedTask;
-            });
+        lock (_sorting)
+        {
+            if (!Remove(activation) && !isNew)
+                return;
+            var key = _keys[activation.ActivationId] = new(activation.GrainId.Type, groups.GroupOf(activation.GrainId), isReplicated);
+            _activations.GetOrAdd(key, static _ => [])[activation.ActivationId] = activation;
+        }
+    }
+
+    private bool Remove(IGrainContext activation) =>
+        _keys.Remove(activation.ActivationId, out var key) && _activations[key].TryRemove(activation.ActivationId, out _);
+
+    /// <summary>Sorts the activations again whose data has moved to other groups.</summary>
+    private void FollowMoves()
+    {
+        foreach (var (key, activations) in _activations)
+        {
+            if (activations.FirstOrDefault().Value is not { } first || groups.GroupOf(first.GrainId) == key.Group)
+                continue;
+            foreach (var (_, activation) in activations)
+                Sort(activation, key.IsReplicated, isNew: false);
+        }
     }
 
     /// <summary>
@@ -130,7 +153,8 @@ internal sealed partial class GroupActivations(
 
     private Task DeactivateWithoutReplica(CancellationToken cancellationToken)
     {
-        foreach (var (key, activations) in _activations.Where(activations => activations.Key.IsReplicated))
+        FollowMoves();
+        foreach (var (key, activations) in _activations.Where(found => found.Key.IsReplicated && ShardSets.IsShard(options.Value, found.Key.Group)))
         {
             if (activations.FirstOrDefault().Value is not { } first || replicas.IsHere(first.GrainId))
                 continue;

@@ -1,10 +1,8 @@
-using System.Collections.Concurrent;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Metadata;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
-using Orleans.Replication.Placement;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -29,16 +27,14 @@ internal interface IReplicaLocator
 internal sealed class ReplicaLocator(
     ILocalReplicas host,
     ShardReplicas shards,
-    GrainPropertiesResolver properties,
+    GrainGroups groups,
     IOptions<RaftReplicationOptions> options,
     ISiloPeers? peers = null) : IReplicaLocator
 {
-    private readonly ConcurrentDictionary<GrainType, string> _groups = [];
-
     /// <inheritdoc/>
     public bool IsHere(GrainId grain)
     {
-        var group = GroupOf(grain);
+        var group = groups.GroupOf(grain);
         return ShardSets.IsShard(options.Value, group)
             ? shards.FindServing(group) is { Role: not RaftRole.Learner }
             : host.Find(group)?.GetStatus() is { Fault: null, Quarantine: null, Role: not (RaftRole.Stopped or RaftRole.Removed) };
@@ -47,10 +43,10 @@ internal sealed class ReplicaLocator(
     /// <inheritdoc/>
     public SiloAddress? FindReplica(GrainId grain, IEnumerable<SiloAddress> silos)
     {
-        var group = GroupOf(grain);
+        var group = groups.GroupOf(grain);
         if (Find(group, silos) is { Count: > 0 } found)
             return found[(int)(grain.GetUniformHashCode() % (uint)found.Count)].Silo;
-        return peers is null && ShardSets.IsShard(options.Value, group) && silos.Any()
+        return peers is null && groups.NamesSet(grain) && ShardSets.IsShard(options.Value, group) && silos.Any()
             ? throw new ReplicationConfigurationException($"This silo cannot find the silos with a replica of shard '{group}', so it cannot call {grain}. Call UseRaftClustering() on every silo.")
             : null;
     }
@@ -58,15 +54,10 @@ internal sealed class ReplicaLocator(
     /// <inheritdoc/>
     public SiloAddress? FindLeader(GrainId grain, IEnumerable<SiloAddress> silos)
     {
-        var group = GroupOf(grain);
+        var group = groups.GroupOf(grain);
         var leader = host.Find(group) is { } replica ? replica.GetStatus().Leader : shards.FindPlacement(group)?.Leader;
         return Find(group, silos).Find(found => found.Peer == leader).Silo;
     }
-
-    private string GroupOf(GrainId grain) => ShardSets.GroupOf(options.Value, _groups.GetOrAdd(grain.Type, FindGroup), grain);
-
-    private string FindGroup(GrainType grainType) =>
-        properties.TryGetGrainProperties(grainType, out var found) && found.Properties.TryGetValue(ReplicatedPlacement.GroupProperty, out var group) ? group : ReplicationGroups.Default;
 
     /// <summary>Returns those of the silos that have a replica. Their order depends only on the members of the group.</summary>
     private List<(string Peer, SiloAddress Silo)> Find(string group, IEnumerable<SiloAddress> silos)

@@ -67,15 +67,19 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
             await Moves.PrepareAsync(old => old.ReadRows(begin, end), isWrite: false, cancellationToken).ConfigureAwait(false);
         RecordRange[] ranges = [.. Ranges(begin, end)];
         var entries = new ConcurrentQueue<ReminderEntry>();
-        await groups().ForEachAsync(
-            async (group, stop) =>
-            {
-                using var snapshot = await group.ReadAsync(ReminderStateTable.TableName, ranges, stop).ConfigureAwait(false);
-                foreach (var row in ranges.SelectMany(range => snapshot.ScanRange(range.First, range.End)))
-                    entries.Enqueue(ToEntry(row));
-            },
-            cancellationToken).ConfigureAwait(false);
+        await groups.FollowAsync(all =>
+        {
+            entries.Clear();
+            return all.ForEachAsync(ReadAsync, cancellationToken);
+        }).ConfigureAwait(false);
         return new ReminderTableData(entries);
+
+        async Task ReadAsync(IGroupClient group, CancellationToken stop)
+        {
+            using var snapshot = await group.ReadAsync(ReminderStateTable.TableName, ranges, stop).ConfigureAwait(false);
+            foreach (var row in ranges.SelectMany(range => snapshot.ScanRange(range.First, range.End)))
+                entries.Enqueue(ToEntry(row));
+        }
     }
 
     /// <inheritdoc/>

@@ -42,6 +42,9 @@ internal sealed class ReplicatedState<TState>(
     // The last version that was read or written. Without a replica, Value returns it.
     private KnownState<TState>? _last;
 
+    // The version of the last own write. After a move, the replica that had it may be gone.
+    private long _written;
+
     /// <inheritdoc/>
     public StateReference<TState> Reference => reference;
 
@@ -71,7 +74,7 @@ internal sealed class ReplicatedState<TState>(
 
         var result = await group.ProposeAsync(new Command(StatesTable.TableName, _key, payload.WrittenMemory), cancellationToken).ConfigureAwait(false);
         End(payload, result);
-        if (isReplicatedGrain && !group.HasReplica)
+        if (!group.HasReplica && (isReplicatedGrain || group.WasLocal))
             await RememberOwnChangeAsync(result.Version, cancellationToken).ConfigureAwait(false);
         return _serializer.Deserialize<TResult>(result.Payload)!;
     }
@@ -125,6 +128,8 @@ internal sealed class ReplicatedState<TState>(
         if (result.Status != CommandStatus.Ok)
             throw Rejection.Decode(result.Payload);
 
+        Volatile.Write(ref _written, result.Version);
+
         // The caller may have changed the initial state. It must not come back when the state is deleted.
         if (result.Version > 0 && _last is { Version: 0 } initial)
             Interlocked.CompareExchange(ref _last, null, initial);
@@ -136,12 +141,15 @@ internal sealed class ReplicatedState<TState>(
     /// <inheritdoc/>
     public long Version => Current.Version;
 
-    private KnownState<TState> Current
+    private KnownState<TState> Current => InReplica ?? FetchOwnChange() ?? _last ?? Remember(default);
+
+    /// <summary>Null if the replica of this silo is not to be used, or cannot be.</summary>
+    private KnownState<TState>? InReplica
     {
         get
         {
-            if (!(group.HasReplica || isReplicatedGrain) || !group.TryReadReplica(_key, out var record))
-                return _last ?? Remember(default);
+            if (!(group.HasReplica || isReplicatedGrain || group.WasLocal) || !group.TryReadReplica(_key, out var record))
+                return null;
 
             // Only for a shard, another silo may have returned a later version than the replica has.
             var known = Remember(record);
@@ -224,13 +232,26 @@ internal sealed class ReplicatedState<TState>(
     {
         try
         {
-            if (Current.Version < version)
+            if (((InReplica ?? _last)?.Version ?? 0) < version)
                 Remember(await group.ReadStateAsync(_key, ReadConsistency.Linearizable, null, cancellationToken).ConfigureAwait(false));
         }
         catch (ReplicationException)
         {
             // The operation is committed, so the caller must get its result.
         }
+    }
+
+    /// <summary>
+    /// Keeps the promise of a group that <see cref="Value"/> has all own writes, after the state has moved to other silos. This
+    /// blocks, but only once, and only if <see cref="Value"/> was not read since the last write.
+    /// </summary>
+    private KnownState<TState>? FetchOwnChange()
+    {
+        if (Volatile.Read(ref _written) <= (_last?.Version ?? 0) || !(group.HasReplica || group.WasLocal))
+            return null;
+        var known = Remember(group.ReadStateAsync(_key, ReadConsistency.Linearizable, null, default).AsTask().GetAwaiter().GetResult());
+        Volatile.Write(ref _written, 0);
+        return known;
     }
 
     /// <summary>Stores a record, unless this version or a newer one is stored. The answers of several silos may arrive out of order.</summary>

@@ -68,16 +68,18 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
         if (fromVersion < 0)
             throw new ArgumentOutOfRangeException(nameof(fromVersion), fromVersion, "A version cannot be negative.");
         var groups = Route.All();
-        if (groups.Count > 1 || Options.Shards.ContainsKey(name))
+        if (groups.Count > 1 || ShardSets.SetOf(Options, groups[0].Name) == name)
         {
             throw new NotSupportedException(
-                $"'{name}' is a shard set, and each of its shards has its own versions. Watch each shard: get an IReplicationGroup with the key '{groups[0].Name}', "
+                $"'{name}' is a shard set, or has moved to one, and each of its shards has its own versions. Watch each shard: get an IReplicationGroup with the key '{groups[0].Name}', "
                 + $"and so on to '{groups[^1].Name}'.");
         }
 
-        // The references to the states of a shard have the name of the set.
+        // The references to the states of a shard have the name of the set, or of the group from which they have moved.
+        var set = ShardSets.SetOf(Options, name);
+        var moved = Route.Routes.View.Catalog.Entries.FirstOrDefault(entry => DataNames.KindOf(entry.Name) == DataNames.States && entry.Places[0] == set);
         var changes = groups[0].WatchStates(state: null, GroupVersion.Of(fromVersion));
-        return ChangeReader.ToGroupChangesAsync(changes, ShardSets.SetOf(Options, name) ?? name, cancellationToken);
+        return ChangeReader.ToGroupChangesAsync(changes, moved is null ? set ?? name : DataNames.Split(moved.Name).Name, cancellationToken);
     }
 
     /// <inheritdoc/>

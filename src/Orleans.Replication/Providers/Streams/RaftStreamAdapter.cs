@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
@@ -36,6 +37,15 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
     {
         if (services.GetService<IReplicationHost>() is null)
             return;
+        var states = DataNames.Of(DataNames.States, options.Group);
+        if (CatalogTable.ReadLocal(services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default)).Find(states) is { } entry
+            && (entry.Places[0] != options.Group || entry.Move is { IsActive: true }))
+        {
+            throw new ReplicationConfigurationException(
+                $"Stream provider '{name}' would publish nothing, because '{states}' has left the group '{options.Group}', or is being moved. "
+                + $"Remove the provider, or run: orleans-replication move {states} --to {options.Group} --at ADDRESS");
+        }
+
         while (true)
         {
             try

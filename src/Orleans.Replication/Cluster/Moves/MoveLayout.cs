@@ -1,0 +1,63 @@
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft.StateMachine;
+
+namespace Orleans.Replication.Cluster.Moves;
+
+/// <summary>The groups and the tables of a move.</summary>
+/// <param name="name">The name of the data in the catalog.</param>
+/// <param name="move">The move, in any phase.</param>
+internal sealed class MoveLayout(string name, DataMove move)
+{
+    public string Name => name;
+
+    /// <inheritdoc cref="DataMove.Id"/>
+    public long Id => move.Id;
+
+    public IReadOnlyList<string> Sources { get; } = ShardSets.GroupsOf(move.From, move.FromCount);
+
+    public IReadOnlyList<string> Targets { get; } = ShardSets.GroupsOf(move.To, move.ToCount);
+
+    public IReadOnlyList<MovedTable> Tables { get; } = [.. DataRange.TablesOf(name).Select(table => new MovedTable(table, DataRange.Of(name)!))];
+
+    /// <summary>True if a group has any record of the data, also behind a fence.</summary>
+    /// <exception cref="ReplicationException">The group has not answered.</exception>
+    public async Task<bool> IsInAsync(IGroupClient group, CancellationToken cancellationToken)
+    {
+        foreach (var table in Tables)
+        {
+            await foreach (var page in group.ScanAsync(table.ScanKeys(after: null, maxRecords: 1), cancellationToken).ConfigureAwait(false))
+            {
+                if (page.Records.Count > 0)
+                    return true;
+            }
+        }
+
+        return false;
+    }
+}
+
+/// <summary>The records of one table that a move copies.</summary>
+internal sealed class MovedTable(string name, DataRange range)
+{
+    private readonly IGrainTable _owners = RecordOwners.Of(name) ?? throw new InvalidOperationException($"Table '{name}' has no owners.");
+
+    public string Name => name;
+
+    public RecordRange Range { get; } = RecordRange.Prefix(range.Prefix);
+
+    /// <summary>The start of the keys of the table in the whole state of a group.</summary>
+    public byte[] Prefix { get; } = StateKeys.Table(name);
+
+    /// <summary>Returns the position of a record's group among the groups of a place.</summary>
+    public int ShardOf(ReadOnlySpan<byte> key, int groups) =>
+        groups > 1 && _owners.FindOwner(key) is { } owner ? ShardKey.GetShard(owner.Grain, groups) : 0;
+
+    /// <summary>Returns the part of the <see cref="Range"/> after a key; all of it for null.</summary>
+    public RecordRange After(ReadOnlyMemory<byte>? key) => key is { } last ? Range with { First = (byte[])[.. last.Span, 0] } : Range;
+
+    /// <summary>Returns a scan of the keys and versions.</summary>
+    public RecordScan ScanKeys(ReadOnlyMemory<byte>? after, int maxRecords) =>
+        new(name, [After(after) with { MaxRecords = maxRecords }]) { ValuesAfter = RecordScan.NoValues, PastFences = true };
+}

@@ -1,0 +1,178 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Cluster.Moves;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+
+namespace Orleans.Replication.Simulator.Silos;
+
+/// <summary>
+/// Moves the data of a provider between the group <c>default</c> and shard sets, while it is used. Faults and cancellations
+/// follow the changes of the phase closely, so that they hit each step.
+/// </summary>
+internal sealed class MovesWorld
+{
+    private const string Name = "storage/" + SimulatedClaims.Provider;
+
+    private readonly Simulation _sim;
+    private readonly SiloCluster _cluster;
+    private readonly StoredStates _states;
+    private readonly Faults _faults;
+    private readonly Conditions _conditions;
+    private DataMove _move = new();
+    private Action _onStep = () => { };
+    private bool _isUsed;
+
+    private MovesWorld(Simulation sim, int silos, Conditions conditions)
+    {
+        (_sim, _conditions) = (sim, conditions);
+        _cluster = new(sim, new() { Silos = silos, GracePeriod = Seconds(3600) }) { Starting = Follow };
+        (_states, _faults) = (new(sim, _cluster.Silos), new(sim, _cluster.Silos));
+        sim.Reporters.Add(() => [$"the move: {_move}"]);
+    }
+
+    private TimeSpan Step => _conditions.FlushTime + _conditions.RoundTrip;
+
+    [World("moves", share: 1)]
+    public static async Task RunAsync(Simulation sim)
+    {
+        var world = new MovesWorld(sim, sim.Pick(3, 4), Conditions.Draw(sim));
+        sim.Description = $"{world._cluster.Silos.Count} silos, {world._conditions}";
+        await world.StartAsync();
+        for (var moves = sim.Pick(1, 2, 3); moves > 0; moves--)
+        {
+            var request = world._move.Phase == MovePhase.Done && sim.Chance(0.5)
+                ? new MoveRequest { To = world._move.From }
+                : new MoveRequest { Shards = sim.Pick(1, 2, 3), Replicas = sim.Pick(0, 0, 1) };
+            await world.MoveAsync(request, faults: sim.Pick(1, 3, 6));
+        }
+    }
+
+    [Scenario]
+    public static async Task Callers_only_wait_a_moment_while_their_data_moves_to_shards_and_back(Simulation sim)
+    {
+        var world = new MovesWorld(sim, silos: 4, new(Ms(1), Ms(1), Megabits: 1000, Lateness: 0));
+        await world.StartAsync();
+        foreach (var request in (MoveRequest[])[new() { Shards = 2 }, new() { Shards = 3 }, new() { To = ReplicationGroups.Default }])
+        {
+            await world.MoveAsync(request, faults: 0);
+            sim.Require(world._move.Phase == MovePhase.Done, $"The move has ended as {world._move}.");
+        }
+
+        sim.Require(world._states.Failures == 0, $"{world._states.Failures} calls have failed.");
+        sim.Require(world._states.LongestCall < Ms(500), $"A call has waited {world._states.LongestCall}.");
+    }
+
+    private async Task StartAsync()
+    {
+        _conditions.Apply(_sim);
+        _cluster.Start(_cluster.Silos);
+        await _cluster.RequireSettledAsync(_cluster.Silos);
+        await _states.FillAsync();
+    }
+
+    private void Follow(IServiceProvider services)
+    {
+        var routes = services.GetRequiredService<DataRoutes>();
+        routes.Changed.Add(() =>
+        {
+            if (routes.View.Catalog.Find(Name)?.Move is not { } move || move.Step <= _move.Step)
+                return;
+            _move = move;
+            _sim.Note($"the move to {move.To}: {move.Phase}");
+            _sim.Count($"moves: {move.Phase}");
+            _sim.Scheduler.After(Step * _sim.Between(0.1, 20), _sim.Scheduler.Outside, () => _onStep());
+        });
+    }
+
+    private async Task MoveAsync(MoveRequest request, int faults)
+    {
+        var before = _move.Id;
+        _onStep = () =>
+        {
+            if (faults > 0 && _sim.Chance(0.6) && faults-- > 0)
+                Disturb();
+        };
+        _isUsed = true;
+        var calls = UseAsync();
+        MoveReply? reply;
+        while ((reply = await AskAsync(new(request) { Name = Name, Action = MoveAction.Start })) is null)
+            await _sim.Delay(Seconds(1));
+        if (reply.Plan is not null || reply.Moves is [{ Move.IsActive: true }])
+        {
+            var bound = 8 * (_cluster.Bound - (2 * _cluster.Layout.GracePeriod));
+            if (!await _sim.UntilAsync(bound, () => _move.Id > before && !_move.IsActive))
+                _sim.Fail(Rules.Progress, $"The move has not ended: {(await AskAsync(new() { Name = Name }))?.Moves}");
+        }
+
+        (faults, _isUsed) = (0, false);
+        await calls;
+        HealAll();
+        await _cluster.RequireSettledAsync(_cluster.Silos);
+        await _states.RequireAllAsync();
+        if (_move.Id > before)
+            await RequireCleanAsync();
+    }
+
+    private void Disturb()
+    {
+        if (_sim.Chance(0.15))
+        {
+            _sim.Spawn(() => AskAsync(new() { Name = Name, Action = MoveAction.Cancel }));
+            return;
+        }
+
+        var layout = new MoveLayout(Name, _move);
+        var group = _sim.Pick(ReplicationGroups.Default, _sim.Pick(layout.Sources), _sim.Pick(layout.Targets));
+        var silo = _cluster.LeaderOf(group) ?? _sim.Pick(_cluster.Silos);
+        _sim.Pick<Action<IHost>>(_faults.Inject, _faults.TakeOut)(silo);
+        _sim.Scheduler.After(Seconds(_sim.Between(0.5, 20)), _sim.Scheduler.Outside, HealAll);
+    }
+
+    private void HealAll()
+    {
+        foreach (var silo in _cluster.Silos)
+            _faults.HealOne(silo);
+    }
+
+    /// <summary>Calls are more frequent around the switch, which takes only a few steps.</summary>
+    private async Task UseAsync()
+    {
+        while (_isUsed)
+        {
+            _sim.Spawn(_states.CallAsync);
+            await _sim.Delay(_move.IsCopying && _move.FailedHolds == 0 && _states.Failures == 0 ? Step + Ms(2) : (2 * Step) + Ms(100));
+        }
+    }
+
+    /// <returns>Null if the silo has not answered.</returns>
+    private async Task<MoveReply?> AskAsync(MoveRequest request)
+    {
+        try
+        {
+            return await _sim.Pick(_cluster.Silos)
+                .CallAsync(services => services.GetRequiredService<MoveCommands>().AnswerAsync(request, CancellationToken.None));
+        }
+        catch (Exception error) when (error is ReplicationException or RaftException or ProcessKilledException)
+        {
+            return null;
+        }
+        catch (ArgumentException error)
+        {
+            _sim.Note(error.Message);
+            return new();
+        }
+    }
+
+    /// <summary>Requires that only one place has the data, and that no gate stays closed.</summary>
+    private async Task RequireCleanAsync()
+    {
+        var layout = new MoveLayout(Name, _move);
+        var left = _move.Phase == MovePhase.Done ? layout.Sources : layout.Targets;
+        if (!await _sim.UntilAsync(_cluster.Bound, () => _cluster.Silos.All(silo => layout.Sources.Concat(layout.Targets).All(group => !silo.Read(
+            group,
+            replica => !FenceTable.Of(replica)!.Gates.AreOpen
+                || (left.Contains(group) && DataRange.Of(Name)!.HasRecords(replica.GetReader(layout.Tables[0].Name)) == true))))))
+            _sim.Fail(StoredStates.Moved, "A gate stays closed, or the former place still has records.");
+    }
+}
