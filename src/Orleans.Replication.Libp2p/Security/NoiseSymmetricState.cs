@@ -116,22 +116,22 @@ internal sealed class NoiseSymmetricState : IDisposable
 /// </summary>
 internal sealed class NoiseCipherState : IDisposable
 {
-    internal const int TagBytes = 16;
+    internal const int TagBytes = ChaChaPoly.TagBytes;
     private const int NonceBytes = 12;
 
-    private readonly ChaCha20Poly1305 _cipher;
+    private readonly ChaChaPoly _cipher;
 
     /// <summary>The nonce of the next message. Each value is used only once with a key, and 2⁶⁴-1 is never used (Noise §5.1).</summary>
     private ulong _counter;
 
-    internal NoiseCipherState(ReadOnlySpan<byte> key) => _cipher = new ChaCha20Poly1305(key);
+    internal NoiseCipherState(ReadOnlySpan<byte> key) => _cipher = new ChaChaPoly(key, ChaCha20Poly1305.IsSupported);
 
     /// <summary>Encrypts into <paramref name="destination"/>: the ciphertext, which is as long as the plaintext, then the tag.</summary>
     internal void Encrypt(ReadOnlySpan<byte> associatedData, ReadOnlySpan<byte> plaintext, Span<byte> destination)
     {
         Span<byte> nonce = stackalloc byte[NonceBytes];
         NextNonce(nonce);
-        _cipher.Encrypt(nonce, plaintext, destination[..plaintext.Length], destination.Slice(plaintext.Length, TagBytes), associatedData);
+        _cipher.Encrypt(nonce, associatedData, plaintext, destination);
     }
 
     /// <summary>Decrypts a message (ciphertext, then tag) into <paramref name="destination"/>.</summary>
@@ -145,14 +145,8 @@ internal sealed class NoiseCipherState : IDisposable
 
         Span<byte> nonce = stackalloc byte[NonceBytes];
         NextNonce(nonce);
-        try
-        {
-            _cipher.Decrypt(nonce, message[..^TagBytes], message[^TagBytes..], destination[..(message.Length - TagBytes)], associatedData);
-        }
-        catch (AuthenticationTagMismatchException error)
-        {
-            throw new HandshakeFailedException("A Noise message failed authentication: it was changed in transit, or encrypted with another key.", error);
-        }
+        if (!_cipher.TryDecrypt(nonce, associatedData, message, destination))
+            throw new HandshakeFailedException("A Noise message failed authentication: it was changed in transit, or encrypted with another key.");
     }
 
     public void Dispose() => _cipher.Dispose();
