@@ -16,8 +16,8 @@ internal static class IdentityFile
     private const UnixFileMode GroupMask = UnixFileMode.GroupRead | UnixFileMode.GroupWrite | UnixFileMode.GroupExecute;
     private const UnixFileMode OthersMask = UnixFileMode.OtherRead | UnixFileMode.OtherWrite | UnixFileMode.OtherExecute;
 
-    /// <summary>The private key protobuf has 68 bytes, or 100 in the old format.</summary>
-    private const int MaxFileBytes = 1_024;
+    /// <summary>Large enough for an RSA key with its certificates, so that the error can name the kind of key.</summary>
+    private const int MaxFileBytes = 32 * 1_024;
 
     internal static PeerIdentity LoadOrCreate(string path)
     {
@@ -34,9 +34,15 @@ internal static class IdentityFile
         try
         {
             bytes = Read(path);
-            return PeerIdentity.TryParse(bytes, out var identity)
-                ? identity
-                : throw new IdentityFileException(path, "is damaged or does not contain an Ed25519 key. Restore it from a backup, or use another file.");
+            return KeyFormats.Read(bytes)
+                ?? throw new IdentityFileException(path, "is damaged or does not contain an Ed25519 key. Restore it from a backup, or use another file.");
+        }
+        catch (NotSupportedException error) when (bytes is not null)
+        {
+            throw new IdentityFileException(
+                path,
+                $"contains {error.Message}. An identity needs an Ed25519 private key without a passphrase. Use such a key, "
+                + "or move the file away to get a new identity.");
         }
         catch (Exception error) when (error is UnauthorizedAccessException or (IOException and not IdentityFileException))
         {
@@ -72,6 +78,8 @@ internal static class IdentityFile
     private static void Protect(string path, SafeFileHandle handle)
     {
         var mode = File.GetUnixFileMode(handle);
+        if ((mode & OthersMask) != 0 && mode == FindModeOfPrivateFile(path))
+            return; // The mount shows this mode for all files, as with CIFS or a Windows drive. Its own settings control the access.
         if ((mode & OthersMask) != 0)
             throw new IdentityFileException(path, "can be read or written by all users of this machine. Check who had access to the key, then run: chmod 600.");
         if ((mode & GroupMask) == 0)
@@ -84,6 +92,45 @@ internal static class IdentityFile
         {
             // The file belongs to another user, or the volume is read-only. This process then reads the key as a member of the group.
         }
+    }
+
+    /// <summary>Creates an empty file for its owner only beside the key, and returns the mode that it shows; null if that fails.</summary>
+    [UnsupportedOSPlatform("windows")]
+    private static UnixFileMode? FindModeOfPrivateFile(string path)
+    {
+        try
+        {
+            var key = File.ResolveLinkTarget(Path.GetFullPath(path), returnFinalTarget: true)?.FullName ?? path;
+            using var probe = CreatePrivateFile($"{key}.{Guid.NewGuid():N}.tmp", FileOptions.DeleteOnClose);
+            return File.GetUnixFileMode(probe.SafeFileHandle);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Creates a file that only its owner can access, as far as the file system can do that.</summary>
+    private static FileStream CreatePrivateFile(string path, FileOptions flags)
+    {
+        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write, Options = flags };
+        if (OperatingSystem.IsWindows())
+            return new FileStream(path, options);
+
+        options.UnixCreateMode = OwnerOnly;
+        var file = new FileStream(path, options);
+        try
+        {
+            // Some mounts ignore the mode of a new file, but accept a change.
+            if ((File.GetUnixFileMode(file.SafeFileHandle) & OthersMask) != 0)
+                File.SetUnixFileMode(file.SafeFileHandle, OwnerOnly);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // The mount has one mode for all files.
+        }
+
+        return file;
     }
 
     private static void Create(string path)
@@ -143,15 +190,11 @@ internal static class IdentityFile
 
     private static void Write(string path)
     {
-        var options = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write, Options = FileOptions.WriteThrough };
-        if (!OperatingSystem.IsWindows())
-            options.UnixCreateMode = OwnerOnly;
-
         using var identity = PeerIdentity.Generate();
         var bytes = identity.ToProtobuf();
         try
         {
-            var file = new FileStream(path, options);
+            var file = CreatePrivateFile(path, FileOptions.WriteThrough);
             try
             {
                 using (file)

@@ -100,7 +100,10 @@ public sealed class PeerIdentity : IDisposable
     /// Loads the identity from a file. When the file does not exist, creates a new identity and saves it there. When this method returns, the file
     /// and its directory entry are synced to disk.
     /// </summary>
-    /// <param name="path">The file, by convention <c>identity.key</c>. Missing folders are created.</param>
+    /// <param name="path">
+    /// The file, by convention <c>identity.key</c>. Missing folders are created. An existing file has libp2p's protobuf or
+    /// PKCS #8, as bytes or in base64, or PEM from OpenSSL or OpenSSH.
+    /// </param>
     /// <exception cref="Libp2pException">
     /// The file is damaged, does not contain an Ed25519 key, or is accessible to all users. Its content was not changed.
     /// </exception>

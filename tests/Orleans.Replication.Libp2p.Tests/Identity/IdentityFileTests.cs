@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Runtime.Versioning;
 
 namespace Orleans.Replication.Libp2p.Tests.Identity;
@@ -91,6 +92,37 @@ public sealed class IdentityFileTests : IDisposable
 
         Assert.Equal(first.PeerId, second.PeerId);
         Assert.Equal(OwnerOnly, File.GetUnixFileMode(Key));
+    }
+
+    /// <summary>CIFS and the drives of Windows in a container behave like this mount.</summary>
+    [Theory]
+    [InlineData("--chmod-ignore")]
+    [InlineData("--chmod-deny")]
+    [UnsupportedOSPlatform("windows")]
+    public void A_key_is_used_on_a_mount_that_shows_one_mode_for_all_files(string chmod)
+    {
+        Assert.SkipUnless(File.Exists("/usr/bin/bindfs"), "This test needs the package bindfs.");
+        var (real, mount) = (Directory.CreateDirectory(Path.Combine(_folder, "real")), Directory.CreateDirectory(Path.GetDirectoryName(Key)!));
+        Assert.SkipUnless(Run("/usr/bin/bindfs", "--perms=0777", chmod, real.FullName, mount.FullName), "FUSE cannot be used here.");
+        try
+        {
+            using var first = PeerIdentity.LoadOrCreate(Key);
+            using var second = PeerIdentity.Load(Key);
+
+            Assert.Equal(first.PeerId, second.PeerId);
+            Assert.Equal((UnixFileMode)0b111_111_111, File.GetUnixFileMode(Key));
+        }
+        finally
+        {
+            Assert.True(Run("fusermount", "-u", mount.FullName));
+        }
+
+        static bool Run(string program, params string[] arguments)
+        {
+            using var process = Process.Start(program, arguments);
+            process.WaitForExit();
+            return process.ExitCode == 0;
+        }
     }
 
     [Fact]
