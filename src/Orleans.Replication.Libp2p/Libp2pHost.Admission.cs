@@ -154,7 +154,15 @@ public sealed partial class Libp2pHost
         }
 
         if (_options.IdentifyOnConnect)
-            connection.Background.Run(() => _identify.RequestOnConnectAsync(connection));
+            connection.Background.Run(() => IdentifyAndImproveAsync(connection));
+    }
+
+    /// <summary>Asks the peer of a new connection for its addresses. If the connection is relayed, then looks for a direct one.</summary>
+    private async Task IdentifyAndImproveAsync(Libp2pConnection connection)
+    {
+        await _identify.RequestOnConnectAsync(connection).ConfigureAwait(false);
+        if (connection.IsRelayed && _options.HolePunching)
+            await _directPaths.RunAsync(connection).ConfigureAwait(false);
     }
 
     /// <summary>Closes a relayed connection shortly before the relay would reset it, so that the written data of its streams still arrives.</summary>
@@ -175,7 +183,6 @@ public sealed partial class Libp2pHost
     private void OnIdentified(Libp2pConnection connection, PeerInformation information)
     {
         AddressBook.Learn(connection.RemotePeer, connection.RemoteAddress, information.ListenAddresses);
-        _holePuncher?.OnIdentified(connection);
         Raise(PeerIdentified, connection.RemotePeer);
     }
 

@@ -15,6 +15,11 @@ public sealed partial class Libp2pHost
     /// <param name="peer">The peer.</param>
     public bool IsKeptConnected(PeerId peer) => _kept.ContainsKey(peer);
 
+    /// <summary>The peers whose new streams go through a relay.</summary>
+    internal IEnumerable<PeerId> RelayedPeers => _connections.Snapshot()
+        .Where(connection => connection.IsRelayed && _connections.TryGetBest(connection.RemotePeer, out var best) && best == connection)
+        .Select(connection => connection.RemotePeer);
+
     /// <summary>How long a peer has not answered on the connection that new streams use; zero without a connection.</summary>
     internal TimeSpan SilenceOf(PeerId peer) => _connections.TryGetBest(peer, out var best) ? best.Silence : TimeSpan.Zero;
 

@@ -38,6 +38,7 @@ public sealed partial class Libp2pHost : IProtocolHost, IAsyncDisposable
     private readonly RelayClient _relayClient;
     private readonly RelayServer? _relayServer;
     private readonly HolePuncher? _holePuncher;
+    private readonly DirectPathFinder _directPaths;
     private readonly ConcurrentDictionary<PeerId, KeptPeer> _kept = new();
     private readonly TaskTracker _background;
     private readonly CancellationTokenSource _stopping = new();
@@ -94,6 +95,8 @@ public sealed partial class Libp2pHost : IProtocolHost, IAsyncDisposable
         if (options.HolePunching && _relayClient.Reservations.Any())
             _holePuncher = new HolePuncher(_swarm, PeerId, _connections, _dialer, _upgrader, Register);
         _holePuncher?.Register(this);
+        _directPaths = new DirectPathFinder(_swarm, _connections, _dialer, _holePuncher, IsKeptConnected);
+        _metrics.ObserveRelayedPeers(() => RelayedPeers);
         if (options.Gater is not null)
             options.Gater.Changed += OnGaterChanged;
     }
@@ -263,6 +266,31 @@ public sealed partial class Libp2pHost : IProtocolHost, IAsyncDisposable
     public ValueTask<TimeSpan> PingAsync(PeerId peer, CancellationToken cancellationToken = default) =>
         PingService.PingAsync(this, peer, cancellationToken);
 
+    /// <summary>Listens on one more endpoint, after the start. Logs a failure, and returns false.</summary>
+    internal bool TryListen(IPEndPoint endPoint)
+    {
+        try
+        {
+            lock (_lifecycle)
+            {
+                ObjectDisposedException.ThrowIf(_stopped is not null, this);
+                var acceptor = new TcpAcceptor(endPoint, _swarm.Time, _swarm.Logger);
+                _acceptors.Add(acceptor);
+                PublishListenAddresses();
+                _background.Run(() => acceptor.RunAsync(OnAccepted, _stoppingToken));
+            }
+        }
+        catch (SocketException error)
+        {
+            Log.CannotListen(_swarm.Logger, endPoint, error);
+            return false;
+        }
+
+        Log.Listening(_swarm.Logger, PeerId, string.Join(", ", ListenAddresses));
+        _push.Notify();
+        return true;
+    }
+
     private ISecureTransport NewSecurity(SecurityProtocol protocol)
     {
         ProtocolId[] muxers = _options.EarlyMuxerNegotiation ? [Upgrader.Yamux] : [];
@@ -286,6 +314,11 @@ public sealed partial class Libp2pHost : IProtocolHost, IAsyncDisposable
             throw;
         }
 
+        PublishListenAddresses();
+    }
+
+    private void PublishListenAddresses()
+    {
         _boundAddresses = [.. _acceptors.Select(acceptor => acceptor.Address)];
         _swarm.ListenEndPoints = [.. _acceptors.Select(acceptor => acceptor.EndPoint)];
     }

@@ -17,7 +17,8 @@ using Orleans.Replication.Nemesis.Silo.Storage;
 
 // One silo with one job, which it begins when it serves and reports on, a line of JSON for each event, on its standard output:
 //   --job lock|election|activations|calls|providers|members|mesh|storage --name NAME --silo-port N --gateway-port N --lease SECONDS, Orleans:Replication:… for the replica,
-//   --transport libp2p for Orleans' connections over libp2p, and --http N --storage GROUP --address IP for the job storage.
+//   --transport libp2p for Orleans' connections over libp2p, --missed-probes N before a silo is suspected,
+//   --pause-ms N for the job mesh, and --http N --storage GROUP --address IP for the job storage.
 var builder = Host.CreateEmptyApplicationBuilder(null);
 builder.Configuration.AddCommandLine(args);
 var settings = builder.Configuration;
@@ -32,6 +33,8 @@ builder.UseOrleans(silo =>
 builder.Services.Configure<SiloOptions>(silo => silo.SiloName = settings["name"]!);
 if (settings["job"] == "members")
     builder.Services.Configure<ClusterMembershipOptions>(membership => membership.ProbeTimeout = MemberWatch.ProbeTimeout);
+if (settings["missed-probes"] is not null)
+    builder.Services.Configure<ClusterMembershipOptions>(membership => membership.NumMissedProbesLimit = Number("missed-probes"));
 if (settings["job"] is "activations" or "providers")
     builder.Services.Configure<RaftReplicationOptions>(replication => replication.ActivationLease = Lease());
 
@@ -45,7 +48,8 @@ builder.Services.AddSingleton<IHostedService>(services => settings["job"] switch
     "activations" => ActivatorUtilities.CreateInstance<UniqueCalls>(services),
     "calls" => ActivatorUtilities.CreateInstance<LocalCalls>(services, name),
     "members" => ActivatorUtilities.CreateInstance<MemberWatch>(services, name),
-    "mesh" => ActivatorUtilities.CreateInstance<MeshCalls>(services, name, settings["others"]!.Split(',')),
+    "mesh" => ActivatorUtilities.CreateInstance<MeshCalls>(
+        services, name, settings["others"]!.Split(','), TimeSpan.FromMilliseconds(settings.GetValue("pause-ms", 100))),
     "providers" => ActivatorUtilities.CreateInstance<ProviderCalls>(services),
     "storage" => ActivatorUtilities.CreateInstance<StorageEndpoints>(services, Number("http")),
     var other => throw new ArgumentException($"There is no job '{other}'."),

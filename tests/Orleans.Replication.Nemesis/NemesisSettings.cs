@@ -17,6 +17,9 @@ internal static class NemesisSettings
     /// <summary>The activation lease of its drill: <c>NEMESIS_LEASE</c> seconds; else the default in a long run, and 3 s in a short one.</summary>
     public static TimeSpan Lease { get; } = TimeSpan.FromSeconds(Read("NEMESIS_LEASE", IsLong ? 10 : 3));
 
+    /// <summary>The number of outages of a home behind a NAT: <c>NEMESIS_OUTAGES</c>, 20 when it is not set.</summary>
+    public static int Outages { get; } = Read("NEMESIS_OUTAGES", 20);
+
     /// <summary>Where the random choices begin: <c>NEMESIS_SEED</c>, drawn anew for each run when it is not set, and printed when a test fails.</summary>
     public static int Seed { get; } = Read("NEMESIS_SEED", Random.Shared.Next(1, 1_000_000));
 

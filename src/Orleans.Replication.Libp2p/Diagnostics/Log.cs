@@ -80,11 +80,14 @@ internal static partial class Log
     [LoggerMessage(26, LogLevel.Information, "Peer {Peer} is now connected directly. New streams no longer go through the relay.")]
     internal static partial void RelayedConnectionReplaced(ILogger logger, string peer);
 
-    [LoggerMessage(27, LogLevel.Information, "No direct connection with peer {Peer} could be made. The connection through the relay stays.")]
+    [LoggerMessage(27, LogLevel.Information, "No direct connection with peer {Peer} could be made. The host uses the relay, and continues to try.")]
     internal static partial void RelayedConnectionStays(ILogger logger, string peer);
 
     [LoggerMessage(28, LogLevel.Debug, "An attempt to replace the relayed connection with peer {Peer} failed.")]
     internal static partial void HolePunchFailed(ILogger logger, string peer, Exception error);
+
+    [LoggerMessage(29, LogLevel.Warning, "Cannot listen on {EndPoint}. Peers cannot connect with this host there.")]
+    internal static partial void CannotListen(ILogger logger, System.Net.IPEndPoint endPoint, Exception error);
 
     [LoggerMessage(14, LogLevel.Debug, "Closing the connection with {Peer}: it had no stream for {IdleTimeout}.")]
     internal static partial void IdleConnectionClosed(ILogger logger, string peer, TimeSpan idleTimeout);

@@ -61,6 +61,12 @@ internal sealed class Libp2pMetrics : IDisposable
 
     internal void RelayedConnectionChanged(int change) => _relayedConnections.Add(change);
 
+    internal void ObserveRelayedPeers(Func<IEnumerable<PeerId>> peers) => _meter.CreateObservableGauge(
+        "libp2p.peers.relayed",
+        () => peers().Select(peer => new Measurement<int>(1, new KeyValuePair<string, object?>("peer", peer.ToString()))),
+        "{peer}",
+        "1 for each peer that this host reaches only through a relay.");
+
     internal void Refused(RefusalReason reason) => _refusals.Add(1, new KeyValuePair<string, object?>("reason", reason.ToString()));
 
     private void RoundTripMeasured(TimeSpan time) => _roundTripSeconds.Record(time.TotalSeconds);

@@ -115,7 +115,8 @@ public sealed class Libp2pOptions
 
     /// <summary>
     /// Whether to replace relayed connections with direct ones when the NATs allow it. New streams then use the direct connection, and the relayed one
-    /// is closed when its last stream has ended. Both peers must listen on a TCP address and through a relay. Requires
+    /// is closed when its last stream has ended. The host continues to try while the peer is kept or has streams, at intervals
+    /// that grow from 1 s to 1 min. Behind two NATs, both peers must listen on a TCP address and through a relay. Requires
     /// <see cref="IdentifyOnConnect"/>. Default: true.
     /// </summary>
     public bool HolePunching { get; set; } = true;

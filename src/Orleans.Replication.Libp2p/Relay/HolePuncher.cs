@@ -12,9 +12,8 @@ using Orleans.Replication.Libp2p.Transport;
 namespace Orleans.Replication.Libp2p.Relay;
 
 /// <summary>
-/// Replaces relayed connections with direct ones (libp2p specs, relay/DCUtR.md). The peer that has accepted the relayed connection first dials the
-/// known direct addresses of the other peer. When this fails, both peers dial each other at the same time. Each NAT then sees an outgoing connection,
-/// and lets the packets of the other peer in. When this fails too, the relayed connection stays.
+/// Punches holes (libp2p specs, relay/DCUtR.md): two peers with a relayed connection dial each other at the same time. Each NAT
+/// then sees an outgoing connection, and lets the packets of the other peer in. <see cref="DirectPathFinder"/> decides when.
 /// </summary>
 /// <remarks>
 /// The NAT must use the same public port for the dial as for the connection with the relay. Therefore both use the listen port as their local port.
@@ -63,36 +62,46 @@ internal sealed class HolePuncher(
     internal void Register(IProtocolHost host) =>
         host.SetStreamHandler(Protocol, AnswerAsync, new StreamHandlerOptions { MaxStreamsPerConnection = MaxAttempts });
 
-    /// <summary>Called when a peer has sent its addresses. Starts to replace the connection if it is relayed and the peer has opened it.</summary>
-    internal void OnIdentified(Libp2pConnection connection)
-    {
-        if (connection is { IsRelayed: true, IsRedundant: false, Direction: ConnectionDirection.Inbound } && connection.TryBeginReplacement())
-            connection.Background.Run(() => ReplaceAsync(connection, connection.Closed));
-    }
-
     /// <summary>Takes an accepted socket if it is the other peer's connection for a running attempt.</summary>
     internal bool TryTake(Socket socket, IPEndPoint remote) => _expected.TryGetValue(remote, out var attempt) && attempt.TryEnd(socket);
 
-    private async Task ReplaceAsync(Libp2pConnection relayed, CancellationToken cancellationToken)
+    /// <summary>
+    /// Makes sure that the relay sees the public port for the listen port of this host. Its connection may come from another port,
+    /// because the listen port was not usable at that time. A second connection from the listen port then shows it.
+    /// </summary>
+    internal async Task FindPublicPortAsync(Libp2pConnection relayed, CancellationToken cancellationToken)
     {
-        if (!_replacing.TryAdd(relayed.RemotePeer, true))
+        var known = ConnectionsWithRelay(relayed);
+        if (known is not [var relay, ..] || known.Any(IsFromListenPort)
+            || EndPointOf(relay.RemoteAddress) is not { } remote || swarm.ListenEndPointFor(remote) is not { } local)
+        {
             return;
-        var peer = relayed.RemotePeer.ToShortString();
+        }
+
         try
         {
-            if (await dialer.TryDialDirectlyAsync(relayed.RemotePeer, [], cancellationToken).ConfigureAwait(false)
-                || await PunchAsync(relayed, cancellationToken).ConfigureAwait(false))
-            {
-                Log.RelayedConnectionReplaced(swarm.Logger, peer);
-            }
-            else
-            {
-                Log.RelayedConnectionStays(swarm.Logger, peer);
-            }
+            await dialer.DialFromAsync(local, remote, relay.RemotePeer, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is IOException or SocketException)
+        {
+            Log.HolePunchFailed(swarm.Logger, relayed.RemotePeer.ToShortString(), error);
+        }
+    }
+
+    /// <summary>Called on the side that has accepted the relayed connection. Returns true when there is a direct connection now.</summary>
+    internal async Task<bool> TryPunchAsync(Libp2pConnection relayed, CancellationToken cancellationToken)
+    {
+        if (!_replacing.TryAdd(relayed.RemotePeer, true))
+            return false;
+        try
+        {
+            return await PunchAsync(relayed, cancellationToken).ConfigureAwait(false);
         }
         catch (IOException error)
         {
-            Log.HolePunchFailed(swarm.Logger, peer, error); // The peer does not take part, or replaces another connection at this time.
+            // The peer does not take part, or replaces another connection at this time.
+            Log.HolePunchFailed(swarm.Logger, relayed.RemotePeer.ToShortString(), error);
+            return false;
         }
         finally
         {
@@ -209,6 +218,7 @@ internal sealed class HolePuncher(
         }
         catch (Exception error)
         {
+            transport.Abandon();
             transport.Dispose();
             if (error is OperationCanceledException && !cancellationToken.IsCancellationRequested)
                 return false;
@@ -216,14 +226,28 @@ internal sealed class HolePuncher(
         }
     }
 
+    /// <summary>The direct connections with the relay of a connection, the newest first.</summary>
+    private Libp2pConnection[] ConnectionsWithRelay(Libp2pConnection relayed) =>
+        [.. connections.With(relayed.RemoteAddress.Relay!.PeerId!.Value).Where(connection => !connection.IsRelayed).Reverse()];
+
+    private bool IsFromListenPort(Libp2pConnection connection) => swarm.ListenEndPoints.Any(own => own.Port == connection.LocalPort);
+
+    private static IPEndPoint? EndPointOf(Multiaddr? address) =>
+        address is not null && address.TryGetTcpEndPoint(out var endPoint) ? endPoint as IPEndPoint : null;
+
+    /// <summary>The public address of the listen port. A connection from another port shows only the IP address; most NATs keep the port.</summary>
+    private Multiaddr? PublicAddressOf(Libp2pConnection connection)
+    {
+        var observed = connection.RemoteInformation?.ObservedAddress;
+        return !IsFromListenPort(connection) && EndPointOf(observed) is { } seen && swarm.ListenEndPointFor(seen) is { } own
+            ? Multiaddr.FromTcp(new IPEndPoint(seen.Address, own.Port))
+            : observed;
+    }
+
     /// <summary>The addresses of this host, as the relay of a connection sees them.</summary>
     private HolePunchMessage OwnAddresses(Libp2pConnection relayed)
     {
-        var observed = connections.With(relayed.RemoteAddress.Relay!.PeerId!.Value)
-            .Where(connection => !connection.IsRelayed)
-            .Select(connection => connection.RemoteInformation?.ObservedAddress)
-            .OfType<Multiaddr>()
-            .Distinct();
+        var observed = ConnectionsWithRelay(relayed).Select(PublicAddressOf).OfType<Multiaddr>().Distinct();
         return new() { Type = HolePunchMessage.Types.Type.Connect, Addresses = { observed.Select(address => ByteString.CopyFrom(address.Bytes.Span)) } };
     }
 
@@ -232,7 +256,7 @@ internal sealed class HolePuncher(
         .. Multiaddr.ReadKnown(message.Addresses)
             .Where(address => InterfaceAddresses.IsReachable(address, relayed.RemoteAddress))
             .Where(address => swarm.Options.Gater?.AllowAddressDial(relayed.RemotePeer, address) != false)
-            .Select(address => address.TryGetTcpEndPoint(out var endPoint) ? endPoint as IPEndPoint : null)
+            .Select(EndPointOf)
             .OfType<IPEndPoint>()
             .Distinct()
             .Take(MaxAddresses),

@@ -91,6 +91,17 @@ internal sealed class Dialer(
         return await race.Result.ConfigureAwait(false) is not null;
     }
 
+    /// <summary>Opens one more connection with a peer, from a listen endpoint of this host.</summary>
+    /// <exception cref="IOException">The handshake failed, the peer did not answer, or the connection is refused.</exception>
+    /// <exception cref="SocketException">The peer cannot be reached, or an earlier connection still has these ports.</exception>
+    internal async Task<Libp2pConnection> DialFromAsync(IPEndPoint local, IPEndPoint remote, PeerId peer, CancellationToken cancellationToken)
+    {
+        var socket = await ConnectAsync(remote, local, cancellationToken).ConfigureAwait(false);
+        var connection = await UpgradeAsync(socket, peer, cancellationToken).ConfigureAwait(false);
+        register(connection);
+        return connection;
+    }
+
     private async Task<Libp2pConnection> DialAndForgetAsync(PeerId peer, IReadOnlyList<Multiaddr> further, TaskTracker tracker)
     {
         using var activity = Activities.StartDial(peer);
@@ -229,40 +240,44 @@ internal sealed class Dialer(
         return await upgrader.UpgradeAsync(transport, peer, ConnectionDirection.Outbound, onFirstByte: null, cancellationToken).ConfigureAwait(false);
     }
 
+    /// <summary>
+    /// Dials an endpoint. A relay in the listen addresses is dialled from the listen port, because the peers of this host need the
+    /// public port that a NAT has for it (<see cref="Relay.HolePuncher"/>). This fails while this machine, or a NAT, still knows an
+    /// earlier connection between the same ports. A free port is used then.
+    /// </summary>
     private async Task<Libp2pConnection> DialAsync(IPEndPoint endPoint, PeerId? expected, CancellationToken cancellationToken)
     {
         var isOwnRelay = swarm.Options.ListenAddresses.Any(address => address.Relay is { } relay && relay.PeerId == expected);
+        var local = isOwnRelay ? swarm.ListenEndPointFor(endPoint) : null;
         Socket socket;
-        using (var timeout = new CancellationTokenSource(swarm.Options.DialTimeout, swarm.Time))
-        using (var linked = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken))
-        {
-            try
-            {
-                socket = await ConnectAsync(endPoint, isOwnRelay ? swarm.ListenEndPointFor(endPoint) : null, linked.Token).ConfigureAwait(false);
-            }
-            catch (OperationCanceledException error) when (timeout.IsCancellationRequested)
-            {
-                throw new Libp2pException($"{Multiaddr.FromTcp(endPoint)} did not answer within {swarm.Options.DialTimeout}.", error);
-            }
-        }
-
-        var transport = new SocketConnection(socket, swarm.Metrics.Transferred);
-        return await upgrader.UpgradeAsync(transport, expected, ConnectionDirection.Outbound, onFirstByte: null, cancellationToken).ConfigureAwait(false);
-    }
-
-    /// <summary>
-    /// Connects a socket. A relay in the listen addresses is dialled from the listen port, because the peers of this host need the public port that a
-    /// NAT has for it (<see cref="Relay.HolePuncher"/>). This fails while an earlier connection from the same port is not over yet.
-    /// </summary>
-    private static async Task<Socket> ConnectAsync(IPEndPoint endPoint, IPEndPoint? local, CancellationToken cancellationToken)
-    {
         try
         {
-            return await TcpDialer.ConnectAsync(endPoint, local, cancellationToken).ConfigureAwait(false);
+            socket = await ConnectAsync(endPoint, local, cancellationToken).ConfigureAwait(false);
         }
-        catch (SocketException error) when (local is not null && error.SocketErrorCode is SocketError.AddressNotAvailable or SocketError.AddressAlreadyInUse)
+        catch (Exception error) when (local is not null && error
+            is Libp2pException or SocketException { SocketErrorCode: SocketError.AddressNotAvailable or SocketError.AddressAlreadyInUse })
         {
-            return await TcpDialer.ConnectAsync(endPoint, local: null, cancellationToken).ConfigureAwait(false);
+            socket = await ConnectAsync(endPoint, local: null, cancellationToken).ConfigureAwait(false);
+        }
+
+        return await UpgradeAsync(socket, expected, cancellationToken).ConfigureAwait(false);
+    }
+
+    private Task<Libp2pConnection> UpgradeAsync(Socket socket, PeerId? expected, CancellationToken cancellationToken) => upgrader.UpgradeAsync(
+        new SocketConnection(socket, swarm.Metrics.Transferred), expected, ConnectionDirection.Outbound, onFirstByte: null, cancellationToken);
+
+    /// <exception cref="Libp2pException">There was no answer within <see cref="Libp2pOptions.DialTimeout"/>.</exception>
+    private async Task<Socket> ConnectAsync(IPEndPoint endPoint, IPEndPoint? local, CancellationToken cancellationToken)
+    {
+        using var timeout = new CancellationTokenSource(swarm.Options.DialTimeout, swarm.Time);
+        using var linked = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
+        try
+        {
+            return await TcpDialer.ConnectAsync(endPoint, local, linked.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException error) when (timeout.IsCancellationRequested)
+        {
+            throw new Libp2pException($"{Multiaddr.FromTcp(endPoint)} did not answer within {swarm.Options.DialTimeout}.", error);
         }
     }
 }

@@ -27,7 +27,6 @@ public sealed class Libp2pConnection
     private bool _isRedundant;
     private YamuxErrorCode _closeCode = YamuxErrorCode.Normal;
     private bool _closing;
-    private bool _isBeingReplaced;
     private bool _confirmed;
     private PeerInformation? _remoteInformation;
 
@@ -51,6 +50,7 @@ public sealed class Libp2pConnection
         IdleSince = OpenedTimestamp;
         RemoteIPAddress = transport.RemoteIPAddress;
         RemoteAddress = transport.RemoteAddress;
+        LocalPort = transport.LocalPort;
         Background = new TaskTracker(swarm.ReportFailure);
         InboundStreams = new InboundStreams(this, swarm);
     }
@@ -98,6 +98,9 @@ public sealed class Libp2pConnection
     public PeerInformation? RemoteInformation => Volatile.Read(ref _remoteInformation);
 
     internal IPAddress RemoteIPAddress { get; }
+
+    /// <inheritdoc cref="ITransportConnection.LocalPort"/>
+    internal int LocalPort { get; }
 
     /// <summary>The last time a stream was opened or transferred data; the time of opening when there was none.</summary>
     internal long ActiveAt => _session.ActiveAt;
@@ -197,9 +200,6 @@ public sealed class Libp2pConnection
     /// <summary>Sets how long the peer may leave a keep-alive message unanswered before the connection counts as lost.</summary>
     internal void Watch(KeepAlive keepAlive) => _session.KeepAlive = keepAlive;
 
-    /// <summary>Returns true for the first call. A relayed connection is replaced only once.</summary>
-    internal bool TryBeginReplacement() => !Interlocked.Exchange(ref _isBeingReplaced, true);
-
     /// <summary>Starts closing: cancels the stream handlers. <see cref="RunAsync"/> then closes the connection.</summary>
     internal void BeginClose(YamuxErrorCode code)
     {
@@ -290,6 +290,8 @@ public sealed class Libp2pConnection
             await _session.DisposeAsync().ConfigureAwait(false);
             await Background.DrainAsync().ConfigureAwait(false);
             _secured.Dispose();
+            if (Error is TimeoutException)
+                _transport.Abandon();
             _transport.Dispose();
             _handlersCancelled.Dispose();
         }

@@ -57,6 +57,8 @@ internal sealed class Upgrader(
         }
         catch (Exception error)
         {
+            if (timeout.IsCancellationRequested)
+                transport.Abandon();
             transport.Dispose();
             swarm.Metrics.HandshakeFailed(direction, error);
             activity.Fail(error);

@@ -12,6 +12,9 @@ internal interface ITransportConnection : IDuplexPipe, IDisposable
     /// <summary>The remote IP address, for the limits per address. For a stream through a relay, it is the address of the relay.</summary>
     IPAddress RemoteIPAddress { get; }
 
+    /// <summary>The local port of the socket; 0 for a stream through a relay.</summary>
+    int LocalPort => 0;
+
     /// <summary>The limits of the relay; null without a relay, and when the relay has no limits.</summary>
     RelayLimits? Limits => null;
 
@@ -20,4 +23,9 @@ internal interface ITransportConnection : IDuplexPipe, IDisposable
 
     /// <summary>Waits until the remote peer has sent data or has closed the connection.</summary>
     ValueTask WaitForDataAsync(CancellationToken cancellationToken);
+
+    /// <summary>Called before the disposal when the peer no longer answers. Data that was not sent yet is then dropped.</summary>
+    void Abandon()
+    {
+    }
 }

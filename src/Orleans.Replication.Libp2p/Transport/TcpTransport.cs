@@ -58,6 +58,25 @@ internal sealed class SocketConnection : ITransportConnection
     /// <exception cref="SocketException">The socket is already closed.</exception>
     public IPAddress RemoteIPAddress => ((IPEndPoint)_socket.RemoteEndPoint!).Address;
 
+    /// <exception cref="SocketException">The socket is already closed.</exception>
+    public int LocalPort => ((IPEndPoint)_socket.LocalEndPoint!).Port;
+
+    /// <summary>
+    /// Makes the disposal reset the connection. After a normal close, the kernel would repeat the last data for minutes, and
+    /// refuse a new connection between the same ports. A hole punch needs these ports.
+    /// </summary>
+    public void Abandon()
+    {
+        try
+        {
+            _socket.LingerState = new LingerOption(enable: true, seconds: 0);
+        }
+        catch (Exception error) when (error is SocketException or ObjectDisposedException)
+        {
+            // The socket is already closed.
+        }
+    }
+
     /// <summary>Waits without a receive buffer, so that a peer that sends nothing costs little memory.</summary>
     public async ValueTask WaitForDataAsync(CancellationToken cancellationToken) =>
         await _socket.ReceiveAsync(Memory<byte>.Empty, SocketFlags.None, cancellationToken).ConfigureAwait(false);

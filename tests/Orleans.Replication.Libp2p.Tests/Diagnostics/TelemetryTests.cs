@@ -103,6 +103,21 @@ public sealed class TelemetryTests : IAsyncDisposable
         Assert.Equal("/noise", upgrade.GetTagItem("libp2p.security"));
     }
 
+    [Fact]
+    public async Task A_relayed_peer_is_named()
+    {
+        await using var relay = await TestHost.StartAsync(options => options.RelayServer = new());
+        var circuit = relay.AddressOf().Encapsulate(Multiaddr.Parse("/p2p-circuit"));
+        await using var home = await TestHost.StartAsync(options => options.ListenAddresses.Add(circuit));
+        await Eventually.TrueAsync(() => home.ListenAddresses.Count > 0, "the relay has a reservation");
+        await using var client = await StartMeasuredAsync();
+
+        await client.ConnectAsync(circuit.WithPeerId(home.PeerId)).InTimeAsync("the peer is dialled through the relay");
+
+        Assert.Equal(1, Observe("libp2p.peers.relayed", $"peer={home.PeerId}"));
+        Assert.Equal(0, Observe("libp2p.peers.relayed", $"peer={relay.PeerId}"));
+    }
+
     private static bool IsOf(Activity activity, string name, string peer) => activity.OperationName == name && (string?)activity.GetTagItem("libp2p.peer") == peer;
 
     private async Task<Libp2pHost> StartMeasuredAsync()

@@ -13,14 +13,15 @@ namespace Orleans.Replication.Nemesis.Silo.Mesh;
 /// <param name="Error">Why it failed; null when it succeeded.</param>
 internal sealed record MeshReport(string Name, string Operation, double Milliseconds, string? Error);
 
-/// <summary>Writes and reads a replicated state, and calls a grain on each other silo, several times a second; reports each outcome.</summary>
+/// <summary>Writes and reads a replicated state, and calls a grain on each other silo, again and again; reports each outcome.</summary>
 /// <param name="name">The name of this silo.</param>
 /// <param name="others">The names of the others.</param>
+/// <param name="pause">The time between two operations of one kind.</param>
 /// <param name="grains">Makes references to grains.</param>
 /// <param name="membership">The silos of the cluster.</param>
-internal sealed class MeshCalls(string name, string[] others, IGrainFactory grains, IClusterMembershipService membership) : BackgroundService
+internal sealed class MeshCalls(string name, string[] others, TimeSpan pause, IGrainFactory grains, IClusterMembershipService membership)
+    : BackgroundService
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(3);
 
     private int _attempt;
@@ -48,7 +49,7 @@ internal sealed class MeshCalls(string name, string[] others, IGrainFactory grai
             }
 
             Report.Write(new MeshReport(name, operation, Math.Round(Stopwatch.GetElapsedTime(start).TotalMilliseconds, 1), problem));
-            await Task.Delay(Pause, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(pause, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using Orleans.Replication.Tests.Samples;
 
 namespace Orleans.Replication.Nemesis.Nat;
@@ -23,6 +24,8 @@ internal sealed class NatNetwork : IDisposable
 
     private readonly string _prefix = $"nat{Guid.NewGuid():N}";
     private readonly List<string> _namespaces = [];
+    private readonly string[] _routerAddresses = ["198.51.100.1", "198.51.100.2"];
+    private int _addressChanges;
 
     /// <summary>Makes it. Skips the test where that is not possible.</summary>
     public NatNetwork(NatKind first, NatKind second)
@@ -60,10 +63,37 @@ internal sealed class NatNetwork : IDisposable
     public string Home(int number) => $"{_prefix}-home{number}";
 
     /// <summary>The public address of a home's router.</summary>
-    public static string RouterAddress(int number) => $"198.51.100.{number}";
+    public string RouterAddress(int number) => _routerAddresses[number - 1];
 
     /// <summary>Whether the machines in the homes have a connection that goes through no other machine.</summary>
     public bool IsDirect() => HasConnection(1, 2) || HasConnection(2, 1);
+
+    /// <summary>The bytes that each direct connection of the first home has received, by its ports.</summary>
+    public Dictionary<string, string> ReadDirectTraffic() => Regex
+        .Matches(
+            NetworkNamespaces.RunOrFail("ip", "netns", "exec", Home(1), "ss", "-tniOH", "state", "established", "dst", RouterAddress(2)),
+            @"(\S+:\d+\s+\S+:\d+) .*bytes_received:(\d+)")
+        .ToDictionary(match => match.Groups[1].Value, match => match.Groups[2].Value);
+
+    /// <summary>Sets whether a home's router reaches the internet. Without it, packets are lost without an error.</summary>
+    public void SetOnline(int number, bool isOnline) =>
+        Ip(["-n", Internet, "link", "set", $"port{number}", .. isOnline ? (string[])["master", "bridge"] : ["nomaster"]]);
+
+    /// <summary>Gives a home's router another public address. It then forgets its mappings.</summary>
+    public void ChangeAddress(int number)
+    {
+        _routerAddresses[number - 1] = $"198.51.100.{100 + (_addressChanges++ % 100)}";
+        Ip("-n", Router(number), "address", "flush", "dev", "wan");
+        Ip("-n", Router(number), "address", "add", $"{RouterAddress(number)}/24", "dev", "wan");
+    }
+
+    /// <summary>Makes a home's router forget its mappings. From then on, it makes new ones only for new connections.</summary>
+    public void ForgetMappings(int number)
+    {
+        NetworkNamespaces.RunOrFail("ip", "netns", "exec", Router(number), "sysctl", "-qw", "net.netfilter.nf_conntrack_tcp_loose=0");
+        Ip("-n", Router(number), "link", "set", "wan", "down");
+        Ip("-n", Router(number), "link", "set", "wan", "up");
+    }
 
     public void Dispose()
     {
@@ -71,12 +101,14 @@ internal sealed class NatNetwork : IDisposable
             NetworkNamespaces.Run("ip", "netns", "del", name);
     }
 
+    private string Router(int number) => $"{_prefix}-router{number}";
+
     private bool HasConnection(int from, int to) =>
         NetworkNamespaces.RunOrFail("ip", "netns", "exec", Home(from), "ss", "-tnH", "state", "established", "dst", RouterAddress(to)).Length > 0;
 
     private void AddHome(int number, NatKind kind)
     {
-        var router = $"{_prefix}-router{number}";
+        var router = Router(number);
         var machine = $"10.91.{number}.2";
         Add(router);
         Add(Home(number));

@@ -39,6 +39,9 @@ public sealed class NatTests(ITestOutputHelper output)
         yield return new(NatKind.Symmetric, NatKind.Symmetric, false);
     }
 
+    public static IEnumerable<TheoryDataRow<NatKind, NatKind>> DirectPairs() =>
+        Pairs().Where(pair => pair.Data.Item3).Select(pair => new TheoryDataRow<NatKind, NatKind>(pair.Data.Item1, pair.Data.Item2));
+
     [Theory]
     [MemberData(nameof(Pairs))]
     public async Task Silos_behind_NATs_form_one_cluster(NatKind first, NatKind second, bool becomesDirect)
@@ -98,10 +101,61 @@ public sealed class NatTests(ITestOutputHelper output)
         folder.Delete(recursive: true);
     }
 
+    [Fact]
+    [Trait("Takes", "long")]
+    public Task Homes_are_connected_directly_again_after_a_router_has_forgotten_its_mappings() =>
+        RunOutagesAsync(NatKind.Cone, NatKind.Cone, [new(Home: 1, Seconds: 1, RouterChange.ForgottenMappings)]);
+
+    [Theory]
+    [Trait("Takes", "longest")]
+    [MemberData(nameof(DirectPairs))]
+    public async Task Homes_are_connected_directly_again_soon_after_each_outage(NatKind first, NatKind second)
+    {
+        var results = await RunOutagesAsync(first, second, Outage.Series(NemesisSettings.Outages));
+
+        Assert.All(results, result => Assert.True(result.Seconds <= 30, $"{result.Outage}: direct after {result.Seconds} s."));
+    }
+
+    /// <summary>Fails unless the homes have a direct connection after each outage, and all silos serve. Returns the times.</summary>
+    private async Task<List<(Outage Outage, double Seconds)>> RunOutagesAsync(NatKind first, NatKind second, IEnumerable<Outage> outages)
+    {
+        using var network = new NatNetwork(first, second);
+        var folder = Directory.CreateTempSubdirectory("orleans-replication-nat-");
+
+        // No silo is declared dead. A restart would hide what the lost connections have left in the process.
+        var silos = await PrepareAsync(network, folder.FullName, "--missed-probes", "1000", "--pause-ms", "1000");
+        List<(Outage Outage, double Seconds)> results = [];
+        try
+        {
+            foreach (var silo in silos)
+                await silo.StartAsync();
+            await WaitForAllAsync(silos, Stopwatch.GetTimestamp(), "all silos to write, read and call each other");
+            await Outage.WaitUntilDirectAsync(network, Cancelled);
+            foreach (var outage in outages)
+            {
+                var secondsToDirect = Math.Round((await outage.RunAsync(network, Cancelled)).TotalSeconds, 1);
+                results.Add((outage, secondsToDirect));
+                var json = JsonSerializer.Serialize(
+                    new { drill = "nat-outage", homes = $"{first}, {second}", outage = $"{outage}", secondsToDirect });
+                await Console.Out.WriteLineAsync(json);
+                output.WriteLine(json);
+                await WaitForAllAsync(silos, Stopwatch.GetTimestamp(), "all silos to write, read and call each other after the outage");
+            }
+        }
+        finally
+        {
+            foreach (var silo in silos)
+                await silo.DisposeAsync();
+        }
+
+        folder.Delete(recursive: true);
+        return results;
+    }
+
     private static IEnumerable<(string Name, string Operation)> OperationsOf(string name) =>
         Names.Where(other => other != name).Select(other => $"call {other}").Concat(["write", "read"]).Select(operation => (name, operation));
 
-    private async Task<IReadOnlyList<WorkingSilo>> PrepareAsync(NatNetwork network, string folder)
+    private async Task<IReadOnlyList<WorkingSilo>> PrepareAsync(NatNetwork network, string folder, params string[] further)
     {
         var ids = await Task.WhenAll(Names.Select(name => Keygen.RunAsync(Path.Combine(folder, name), Cancelled)));
         var relay = $"/ip4/{NatNetwork.CloudAddress}/tcp/4001/p2p/{ids[2]}";
@@ -117,6 +171,7 @@ public sealed class NatTests(ITestOutputHelper output)
                 "--silo-port", "11111",
                 "--gateway-port", "30000",
                 "--transport", "libp2p",
+                .. further,
                 "--Orleans:Replication:DataDirectory", Path.Combine(folder, name),
                 "--Orleans:Replication:ListenAddresses:0", "/ip4/0.0.0.0/tcp/4001",
                 .. name == Cloud ? (string[])["--Orleans:Replication:RelaysPeers", "true"] : ["--Orleans:Replication:ListenAddresses:1", $"{relay}/p2p-circuit"],
