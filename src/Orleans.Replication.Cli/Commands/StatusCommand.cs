@@ -41,6 +41,7 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                 ShardsError = shardsError,
                 reply.CatalogProblems,
                 IdentityAlarms = reply.IdentityAlarms.ToArray(),
+                RelayedPeers = reply.RelayedPeers.ToArray(),
             },
             people =>
             {
@@ -51,6 +52,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                         group.Name, group.Role, Text(group.Term), group.Leader.Length == 0 ? "none" : group.Leader, Text(group.CommitIndex), Text(group.AppliedIndex),
                         Text(group.Members.Count)]));
                 people.Line(VersionText.Describe(reply.Version));
+                foreach (var peer in reply.RelayedPeers)
+                    people.Line($"Peer {peer} is connected only through a relay. The silo continues to try a direct connection.");
                 foreach (var faulty in reply.Groups.Where(group => group.Fault.Length > 0))
                     people.Line($"Group '{faulty.Name}' is out of service on this silo: {faulty.Fault}");
                 foreach (var damaged in reply.Groups.Where(group => group.Quarantine.Length > 0))

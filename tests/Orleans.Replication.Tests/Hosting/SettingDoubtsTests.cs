@@ -48,6 +48,22 @@ public sealed class SettingDoubtsTests : IDisposable
     public void A_random_secret_is_not_a_placeholder(string secret) => Assert.False(Placeholders.IsInSecret(secret));
 
     [Fact]
+    public async Task A_relay_that_is_not_in_Peers_is_refused_unless_the_silo_has_data()
+    {
+        var relay = TestSilo.MakePeer(_folder.Sub("relay"), _ports[1]);
+        var own = TestSilo.MakePeer(_folder.Sub("silo0"), _ports[0]);
+        var peers = $"Peers={own},{relay}/p2p-circuit/p2p/{own.Split('/')[^1]}";
+
+        await AssertRefusedAsync($"the relay {relay.Split('/')[^1]} is not in Peers", Create(0, peers));
+
+        await using (var corrected = Create(0, $"Peers={own}"))
+            await corrected.StartAsync(Cancelled);
+        await using var existing = Create(0, peers);
+        await existing.StartAsync(Cancelled);
+        await existing.Group.WaitForLeaderAsync(Cancelled);
+    }
+
+    [Fact]
     public Task No_cluster_is_founded_by_discovery_with_a_placeholder() => AssertRefusedAsync(
         "ClusterSecret is a placeholder", Create(0, $"Discovery=127.0.0.1:{_ports[0]}", "Voters=1", $"ClusterSecret={Placeholder}"));
 

@@ -23,6 +23,7 @@ namespace Orleans.Replication.Cluster.Administration;
 /// </summary>
 internal sealed partial class AdminService(
     IReplicationHost host, ReplicationManager manager, IOptions<RaftReplicationOptions> options, ILoggerFactory loggers, ShardBalancer? shards = null,
+    ISiloTransport? transport = null,
     CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
     ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null, StoreMoves? stores = null,
     MoveCommands? moves = null)
@@ -197,6 +198,7 @@ internal sealed partial class AdminService(
             Version = DescribeVersion(),
             CatalogProblems = { catalog?.Problems ?? [] },
             IdentityAlarms = { incarnations?.Alarms ?? [] },
+            RelayedPeers = { (transport as Libp2pTransport)?.RelayedPeers ?? [] },
         };
     }
 

@@ -14,7 +14,9 @@ internal sealed class DiscoveryService(IOptions<RaftReplicationOptions> options,
     {
         var offer = discovery.Exchange(call.Peer, request.Offer ?? new Offer()) ?? throw new RpcException(
             FailureKind.Unavailable, $"The silo does not look for others, or not yet. It does so with {nameof(RaftReplicationOptions.Discovery)}.");
-        return new(new DiscoveryReply { Token = discovery.ProveTo(call.Peer, call.Proof), Offer = offer });
+        discovery.EndPoints.LearnOwn(call.Peer, request.FoundAt);
+        var token = discovery.ProveTo(call.Peer, call.Proof);
+        return new(new DiscoveryReply { Token = token, Offer = offer, FoundAt = { discovery.EndPoints.Of(call.Peer) } });
     }
 }
 

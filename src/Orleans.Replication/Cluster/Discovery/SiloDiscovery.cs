@@ -49,7 +49,6 @@ internal sealed partial class SiloDiscovery(
     private readonly RpcToken _secret = options.Value.ClusterSecrets();
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.SiloDiscovery);
     private readonly ConcurrentDictionary<string, (Offer Offer, long ReceivedAt)> _offers = new();
-    private readonly ConcurrentDictionary<IPEndPoint, string> _peers = new();
     private readonly SiloLookups _lookups = new(environment.LookUpAsync, time);
     private readonly RequestTimeouts<IPEndPoint> _timeouts = new(RequestTimeout, time);
     private readonly CancellationTokenSource _stopping = new();
@@ -75,6 +74,9 @@ internal sealed partial class SiloDiscovery(
     /// <summary>The other silos that have reported that they were given a backup.</summary>
     public IEnumerable<string> RestoringSilos => _offers.Where(other => other.Value.Offer.Restores).Select(other => other.Key);
 
+    /// <summary>The silos at the endpoints of the names.</summary>
+    public FoundEndPoints EndPoints { get; } = new();
+
     /// <summary>Returns the cluster of this silo, for its reports; null while it is not a member.</summary>
     public Func<ClusterReport?>? DescribeCluster { get; set; }
 
@@ -99,7 +101,7 @@ internal sealed partial class SiloDiscovery(
         var disk = new NewDisk(options.Value.DataDirectory, transport.PeerId);
         _disk = _own is { IsSettled: true } ? string.Empty : disk.Open();
         _isReady = true;
-        transport.PeerDisconnected += Forget;
+        transport.PeerDisconnected += EndPoints.Forget;
         if (!hasFile && _own is { IsSettled: true })
         {
             // This check runs only once, so it waits until the resolver answers or gives up.
@@ -272,13 +274,6 @@ internal sealed partial class SiloDiscovery(
         }
     }
 
-    /// <summary>Forgets the address of a peer that was disconnected. The peer may restart with another address, and another silo may get the old one.</summary>
-    private void Forget(string peer)
-    {
-        foreach (var known in _peers.Where(known => known.Value == peer))
-            _peers.TryRemove(known);
-    }
-
     private async Task FollowAsync(Func<int> missing, CancellationToken cancellationToken)
     {
         while (true)
@@ -300,7 +295,7 @@ internal sealed partial class SiloDiscovery(
         var found = await Task.WhenAll(options.Value.Discovery.Select(name => ResolveAsync(name, RequestTimeout, cancellationToken)))
             .ConfigureAwait(false);
         var endPoints = found.SelectMany(one => one.EndPoints).Distinct()
-            .Where(endPoint => !skipsSelf || _peers.GetValueOrDefault(endPoint) != transport.PeerId);
+            .Where(endPoint => !skipsSelf || EndPoints.PeerAt(endPoint) != transport.PeerId);
         var asked = await Task.WhenAll(endPoints.Select(endPoint => AskAsync(endPoint, cancellationToken))).ConfigureAwait(false);
         return [.. found.Select(one => one.Error).Concat(asked).OfType<string>()];
     }
@@ -332,21 +327,22 @@ internal sealed partial class SiloDiscovery(
         }
         catch (Exception error) when (error is IOException or InvalidDataException or TimeoutException)
         {
-            return $"{endPoint} ({error.Message})";
+            return EndPoints.IsOwnForOthers(endPoint) ? null : $"{endPoint} ({error.Message})";
         }
     }
 
     private async Task<string?> SendOfferAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
     {
-        if (!_peers.TryGetValue(endPoint, out var peer) || !transport.IsConnected(peer))
-            _peers[endPoint] = peer = await transport.FindPeerAsync(endPoint, cancellationToken).ConfigureAwait(false);
+        if (EndPoints.PeerAt(endPoint) is not { } peer || !transport.IsConnected(peer))
+            EndPoints.Learn(endPoint, peer = await transport.FindPeerAsync(endPoint, cancellationToken).ConfigureAwait(false));
         if (peer == transport.PeerId)
             return null;
         var exchange = await transport.OpenAsync<DiscoveryReply>(peer, cancellationToken).ConfigureAwait(false);
         await using (exchange.ConfigureAwait(false))
         {
             var hello = new Hello { Version = Hello.CurrentVersion, Cluster = options.Value.ClusterId ?? cluster.Value.ClusterId };
-            var reply = await exchange.AskAsync(_secret, hello, new DiscoveryRequest { Offer = Offer }, cancellationToken).ConfigureAwait(false);
+            var request = new DiscoveryRequest { Offer = Offer, FoundAt = { EndPoints.Of(peer) } };
+            var reply = await exchange.AskAsync(_secret, hello, request, cancellationToken).ConfigureAwait(false);
             if (reply.Failure is { } failure)
                 return $"{endPoint} ({failure.Message})";
             if (!_secret.IsProof(reply.Token, peer, transport.PeerId))
@@ -354,6 +350,7 @@ internal sealed partial class SiloDiscovery(
             if (DiffersInBackup(reply.Offer ?? new Offer()))
                 return $"{endPoint} (only {(Restores ? "this" : "that")} silo has a backup to restore; give every silo the same one)";
             Learn(peer, reply.Offer ?? new Offer());
+            EndPoints.LearnOwn(peer, reply.FoundAt);
             if (reply.Offer?.Cluster is { } other)
                 Met?.Invoke(peer, other, true);
             return null;

@@ -1,4 +1,5 @@
 using System.Net;
+using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
@@ -24,6 +25,9 @@ internal sealed class Libp2pTransport : ISiloTransport
     /// <summary>The peers that the silo has kept connected at some time. This silo dials no other ones, unless it searches for silos.</summary>
     private readonly PeerAllowList _dialled = new();
     private Func<string, bool> _allowPeer = static _ => false;
+
+    /// <summary>Listens on IPv6 when it is first read. Null unless the listen address comes from the discovery.</summary>
+    private Lazy<bool>? _listensOnIPv6;
 
     /// <summary>Creates the transport of a silo. Reads the data folder when it is first used, because the options may be invalid before.</summary>
     public Libp2pTransport(IOptions<RaftReplicationOptions> options, ILoggerFactory loggers)
@@ -72,6 +76,9 @@ internal sealed class Libp2pTransport : ISiloTransport
 
     /// <summary>The current options of a silo's host; null before it is created.</summary>
     public Libp2pOptions? Settings { get; private set; }
+
+    /// <inheritdoc cref="Libp2pHost.RelayedPeers"/>
+    public IEnumerable<string> RelayedPeers => _host.Value.RelayedPeers.Select(peer => peer.ToString()).Order(StringComparer.Ordinal);
 
     /// <inheritdoc cref="Libp2pHost.SilenceOf"/>
     public TimeSpan SilenceOf(string peerId) => _host.Value.SilenceOf(Libp2p.PeerId.Parse(peerId));
@@ -140,6 +147,9 @@ internal sealed class Libp2pTransport : ISiloTransport
     /// <inheritdoc/>
     public async ValueTask<string> FindPeerAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
     {
+        // All silos have the same names, so the others look for this silo at an IPv6 address too.
+        if (endPoint.AddressFamily == AddressFamily.InterNetworkV6)
+            _ = _listensOnIPv6?.Value;
         try
         {
             return (await _host.Value.ConnectAsync(endPoint, cancellationToken).ConfigureAwait(false)).RemotePeer.ToString();
@@ -211,6 +221,7 @@ internal sealed class Libp2pTransport : ISiloTransport
 
     private Libp2pHost CreateHost(RaftReplicationOptions options, ILoggerFactory loggers)
     {
+        OutsideRelays.Check(options, PeerId, loggers.CreateLogger<RaftReplicationOptions>());
         var settings = Settings = HostSettings.Create(options);
         (settings.Identity, settings.Gater) = (_identity!.Value, new Gater(this, isSearching: options.Discovery.Count > 0));
         if (options.RelaysPeers)
@@ -222,6 +233,8 @@ internal sealed class Libp2pTransport : ISiloTransport
         var host = new Libp2pHost(settings, loggers);
         host.PeerConnected += peer => PeerConnected?.Invoke(peer.ToString());
         host.PeerDisconnected += peer => PeerDisconnected?.Invoke(peer.ToString());
+        if (options is { ListenAddresses.Count: 0, Discovery: [var name, ..] })
+            _listensOnIPv6 = new(() => host.TryListen(new IPEndPoint(IPAddress.IPv6Any, SiloName.Parse(name).Port)));
         return host;
     }
 

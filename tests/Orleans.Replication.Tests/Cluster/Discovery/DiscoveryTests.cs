@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.NetworkInformation;
 using System.Text.RegularExpressions;
 using Google.Protobuf;
 using Microsoft.Extensions.DependencyInjection;
@@ -17,6 +19,7 @@ using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Tests.Network.Transport;
 using Orleans.Replication.Tests.Silos;
 using Founder = Orleans.Replication.Cluster.Discovery.Founder;
 
@@ -307,6 +310,54 @@ public sealed class DiscoveryTests : IDisposable
         Assert.Contains("Decide which data to keep", error.Message, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task A_silo_listens_on_IPv6_when_a_name_leads_there()
+    {
+        Assert.SkipUnless(HasIPv6Loopback(), "This machine has no IPv6.");
+        var options = new RaftReplicationOptions { DataDirectory = _folder.Sub("silo0"), Discovery = [$"localhost:{_ports[0]}"] };
+        await using var transport = new Libp2pTransport(Options.Create(options), NullLoggerFactory.Instance);
+        await transport.StartAsync(_ => true, Cancelled);
+
+        Assert.Equal(transport.PeerId, await transport.FindPeerAsync(new(IPAddress.Loopback, _ports[0]), Cancelled));
+        Assert.DoesNotContain(transport.GetAddresses(transport.PeerId), address => address.StartsWith("/ip6", StringComparison.Ordinal));
+        Assert.Equal(transport.PeerId, await transport.FindPeerAsync(new(IPAddress.IPv6Loopback, _ports[0]), Cancelled));
+        Assert.Contains($"/ip6/::1/tcp/{_ports[0]}/p2p/{transport.PeerId}", transport.GetAddresses(transport.PeerId));
+
+        static bool HasIPv6Loopback() => NetworkInterface.GetAllNetworkInterfaces()
+            .SelectMany(network => network.GetIPProperties().UnicastAddresses).Any(own => own.Address.Equals(IPAddress.IPv6Loopback));
+    }
+
+    /// <summary>A router without hairpin NAT: the public address of a silo works only for the others.</summary>
+    [Fact]
+    [Trait("Takes", "long")]
+    public async Task Silos_that_cannot_reach_their_own_address_found_a_cluster()
+    {
+        var silos = Enumerable.Range(0, 3).Select(i => Create(i, _ports[i], _ports[..3], unreachablePort: _ports[i])).ToList();
+
+        await StartAsync([.. silos]);
+
+        await Wait.UntilAsync("there is a leader", () => Task.FromResult(silos.All(silo => silo.Group.GetStatus().Leader is not null)));
+        Assert.Single(silos.Select(silo => silo.Group.GetStatus().Incarnation).Distinct());
+        foreach (var silo in silos)
+            await silo.DisposeAsync();
+    }
+
+    [Fact]
+    public void A_silent_endpoint_counts_as_this_silo_only_while_a_connected_silo_reports_that()
+    {
+        var (found, own, other) = (new FoundEndPoints(), IPEndPoint.Parse("192.0.2.1:4001"), IPEndPoint.Parse("192.0.2.2:4001"));
+        found.LearnOwn("b", [$"{own}"]);
+        Assert.True(found.IsOwnForOthers(own));
+        Assert.False(found.IsOwnForOthers(other));
+
+        found.Learn(own, "c");
+        Assert.False(found.IsOwnForOthers(own));
+
+        found.Forget("c");
+        found.Forget("b");
+        Assert.False(found.IsOwnForOthers(own));
+    }
+
     private static async Task<HealthCheckResult> CheckReadinessAsync(TestSilo silo)
     {
         var check = ActivatorUtilities.CreateInstance<ReplicasReadyCheck>(silo.Services);
@@ -338,8 +389,12 @@ public sealed class DiscoveryTests : IDisposable
         return identity.PeerId.ToString();
     }
 
-    private TestSilo Create(int silo, int port, int[] names, string secret = Secret, int voters = 3, int addresses = 1) => TestSilo.Create(
-        builder => builder.UseRaftClustering().AddRaftReplication(options =>
+    private static ISiloBuilder Hide(int port, ISiloBuilder builder) => port == 0 ? builder : builder.ConfigureServices(services =>
+        services.AddSingleton<ISiloTransport>(found => new NoHairpinTransport(ActivatorUtilities.CreateInstance<Libp2pTransport>(found), port)));
+
+    private TestSilo Create(
+        int silo, int port, int[] names, string secret = Secret, int voters = 3, int addresses = 1, int unreachablePort = 0) => TestSilo.Create(
+        builder => Hide(unreachablePort, builder).UseRaftClustering().AddRaftReplication(options =>
         {
             options.DataDirectory = _folder.Sub($"silo{silo}");
             options.ListenAddresses = [.. Enumerable.Range(1, addresses).Select(i => $"/ip4/127.0.0.{i}/tcp/{port}")];
