@@ -46,6 +46,24 @@ public sealed class ShardRestoreTests : IAsyncLifetime
         await ReadAndWriteAsync();
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    [Trait("Takes", "longest")]
+    public async Task One_backup_and_one_command_restore_all_shards(bool namesVoters)
+    {
+        await AskUntilAsync(run => run.ExitCode == 0, "backup", _cluster["whole"]);
+        await LoseAllFoldersAsync();
+        var silos = namesVoters ? Silos.Take(3).ToList() : [.. Silos];
+        string[] voters = namesVoters
+            ? ["--voters", .. await Task.WhenAll(silos.Select(silo => Keygen.RunAsync(_cluster[silo.Name], Cancelled)))]
+            : [];
+        foreach (var silo in silos)
+            (await ToolRun.StartAsync(["restore", _cluster["whole"], "--data", _cluster[silo.Name], .. voters])).Done();
+        await _cluster.HealAsync(Cancelled);
+        await ReadAndWriteAsync();
+    }
+
     [Fact]
     [Trait("Takes", "longest")]
     public async Task Without_a_backup_of_the_map_the_shards_wait_for_a_silo_that_was_not_restored()

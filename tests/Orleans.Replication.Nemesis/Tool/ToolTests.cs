@@ -166,6 +166,25 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
     }
 
     [Fact]
+    public async Task One_command_without_peer_ids_restores_at_the_next_start()
+    {
+        await PutAsync("given", "backed up");
+        var backup = fixture["given"];
+        (await ToolRun.StartAsync(["backup", backup, .. Remote])).Done();
+        await PutAsync("given", "not backed up");
+        string[] restore = ["restore", backup, "--data", fixture.Data];
+        Assert.Contains("another process uses", (await ToolRun.StartAsync([.. restore, "--replace"])).Errors, StringComparison.Ordinal);
+        await fixture.Silo.StopAsync(Cancelled);
+        Assert.Contains("contains data", (await ToolRun.StartAsync(restore)).Errors, StringComparison.Ordinal);
+
+        var given = (await ToolRun.StartAsync([.. restore, "--replace", "--json"])).Done().Json;
+        await fixture.StartAsync();
+        Assert.Equal("backed up", await GetAsync("given"));
+        Assert.False(File.Exists(given.GetProperty("file").GetString()));
+        Assert.True(Directory.Exists(Path.Combine(given.GetProperty("movedTo").GetString()!, "groups", "default")));
+    }
+
+    [Fact]
     public async Task A_damaged_backup_causes_exit_code_3_and_is_not_restored()
     {
         var backup = fixture["damaged"];

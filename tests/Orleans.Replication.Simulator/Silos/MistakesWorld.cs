@@ -88,6 +88,22 @@ internal sealed class MistakesWorld
         await (cluster.Layout.HasFurtherGroup ? cluster.RequireServedAsync(silos) : cluster.RequireSettledAsync(silos));
     }
 
+    [Scenario]
+    public static async Task A_restored_shard_that_waits_for_one_of_its_silos_raises_no_alarm(Simulation sim)
+    {
+        var world = new MistakesWorld(sim, "late start", new() { Shards = 1 }, first: 3);
+        var (cluster, silos) = (world._cluster, world._silos);
+        await world.StartAsync();
+        var backups = await world.BackUpAsync();
+        silos.ForEach(silo => silo.Machine.Kill());
+        cluster.GoBack("s.0", backups["s.0"].Commands);
+        await world.RestoreAsync(backups, silos, replicas: 3, furtherVoters: 1);
+        cluster.Start(silos[..2]);
+        sim.Require(!await sim.UntilAsync(Seconds(15), () => silos.Exists(silo => silo.Identities.Alarms.Count > 0)), "A false alarm.");
+        cluster.Start(silos[2..]);
+        await cluster.RequireSettledAsync(silos);
+    }
+
     /// <summary>A backup of production is restored for a test, and the test silo has the settings of production.</summary>
     [Scenario]
     public static async Task A_restored_copy_that_joins_the_cluster_replaces_no_group(Simulation sim)
