@@ -63,7 +63,7 @@ internal sealed class GroupRecovery(HeldFolder folder, IReadOnlyList<string> clu
         var (voters, all) = ConfigurationOnDisk.FindMembers(folder, members);
         if (voters is [var only] && only == members.Member && !members.IsRecovering)
             throw new RaftStorageException($"'{folder.Path}' belongs to a group with only one voter. There is nothing to recover.");
-        if (!members.LogBegun && members.Base == 0)
+        if (!members.LogBegun && folder.NewestSnapshot == 0)
             throw new RaftStorageException($"'{folder.Path}' belongs to a member that has no log yet. There is nothing to recover.");
         if (!all.Contains(members.Member))
         {

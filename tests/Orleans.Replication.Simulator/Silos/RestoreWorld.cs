@@ -29,6 +29,7 @@ internal sealed class RestoreWorld
         ? A_restore_on_another_number_of_silos_is_interrupted_at_any_step(sim)
         : sim.Pick<Func<Simulation, Task>>(
             A_restore_waits_until_all_silos_have_the_same_backup,
+            A_restore_is_refused_until_the_original_is_stopped,
             A_silo_that_loses_its_disk_after_a_restore_gets_the_current_data,
             A_silo_of_a_restore_that_is_lost_for_good_leaves_its_share_to_the_others,
             A_learner_recovers_the_cluster_after_all_voters_have_lost_their_disks)(sim);
@@ -68,6 +69,20 @@ internal sealed class RestoreWorld
             world._cluster.Start([odd]);
         }
 
+        await world._cluster.RequireSettledAsync(world._silos);
+    }
+
+    private static async Task A_restore_is_refused_until_the_original_is_stopped(Simulation sim)
+    {
+        var world = new RestoreWorld(sim, new() { Silos = 4, Shards = 1 });
+        var (backup, early) = (await world.StartAndBackUpAsync(), world._cluster.Silos[3]);
+        early.RestoreFrom = backup;
+        await early.StartAsync();
+        sim.Require(early.Machine.Process is null, "The silo was not refused.");
+
+        // The refused silo keeps its folder.
+        world.LoseAll(4, backup);
+        world._cluster.Start(world._silos);
         await world._cluster.RequireSettledAsync(world._silos);
     }
 

@@ -175,7 +175,8 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
         {
             // The next process is started by the code that has killed this one.
         }
-        catch (ReplicationConfigurationException e) when (settings != SiloSettings.Right)
+        catch (ReplicationConfigurationException e) when (settings != SiloSettings.Right
+            || e.Message.Contains("was not restored, because", StringComparison.Ordinal))
         {
             Sim.Note($"{this} is refused: {e.Message}");
             Sim.Count("refused settings");

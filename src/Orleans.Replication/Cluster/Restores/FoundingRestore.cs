@@ -70,7 +70,10 @@ internal sealed partial class FoundingRestore(
             return true;
         }
 
-        var isMember = _files.ReadCluster().Length > 0;
+        var incarnation = _files.ReadCluster();
+        var isMember = incarnation.Length > 0;
+        if (isMember && path is not null && !GivenBackup.HasFounded(incarnation, id: null, options.Value.RestoreFrom))
+            LogIgnored(path);
         if (isMember)
             _files.Delete(_files.Plan);
         if (isMember || GroupFolder.FindRestored(options.Value.DataDirectory, ReplicationGroups.Default) is not null)
@@ -274,6 +277,11 @@ internal sealed partial class FoundingRestore(
     [LoggerMessage(Level = LogLevel.Warning,
         Message = "The backup '{Backup}' is not restored again, because its cluster exists. This silo joins it, and gets the current data.")]
     private partial void LogJoins(string backup);
+
+    [LoggerMessage(Level = LogLevel.Warning,
+        Message = "The backup '{Backup}' is not restored, because this silo has data. To replace the data, stop all silos, and run "
+            + "'orleans-replication restore --replace' on each.")]
+    private partial void LogIgnored(string backup);
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "{Reason}")]
     private partial void LogWaiting(string reason);
