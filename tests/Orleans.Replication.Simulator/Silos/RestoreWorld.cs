@@ -1,4 +1,3 @@
-using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Simulator.Silos;
@@ -13,8 +12,8 @@ internal sealed class RestoreWorld
 
     private readonly Simulation _sim;
     private readonly SiloCluster _cluster;
-    private readonly Dictionary<string, RaftBackupInfo> _parts = [];
     private List<Silo> _silos;
+    private ClusterBackupInfo? _newest;
 
     private RestoreWorld(Simulation sim, SiloLayout layout, int first = 3)
     {
@@ -149,37 +148,17 @@ internal sealed class RestoreWorld
         return await BackUpAsync("backup");
     }
 
-    /// <summary>No client writes meanwhile, so the backups of the groups are one cut.</summary>
     private async Task<string> BackUpAsync(string name)
     {
-        List<(RaftBackupInfo Info, byte[] Bytes)> parts = [];
-        foreach (var group in _cluster.Histories.Keys)
+        for (; ; await _sim.Delay(Seconds(1)))
         {
-            var silo = _silos.First(silo => silo.Client(group) is not null);
             using var content = new MemoryStream();
-            await silo.Machine.Process!.RunAsync(async () => _parts[group] = await silo.Find(group)!.BackupAsync(content));
-            parts.Add((_parts[group], content.ToArray()));
+            if ((_newest = await _sim.Pick(_silos).TryBackUpAsync(content, CancellationToken.None)) is null)
+                continue;
+            using var file = File.Create(_sim.PathOf(name));
+            content.WriteTo(file);
+            return file.Name;
         }
-
-        var manifest = new ClusterBackupInfo
-        {
-            Id = name,
-            Cluster = parts[0].Info.Cluster,
-            Service = "simulated",
-            ClusterVersion = parts[0].Info.FormatVersion,
-            Created = parts[0].Info.Created,
-            Pause = default,
-            Groups = [.. parts.Select(part => ClusterBackupGroup.Of(part.Info, part.Bytes.Length))],
-            Sets = _cluster.Layout.Shards == 0
-                ? []
-                : [new() { Name = SiloCluster.Set, Count = _cluster.Layout.Shards, Replicas = _cluster.Layout.Replicas }],
-        };
-        using var whole = new MemoryStream();
-        await BackupArchive.WriteHeaderAsync(whole, manifest, CancellationToken.None);
-        parts.ForEach(part => whole.Write(part.Bytes));
-        using var file = File.Create(_sim.PathOf(name));
-        whole.WriteTo(file);
-        return file.Name;
     }
 
     /// <summary>Replaces all silos by new ones with a backup. Starts nothing.</summary>
@@ -189,8 +168,8 @@ internal sealed class RestoreWorld
         _sim.Note($"operator: restores on {silos} silos");
         _sim.Count("restores");
         _silos.ForEach(silo => silo.Machine.Kill());
-        foreach (var (group, part) in _parts)
-            _cluster.GoBack(group, part.Commands);
+        foreach (var group in _newest!.Groups)
+            _cluster.GoBack(group.Name, group.Commands);
         _silos.ForEach(silo => silo.Wipe());
         _silos = [.. _cluster.Silos.Take(silos)];
         foreach (var silo in _cluster.Silos)
