@@ -3,6 +3,7 @@ using System.Diagnostics;
 using System.Globalization;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
+using Orleans.Persistence;
 using Orleans.Replication.Benchmarks.Databases;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Nemesis.Processes;
@@ -39,23 +40,37 @@ public sealed class RealStoreTests : IDisposable
     public void Dispose() => Directory.Delete(_folder, recursive: true);
 
     [Fact]
-    public async Task All_moves_in_from_Redis_and_out_again()
+    public Task All_moves_in_from_Redis_and_out_again() => UseRedisAsync(keyOf: null);
+
+    [Fact]
+    [Trait("Takes", "longest")]
+    public Task So_it_does_with_keys_that_lack_the_state_name() => UseRedisAsync((_, grain) => $"test/state/{grain}");
+
+    [Fact]
+    public Task All_moves_in_from_PostgreSQL_and_out_again() => UsePostgresAsync(hasOldHashes: false);
+
+    [Fact]
+    [Trait("Takes", "longest")]
+    public Task So_it_does_with_the_hashes_of_Orleans_3() => UsePostgresAsync(hasOldHashes: true);
+
+    private async Task UseRedisAsync(Func<string, GrainId, RedisKey>? keyOf)
     {
         const string Program = "/usr/bin/redis-server";
         Assert.SkipUnless(File.Exists(Program), "Needs Redis: apt-get install redis-server");
         await using var server = await RedisServer.StartAsync(Program, Path.Combine(_folder, "redis"), Token);
 
         await MoveInAndOutAsync(new(
-            silo => silo.AddRedisGrainStorage(Other, options => options.ConfigurationOptions = Address()),
+            silo => silo.AddRedisGrainStorage(Other, Configure),
             silo => silo.UseRedisReminderService(options => options.ConfigurationOptions = Address()),
-            (silo, move) => silo.MoveStatesFromRedis(Notes.Provider, options => options.ConfigurationOptions = Address(), move),
+            (silo, move) => silo.MoveStatesFromRedis(Notes.Provider, Configure, move),
             TakesBraces: true));
+
+        void Configure(RedisStorageOptions options) => (options.ConfigurationOptions, options.GetStorageKey) = (Address(), keyOf);
 
         ConfigurationOptions Address() => ConfigurationOptions.Parse($"{server.ConnectionString},asyncTimeout=60000");
     }
 
-    [Fact]
-    public async Task All_moves_in_from_PostgreSQL_and_out_again()
+    private async Task UsePostgresAsync(bool hasOldHashes)
     {
         const string Versions = "/usr/lib/postgresql";
         var programs = Directory.Exists(Versions) ? Directory.GetFiles(Versions, "initdb", SearchOption.AllDirectories).Max() : null;
@@ -69,7 +84,12 @@ public sealed class RealStoreTests : IDisposable
             (silo, move) => silo.MoveStatesFromAdoNet(Notes.Provider, Configure, move),
             TakesBraces: false));
 
-        void Configure(AdoNetGrainStorageOptions options) => (options.Invariant, options.ConnectionString) = ("Npgsql", address);
+        void Configure(AdoNetGrainStorageOptions options)
+        {
+            (options.Invariant, options.ConnectionString) = ("Npgsql", address);
+            if (hasOldHashes)
+                options.UseOrleans3CompatibleHasher();
+        }
     }
 
     /// <summary>Three grain types have the state name "state". No two states have the same row in a database.</summary>
