@@ -11,7 +11,8 @@ namespace Orleans.Replication.Tests.Silos;
 [AttributeUsage(AttributeTargets.Assembly)]
 internal sealed class TestTimeLimitAttribute : BeforeAfterTestAttribute
 {
-    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(8);
+    // With this variable, the moves from other stores run at a large size.
+    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(Environment.GetEnvironmentVariable("MOVED_STATES") is null ? 8 : 120);
     private static readonly ConcurrentDictionary<IXunitTest, Timer> Timers = [];
 
     public override void Before(MethodInfo methodUnderTest, IXunitTest test)
