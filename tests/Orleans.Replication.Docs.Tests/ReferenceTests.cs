@@ -8,7 +8,8 @@ namespace Orleans.Replication.Docs.Tests;
 public sealed partial class ReferenceTests
 {
     private static readonly Type[] PublicTypes =
-        [.. new[] { typeof(IReplicatedState<>), typeof(IReplicationHost), typeof(Configuration.RaftJournalStorageOptions) }.SelectMany(type => type.Assembly.GetExportedTypes())];
+        [.. new[] { typeof(IReplicatedState<>), typeof(IReplicationHost), typeof(Configuration.RaftJournalStorageOptions), typeof(Configuration.RaftS3BackupOptions) }
+            .SelectMany(type => type.Assembly.GetExportedTypes())];
 
     [Fact]
     public void Every_option_is_in_the_reference_of_options()

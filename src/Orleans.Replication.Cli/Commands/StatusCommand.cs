@@ -39,6 +39,7 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                 }),
                 Shards = shards.Select(shard => new { shard.Name, shard.State }),
                 ShardsError = shardsError,
+                Backups = BackupScheduleText.ToJson(reply.Backups),
                 reply.CatalogProblems,
                 IdentityAlarms = reply.IdentityAlarms.ToArray(),
                 RelayedPeers = reply.RelayedPeers.ToArray(),
@@ -54,6 +55,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                 people.Line(VersionText.Describe(reply.Version));
                 foreach (var peer in reply.RelayedPeers)
                     people.Line($"Peer {peer} is connected only through a relay. The silo continues to try a direct connection.");
+                foreach (var line in BackupScheduleText.Describe(reply.Backups))
+                    people.Line(line);
                 foreach (var faulty in reply.Groups.Where(group => group.Fault.Length > 0))
                     people.Line($"Group '{faulty.Name}' is out of service on this silo: {faulty.Fault}");
                 foreach (var damaged in reply.Groups.Where(group => group.Quarantine.Length > 0))

@@ -177,6 +177,7 @@ public static partial class RaftReplicationExtensions
         ClusterBackup.AddTo(services);
         services.AddSingleton<IConfigurationValidator, RaftReplicationOptionsValidator>();
         services.AddSettingDoubts();
+        ScheduledBackups.AddTo(services);
         services.AddSingleton<GroupTables>();
         BuiltInTables.AddTo(services);
         ClaimSource.AddCatalog(services);

@@ -220,6 +220,9 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     /// </summary>
     public TimeSpan PeerShutdownTimeout { get; set; } = TimeSpan.FromSeconds(20);
 
+    /// <summary>Backups on a schedule. Default: none, until they have a place.</summary>
+    public RaftBackupOptions Backups { get; set; } = new();
+
     /// <summary>The largest message on Orleans' own connections; 0 when they do not use libp2p.</summary>
     internal int OrleansMessageBytes { get; set; }
 }

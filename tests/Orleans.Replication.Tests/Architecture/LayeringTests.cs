@@ -21,6 +21,7 @@ public sealed class LayeringTests
     [InlineData("Orleans.Replication.Cli", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Journaling", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Recipes", "Orleans.Replication,Orleans.Replication.Abstractions")]
+    [InlineData("Orleans.Replication.S3", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Testing", "Orleans.Replication")]
     public void Project_references_have_one_direction(string project, string allowed)
     {

@@ -12,7 +12,7 @@ public sealed class SiloLayerTests
         "Network/Rpc", "Network/Transport",
         "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups", "Groups/Collections", "Groups/Messages", "Groups/Access", "Groups/TypeNames",
         "Cluster/Messages", "Cluster/Identity", "Cluster/Discovery", "Cluster/Joining", "Cluster/Shards", "Cluster/Restores", "Cluster/Catalog",
-        "Cluster/Backups", "Cluster/Stores", "Cluster/Moves", "Cluster/Administration",
+        "Cluster/Backups", "Cluster/BackupSchedule", "Cluster/Stores", "Cluster/Moves", "Cluster/Administration",
         "Providers", "Providers/*", "Data",
         "Hosting/Health", "Hosting", "Compatibility");
 

@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Backups;
+using Orleans.Replication.Cluster.BackupSchedule;
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Moves;
@@ -26,7 +27,7 @@ internal sealed partial class AdminService(
     ISiloTransport? transport = null,
     CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
     ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null, StoreMoves? stores = null,
-    MoveCommands? moves = null)
+    MoveCommands? moves = null, BackupStatusReader? schedule = null)
     : RpcService<AdminRequest, AdminResponse>
 {
     private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
@@ -196,6 +197,7 @@ internal sealed partial class AdminService(
             PeerId = host.PeerId,
             Groups = { statuses.Select(Describe) },
             Version = DescribeVersion(),
+            Backups = schedule?.Read(),
             CatalogProblems = { catalog?.Problems ?? [] },
             IdentityAlarms = { incarnations?.Alarms ?? [] },
             RelayedPeers = { (transport as Libp2pTransport)?.RelayedPeers ?? [] },

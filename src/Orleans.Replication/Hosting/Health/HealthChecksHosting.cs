@@ -22,6 +22,8 @@ public static partial class RaftReplicationExtensions
     /// degraded while it has data that no silo claims.
     /// <c>raft-replication-stores</c>, tagged <c>stores</c>, is degraded until each move from or to another store is complete.
     /// It sends requests only if there is such a move.
+    /// <c>raft-replication-backups</c>, tagged <c>backups</c>, fails while the last good scheduled backup is too old, and is degraded
+    /// after a failed one.
     /// <c>raft-replication-clocks</c>, tagged <c>clocks</c>, is degraded while the clock of this silo, or the time of a group, differs much from the clocks of a majority.
     /// <c>raft-replication-shards</c>, tagged <c>shards</c>, fails while a shard has no leader, and is degraded while a shard has fewer replicas than it should. It asks all silos, and names the shards.
     /// <c>raft-replication-settings</c>, tagged <c>settings</c>, is degraded while the process has settings that a new cluster would refuse,
@@ -41,6 +43,7 @@ public static partial class RaftReplicationExtensions
         ArgumentNullException.ThrowIfNull(builder);
         return builder
             .AddCheck<SiloServesCheck>("raft-replication-serving", failureStatus, ["ready"])
+            .AddCheck<BackupsCheck>("raft-replication-backups", failureStatus, ["backups"])
             .AddCheck<CatalogHealthCheck>("raft-replication-catalog", failureStatus, ["catalog"])
             .AddCheck<StoreMovesCheck>("raft-replication-stores", failureStatus, ["stores"])
             .AddReplicaCheck("raft-replication-live", failureStatus, "live", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Fault))

@@ -171,7 +171,8 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
                 {
                     throw new InvalidDataException(failure.Kind == FailureKind.NotAllowed && !_token.IsSet
                         ? $"The silo serves only clients with its {nameof(RaftReplicationOptions.AccessToken)}. "
-                            + $"Set {nameof(RaftClusteringOptions)}.{nameof(RaftClusteringOptions.ServeGateways)} on the silos, or give the token to the client."
+                            + $"Set {nameof(RaftClusteringOptions)}.{nameof(RaftClusteringOptions.ServeGateways)} on the silos, "
+                            + "or give the token to the client."
                         : failure.Message);
                 }
 

@@ -1,0 +1,80 @@
+using System.Globalization;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Raft;
+
+namespace Orleans.Replication.Cluster.BackupSchedule;
+
+/// <summary>Reads the scheduled backups of the cluster from this silo's replica, without a request: for status, health and metrics.</summary>
+internal sealed class BackupStatusReader(IReplicationHost host, BackupSettings settings, TimeProvider time)
+{
+    private static readonly TimeSpan MaxDeletionTime = TimeSpan.FromDays(2);
+
+    private readonly DateTimeOffset _started = time.GetUtcNow();
+    private volatile Tuple<long, BackupLedger> _last = new(0, new());
+
+    /// <summary>Returns the ledger and its version, or null while the replica is not in service. Do not change the ledger.</summary>
+    public (long Version, BackupLedger Ledger)? ReadLedger()
+    {
+        try
+        {
+            var reader = host.GetGroup(ReplicationGroups.Default).GetReader(BackupLedgerTable.TableName);
+            if (!reader.TryGet(BackupLedgerTable.Key, out var record))
+                return (0, new());
+            var last = _last;
+            if (last.Item1 != record.Version)
+                _last = last = new(record.Version, BackupLedgerTable.Decode(record.Value));
+            return (last.Item1, last.Item2);
+        }
+        catch (Exception error) when (error is ReplicationException or RaftException or InvalidOperationException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Returns null if the cluster has never taken a scheduled backup, and this silo takes none.</summary>
+    public BackupScheduleStatus? Read()
+    {
+        var (now, isScheduled, current) = (time.GetUtcNow(), settings.Store is not null, ReadLedger());
+        var ledger = current?.Ledger ?? _last.Item2;
+        if (!isScheduled && ledger.Good.Count == 0)
+            return null;
+        var (age, isOverdue) = settings.Rules.Judge(ledger, _started, now);
+        var status = new BackupScheduleStatus
+        {
+            Last = ledger.Good.LastOrDefault(),
+            AgeTicks = age.Ticks,
+            Running = ledger.Running,
+            Kept = ledger.Good.Count,
+        };
+        if (!isScheduled)
+            return status;
+        (status.NextTicks, status.IsOverdue) = (settings.Rules.Due(ledger, now).UtcTicks, isOverdue);
+        if (isOverdue)
+        {
+            status.Problems.Add(status.Last is { } last
+                ? $"The last good backup is too old: it is from {Show(last.StartedTicks)}."
+                : $"The cluster has had no good backup since {Show((now - age).UtcTicks)}.");
+        }
+
+        if (current is not null && host.GetGroup(ReplicationGroups.Default).ClusterVersion < BackupLedgerTable.Since)
+            status.Problems.Add($"Scheduled backups start at cluster version {BackupLedgerTable.Since}. Finish the upgrade.");
+        status.Problems.AddRange(ProblemsOf(ledger, now));
+        return status;
+    }
+
+    private static IEnumerable<string> ProblemsOf(BackupLedger ledger, DateTimeOffset now)
+    {
+        if (ledger.Failures > 0)
+            yield return $"The last backup has failed at {Show(ledger.FailedTicks)} (attempt {ledger.Failures}). {ledger.Failure}";
+        if (ledger.Good is [.., { OnlyCompared: true } last])
+        {
+            yield return $"The last backup was read back and compared, but silo {last.Silo} had no room to unpack and verify it. "
+                + "Set Backups:ScratchFolder to a larger disk.";
+        }
+
+        if (ledger.Discarded is [var oldest, ..] && now - ScheduleRules.TimeOf(oldest.DiscardedTicks) > MaxDeletionTime)
+            yield return $"{ledger.Discarded.Count} old backups cannot be deleted from {oldest.Location}. The leader's log has the reason.";
+    }
+
+    private static string Show(long ticks) => ScheduleRules.TimeOf(ticks).ToString("u", CultureInfo.InvariantCulture);
+}

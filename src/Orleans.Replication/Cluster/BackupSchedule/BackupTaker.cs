@@ -1,0 +1,100 @@
+using System.IO.Pipelines;
+using System.Runtime.ExceptionServices;
+using System.Security.Cryptography;
+using Orleans.Replication.Raft.Backups;
+using Orleans.Replication.Raft.Storage;
+
+namespace Orleans.Replication.Cluster.BackupSchedule;
+
+/// <summary>Takes one backup into the store, reads it back from there, and verifies it. The memory does not grow with its size.</summary>
+internal sealed class BackupTaker(IClusterBackup cluster, BackupSettings settings, IReplicationHost host)
+{
+    private static readonly PipeOptions Buffering = new(
+        pauseWriterThreshold: 4 << 20, resumeWriterThreshold: 2 << 20, minimumSegmentSize: 64 << 10, useSynchronizationContext: false);
+
+    /// <summary>Silos may share the <see cref="BackupSettings.ScratchFolder"/>.</summary>
+    private string Scratch => Path.Combine(settings.ScratchFolder, $"verify-{host.PeerId}");
+
+    /// <returns>The size, and true if there was no room to unpack the backup.</returns>
+    /// <exception cref="InvalidDataException">The stored backup is damaged.</exception>
+    public async Task<(long Bytes, bool OnlyCompared)> TakeAsync(IBackupStore store, string name, CancellationToken cancellationToken)
+    {
+        DeleteScratch();
+        PrivateFile.CreateFolder(Scratch);
+        try
+        {
+            Raft.ClusterBackupInfo info = null!;
+            var written = await TransferAsync(
+                async (stream, token) => info = await cluster.WriteAsync(stream, token).ConfigureAwait(false),
+                (stream, token) => store.WriteAsync(name, stream, token),
+                cancellationToken).ConfigureAwait(false);
+            var unpacks = settings.HasRoom(Scratch, info.Groups.Max(group => group.Bytes));
+            var read = await TransferAsync(
+                (stream, token) => store.ReadAsync(name, stream, token),
+                (stream, token) => unpacks ? VerifyAsync(stream, token) : stream.CopyToAsync(Stream.Null, token),
+                cancellationToken).ConfigureAwait(false);
+            return read.AsSpan().SequenceEqual(written)
+                ? (info.Groups.Sum(group => group.Bytes), !unpacks)
+                : throw new InvalidDataException("The store returns other bytes than it has received.");
+        }
+        finally
+        {
+            DeleteScratch();
+        }
+    }
+
+    /// <summary>Deletes what a verification has unpacked, also one that a crash has ended.</summary>
+    public void DeleteScratch()
+    {
+        if (Directory.Exists(Scratch))
+            Directory.Delete(Scratch, recursive: true);
+    }
+
+    /// <summary>Runs a producer and a consumer of bytes at the same time. The first failure cancels the other one, and is thrown.</summary>
+    /// <returns>The hash of the bytes.</returns>
+    private static async Task<byte[]> TransferAsync(
+        Func<Stream, CancellationToken, Task> produce, Func<Stream, CancellationToken, Task> consume, CancellationToken cancellationToken)
+    {
+        var pipe = new Pipe(Buffering);
+        using var failed = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
+        using var hash = SHA256.Create();
+        Exception? first = null;
+        await Task.WhenAll(RunAsync(ProduceAsync, pipe.Writer.CompleteAsync), RunAsync(ConsumeAsync, pipe.Reader.CompleteAsync))
+            .ConfigureAwait(false);
+        if (first is not null)
+            ExceptionDispatchInfo.Throw(first);
+        return hash.Hash!;
+
+        Task ConsumeAsync() => consume(pipe.Reader.AsStream(leaveOpen: true), failed.Token);
+
+        async Task ProduceAsync()
+        {
+            var hashing = new CryptoStream(pipe.Writer.AsStream(leaveOpen: true), hash, CryptoStreamMode.Write);
+            await produce(hashing, failed.Token).ConfigureAwait(false);
+            await hashing.DisposeAsync().ConfigureAwait(false);
+        }
+
+        // The end with an error keeps a store from taking a part of a backup for all of it.
+        async Task RunAsync(Func<Task> work, Func<Exception?, ValueTask> complete)
+        {
+            try
+            {
+                await Task.Run(work, failed.Token).ConfigureAwait(false);
+                await complete(null).ConfigureAwait(false);
+            }
+            catch (Exception error)
+            {
+                Interlocked.CompareExchange(ref first, error, null);
+                await failed.CancelAsync().ConfigureAwait(false);
+                await complete(error).ConfigureAwait(false);
+            }
+        }
+    }
+
+    private async Task VerifyAsync(Stream backup, CancellationToken cancellationToken)
+    {
+        var verification = await BackupArchive.VerifyAsync(backup, Scratch, cancellationToken).ConfigureAwait(false);
+        if (!verification.IsWhole)
+            throw new InvalidDataException($"The stored backup is damaged. {string.Join(' ', verification.Problems)}");
+    }
+}

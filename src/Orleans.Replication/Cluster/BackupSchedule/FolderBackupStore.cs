@@ -1,0 +1,60 @@
+using Orleans.Replication.Raft.Storage;
+
+namespace Orleans.Replication.Cluster.BackupSchedule;
+
+/// <summary>Stores backups as files that only their owner can read. A file gets its name after it was flushed.</summary>
+/// <param name="folder">The full path. It is created when it is needed.</param>
+/// <param name="hasRoom">Returns whether a folder has room for more bytes.</param>
+internal sealed class FolderBackupStore(string folder, Func<string, long, bool> hasRoom) : IBackupStore
+{
+    private const int BufferBytes = 1 << 20;
+
+    /// <summary>A single flush of a large file would delay the log, if both are on one disk.</summary>
+    private const int FlushBytes = 32 << 20;
+
+    public string Location => folder;
+
+    public async Task WriteAsync(string name, Stream source, CancellationToken cancellationToken)
+    {
+        PrivateFile.CreateFolder(folder);
+        var file = PrivateFile.Create(PartialPathOf(name));
+        await using (file.ConfigureAwait(false))
+        {
+            var buffer = new byte[BufferBytes];
+            while (await source.ReadAtLeastAsync(buffer, buffer.Length, false, cancellationToken).ConfigureAwait(false) is > 0 and var read)
+            {
+                if (!hasRoom(folder, read))
+                    throw new IOException($"The disk of '{folder}' is nearly full. Free some space, or keep fewer backups.");
+                await file.WriteAsync(buffer.AsMemory(0, read), cancellationToken).ConfigureAwait(false);
+                if (file.Position % FlushBytes == 0)
+                    DiskWork.Flush(file);
+            }
+
+            DiskWork.Flush(file);
+        }
+
+        DurableFile.Publish(PartialPathOf(name), PathOf(name));
+    }
+
+    public async Task ReadAsync(string name, Stream destination, CancellationToken cancellationToken)
+    {
+        var file = File.OpenRead(PathOf(name));
+        await using (file.ConfigureAwait(false))
+            await file.CopyToAsync(destination, BufferBytes, cancellationToken).ConfigureAwait(false);
+    }
+
+    public Task DeleteAsync(string name, CancellationToken cancellationToken)
+    {
+        if (Directory.Exists(folder))
+        {
+            File.Delete(PartialPathOf(name));
+            File.Delete(PathOf(name));
+        }
+
+        return Task.CompletedTask;
+    }
+
+    private string PathOf(string name) => Path.Combine(folder, Path.GetFileName(name));
+
+    private string PartialPathOf(string name) => PathOf(name) + ".partial";
+}
