@@ -14,6 +14,8 @@
 #   build/bench.sh recovery [--megabytes N]               a silo that loses its disk gets a state of 500 MB back, and the writes meanwhile
 #   build/bench.sh restart [--entries N]                  the start of a member with a million log entries behind it
 #   build/bench.sh state-sizes                            a small operation on states of 1 KiB, 64 KiB and 1 MiB
+#   build/bench.sh growth [SIZES...]                      time and logged bytes of each operation of a collection at 10,000, 100,000 and 1,000,000 items, and of a
+#                                                         queue that as many items have passed through
 #   build/bench.sh transports [--quick] [--json FILE] [--bytes N]
 #                                                         the libp2p host beside sockets, SslStream and (with Node) js-libp2p; with --bytes also one transfer of
 #                                                         N bytes and the memory of both processes meanwhile
@@ -32,13 +34,13 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | against | shards | kommander | clustering | recovery | restart | state-sizes | reads | calls | leases | write-cost | overload | groups | transports | frames) command="$1"; shift ;;
+  storage | against | shards | kommander | clustering | recovery | restart | state-sizes | growth | reads | calls | leases | write-cost | overload | groups | transports | frames) command="$1"; shift ;;
 esac
 
 arguments=()
 case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
-  storage | clustering | recovery | restart | state-sizes | reads | calls | leases | write-cost | overload | groups) arguments=(--work "$root/artifacts/$command") ;;
+  storage | clustering | recovery | restart | state-sizes | growth | reads | calls | leases | write-cost | overload | groups) arguments=(--work "$root/artifacts/$command") ;;
   shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
   against)
     commit="$(git -C "$root" rev-parse --verify --short "${1:?usage: build/bench.sh against COMMIT}^{commit}")"

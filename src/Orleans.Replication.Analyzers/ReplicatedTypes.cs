@@ -4,10 +4,12 @@ namespace Orleans.Replication.Analyzers;
 
 /// <summary>
 /// The types of a project that replication stores or sends: operations, their results, and states. A type is a state if an operation uses it, or if a constructor has a parameter of type
-/// <c>IReplicatedState&lt;TState&gt;</c>.
+/// <c>IReplicatedState&lt;TState&gt;</c>. The values of collections count as states.
 /// </summary>
 internal sealed class ReplicatedTypes
 {
+    private static readonly string[] Collections = ["IReplicatedDictionary`2", "IReplicatedQueue`1", "IReplicatedLog`1"];
+
     private readonly INamedTypeSymbol _operation;
     private readonly INamedTypeSymbol _state;
     private readonly INamedTypeSymbol _generateSerializer;
@@ -55,14 +57,24 @@ internal sealed class ReplicatedTypes
             _replicated.UnionWith(operation.TypeArguments.Select(argument => argument.OriginalDefinition));
         }
 
+        // Keys have a codec of their own.
+        foreach (var operation in type.AllInterfaces.Where(implemented => IsOurs(implemented, "IDictionaryOperation`3")))
+        {
+            _replicated.Add(type);
+            _replicated.UnionWith(operation.TypeArguments.Skip(1).Select(argument => argument.OriginalDefinition));
+        }
+
         foreach (var parameter in type.InstanceConstructors.SelectMany(constructor => constructor.Parameters))
-            if (parameter.Type is INamedTypeSymbol injected && Same(injected.OriginalDefinition, _state))
-                _replicated.Add(injected.TypeArguments[0].OriginalDefinition);
+            if (parameter.Type is INamedTypeSymbol injected && (Same(injected.OriginalDefinition, _state) || IsOurs(injected, Collections)))
+                _replicated.Add(injected.TypeArguments.Last().OriginalDefinition);
 
         // The attribute is [RegisterSerializer] on a codec, or [RegisterConverter] on the converter of a surrogate. The serialized type is a type argument of an interface.
         if (type.GetAttributes().Any(attribute => attribute.AttributeClass is { Name: "RegisterSerializerAttribute" or "RegisterConverterAttribute" }))
             _registered.UnionWith(type.AllInterfaces.SelectMany(implemented => implemented.TypeArguments).Select(argument => argument.OriginalDefinition));
     }
+
+    private bool IsOurs(INamedTypeSymbol type, params string[] names) =>
+        names.Contains(type.MetadataName) && Same(type.ContainingNamespace, _state.ContainingNamespace);
 
     private static bool Same(ISymbol? one, ISymbol other) => SymbolEqualityComparer.Default.Equals(one, other);
 }

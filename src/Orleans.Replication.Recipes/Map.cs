@@ -4,8 +4,8 @@ using Orleans.Concurrency;
 namespace Orleans.Replication.Recipes;
 
 /// <summary>
-/// A map from text to values. All values are read and written together, so use one map for at most a few hundred small values. For more, use several maps, or your own
-/// grain for each value.
+/// A map from text to values, with one record for each value. Only <see cref="GetAll"/> depends on the size of the map. Before cluster
+/// version 3, all values are read and written together.
 /// </summary>
 /// <typeparam name="TValue">The type of the values. Orleans must be able to serialize it. Reads are faster if it has
 /// <c>[Immutable]</c>. Values must not be null.</typeparam>
@@ -48,51 +48,83 @@ public readonly record struct MapEntry<TValue>([property: Id(0)] bool Exists, [p
 
 /// <inheritdoc cref="IMapGrain{TValue}"/>
 [Replicated]
-internal sealed class MapGrain<TValue>([ReplicatedState("map")] IReplicatedState<MapState<TValue>> map) : Grain, IMapGrain<TValue>
+internal sealed class MapGrain<TValue>([ReplicatedState("map")] IReplicatedState<MapState<TValue>> whole, IServiceProvider services)
+    : Grain, IMapGrain<TValue>
     where TValue : notnull
 {
-    public ValueTask<MapEntry<TValue>> Get(string key, ReadConsistency consistency) => map.ReadAsync(state => state.Find(key), consistency);
+    private readonly ConvertedState<MapState<TValue>, string, MapItem<TValue>> _map = new(whole, services);
 
-    public ValueTask<ImmutableSortedDictionary<string, TValue>> GetAll(ReadConsistency consistency) => map.ReadAsync(state => state.Values, consistency);
+    public async ValueTask<MapEntry<TValue>> Get(string key, ReadConsistency consistency) =>
+        await _map.ReadWholeAsync(consistency) is { } state ? state.Find(key)
+        : await _map.Items.TryGetValueAsync(ShortKey.Of(key), consistency) is { } item ? new(true, item.Value.Value)
+        : default;
 
-    public ValueTask<MapEntry<TValue>> Set(string key, TValue value) => map.ApplyAsync(new SetInMap<TValue>(key, value));
+    public async ValueTask<ImmutableSortedDictionary<string, TValue>> GetAll(ReadConsistency consistency)
+    {
+        if (await _map.ReadWholeAsync(consistency) is { } state)
+            return state.Values;
 
-    public ValueTask<bool> TryAdd(string key, TValue value) => map.ApplyAsync(new AddToMap<TValue>(key, value));
+        // The replica of this silo returns one page. Only pages of another silo can have different versions; then it starts again.
+        var all = ImmutableSortedDictionary.CreateBuilder<string, TValue>(StringComparer.Ordinal);
+        for ((ItemRange<string>? Range, long? Version) next = (default(ItemRange<string>), null); next.Range is { } range;)
+        {
+            var page = await _map.Items.GetRangeAsync(range, int.MaxValue, int.MaxValue, consistency);
+            if (next.Version is { } version && version != page.Version)
+            {
+                all.Clear();
+                next = (default(ItemRange<string>), null);
+                continue;
+            }
 
-    public ValueTask<MapEntry<TValue>> Remove(string key) => map.ApplyAsync(new RemoveFromMap<TValue>(key));
+            all.AddRange(page.Items.Select(item => KeyValuePair.Create(item.Value.LongKey ?? item.Key, item.Value.Value)));
+            next = (page.Next, page.Version);
+        }
+
+        return all.ToImmutable();
+    }
+
+    public ValueTask<MapEntry<TValue>> Set(string key, TValue value) =>
+        _map.ApplyAsync(new SetInMap<TValue>(key, value), items => items.ApplyAsync(new SetMapItem<TValue>(key, value)));
+
+    public ValueTask<bool> TryAdd(string key, TValue value) =>
+        _map.ApplyAsync(new AddToMap<TValue>(key, value), items => items.TryAddAsync(ShortKey.Of(key), MapItem.Of(key, value)));
+
+    public ValueTask<MapEntry<TValue>> Remove(string key) =>
+        _map.ApplyAsync(new RemoveFromMap<TValue>(key), items => items.ApplyAsync(new RemoveMapItem<TValue>(key)));
 }
 
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.MapState`1")]
-internal sealed record MapState<TValue>
-    where TValue : notnull
+/// <param name="LongKey">The key, if <see cref="ShortKey"/> has shortened it.</param>
+[GenerateSerializer, Alias("Orleans.Replication.Recipes.MapItem`1")]
+internal sealed record MapItem<TValue>([property: Id(0)] string? LongKey, [property: Id(1)] TValue Value);
+
+internal static class MapItem
 {
-    // Sorted by ordinal comparison, so that all replicas are equal, whatever the culture of their silo.
-    [Id(0)] public ImmutableSortedDictionary<string, TValue> Values { get; init; } = ImmutableSortedDictionary.Create<string, TValue>(StringComparer.Ordinal);
+    public static MapItem<TValue> Of<TValue>(string key, TValue value) => new(key.Length > ShortKey.MaxChars ? key : null, value);
 
-    public MapEntry<TValue> Find(string key) => Values.TryGetValue(key, out var value) ? new(true, value) : default;
+    public static MapEntry<TValue> FindEntry<TValue>(this IDictionaryItems<string, MapItem<TValue>> items, string key) =>
+        items.TryGetValue(ShortKey.Of(key), out var item) ? new(true, item.Value) : default;
 }
 
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.SetInMap`1")]
-internal sealed record SetInMap<TValue>([property: Id(0)] string Key, [property: Id(1)] TValue Value) : IReplicatedOperation<MapState<TValue>, MapEntry<TValue>>
-    where TValue : notnull
+[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.SetMapItem`1")]
+internal sealed record SetMapItem<TValue>([property: Id(0)] string Key, [property: Id(1)] TValue Value)
+    : IDictionaryOperation<string, MapItem<TValue>, MapEntry<TValue>>
 {
-    public OperationResult<MapState<TValue>, MapEntry<TValue>> Apply(MapState<TValue> state, in OperationContext context) =>
-        (state with { Values = state.Values.SetItem(Key, Value) }, state.Find(Key));
+    public MapEntry<TValue> Apply(IDictionaryItems<string, MapItem<TValue>> items, in OperationContext context)
+    {
+        var before = items.FindEntry(Key);
+        items.Set(ShortKey.Of(Key), MapItem.Of(Key, Value));
+        return before;
+    }
 }
 
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.AddToMap`1")]
-internal sealed record AddToMap<TValue>([property: Id(0)] string Key, [property: Id(1)] TValue Value) : IReplicatedOperation<MapState<TValue>, bool>
-    where TValue : notnull
-{
-    public OperationResult<MapState<TValue>, bool> Apply(MapState<TValue> state, in OperationContext context) =>
-        state.Values.ContainsKey(Key) ? (state, false) : (state with { Values = state.Values.Add(Key, Value) }, true);
-}
-
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.RemoveFromMap`1")]
+[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.RemoveMapItem`1")]
 [FreesSpace]
-internal sealed record RemoveFromMap<TValue>([property: Id(0)] string Key) : IReplicatedOperation<MapState<TValue>, MapEntry<TValue>>
-    where TValue : notnull
+internal sealed record RemoveMapItem<TValue>([property: Id(0)] string Key) : IDictionaryOperation<string, MapItem<TValue>, MapEntry<TValue>>
 {
-    public OperationResult<MapState<TValue>, MapEntry<TValue>> Apply(MapState<TValue> state, in OperationContext context) =>
-        state.Values.ContainsKey(Key) ? (state with { Values = state.Values.Remove(Key) }, state.Find(Key)) : (state, default);
+    public MapEntry<TValue> Apply(IDictionaryItems<string, MapItem<TValue>> items, in OperationContext context)
+    {
+        var before = items.FindEntry(Key);
+        items.Remove(ShortKey.Of(Key));
+        return before;
+    }
 }

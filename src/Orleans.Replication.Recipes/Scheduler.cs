@@ -1,5 +1,5 @@
-using System.Collections.Immutable;
 using Orleans.Concurrency;
+using WorkKey = (Orleans.Replication.Recipes.WorkPart Part, System.DateTimeOffset At, string Id);
 
 namespace Orleans.Replication.Recipes;
 
@@ -11,7 +11,8 @@ namespace Orleans.Replication.Recipes;
 /// When a worker fails, it is unknown whether its work was done. With <c>maxAttempts: 1</c>, the item then counts as failed: its work is done <b>at most once</b>. With
 /// more attempts, another worker claims the item: its work is done <b>at least once</b>. Changes in other systems must then be idempotent, or those systems must check
 /// the claim's token as <see cref="IFencedRegisterGrain{TValue}"/> does. Leases and due times use the group's time, as for <see cref="ILockGrain"/>.
-/// <para>All items of one scheduler are read and written together, so keep at most a few hundred items in it. Remove finished items.</para>
+/// <para>No call depends on the number of items. Before cluster version 3, all items are read and written together. Finished items stay
+/// until they are removed.</para>
 /// </remarks>
 [Alias("Orleans.Replication.Recipes.ISchedulerGrain")]
 public interface ISchedulerGrain : IGrainWithStringKey
@@ -115,122 +116,36 @@ public sealed record WorkClaim(
 
 /// <inheritdoc cref="ISchedulerGrain"/>
 [Replicated]
-internal sealed class SchedulerGrain([ReplicatedState("scheduler")] IReplicatedState<SchedulerState> scheduler) : Grain, ISchedulerGrain
+internal sealed class SchedulerGrain([ReplicatedState("scheduler")] IReplicatedState<SchedulerState> whole, IServiceProvider services)
+    : Grain, ISchedulerGrain
 {
+    private readonly ConvertedState<SchedulerState, WorkKey, WorkEntry> _work = new(whole, services);
+
     public ValueTask<bool> Schedule(string id, string payload, DateTimeOffset? dueAt, int maxAttempts)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(maxAttempts, 1);
-        return scheduler.ApplyAsync(new ScheduleWork(id, payload, dueAt, maxAttempts));
+        return _work.ApplyAsync(
+            new ScheduleWork(id, payload, dueAt, maxAttempts), items => items.ApplyAsync(new ScheduleItem(id, payload, dueAt, maxAttempts)));
     }
 
-    public ValueTask<WorkClaim?> Claim(string worker, TimeSpan lease) => scheduler.ApplyAsync(new ClaimWork(worker, Lease.Check(lease)));
-
-    public ValueTask<bool> Complete(string id, long token, string result) => scheduler.ApplyAsync(new CompleteWork(id, token, result));
-
-    public ValueTask<bool> Fail(string id, long token, string error, TimeSpan? retryAfter) => scheduler.ApplyAsync(new FailWork(id, token, error, retryAfter));
-
-    public ValueTask<bool> Remove(string id) => scheduler.ApplyAsync(new RemoveWork(id));
-
-    public ValueTask<WorkItem?> Get(string id, ReadConsistency consistency) => scheduler.ReadAsync(state => state.Find(id), consistency);
-}
-
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.SchedulerState")]
-internal sealed record SchedulerState
-{
-    [Id(0)] public ImmutableSortedDictionary<string, WorkItem> Items { get; init; } = ImmutableSortedDictionary.Create<string, WorkItem>(StringComparer.Ordinal);
-
-    public WorkItem? Find(string id) => Items.GetValueOrDefault(id);
-
-    public SchedulerState With(WorkItem item) => this with { Items = Items.SetItem(item.Id, item) };
-
-    /// <summary>
-    /// Finds the item when its last claim has this token and no result. An expired lease does not matter, as long as no other worker has claimed the item.
-    /// </summary>
-    public WorkItem? FindClaimed(string id, long token) => Find(id) is { Status: WorkStatus.Claimed } item && item.Token == token ? item : null;
-
-    /// <summary>
-    /// Ends the claims whose lease has expired. Their items wait for another attempt, or have failed. When the group's time was set back since a claim, its lease
-    /// restarts. Otherwise the item would be claimed until the old time is reached again. A claim that the first release stored has no
-    /// <see cref="WorkItem.Lease"/>, and keeps its end.
-    /// </summary>
-    public SchedulerState At(DateTimeOffset now)
+    public ValueTask<WorkClaim?> Claim(string worker, TimeSpan lease) => _work.ApplyAsync(new ClaimWork(worker, Lease.Check(lease)), async items =>
     {
-        var state = this;
-        foreach (var item in Items.Values)
+        while (true)
         {
-            if (item.Status == WorkStatus.Claimed && now >= item.LeaseUntil)
-                state = state.With(Released(item, item.DueAt, $"The lease of {item.Worker} expired without a report."));
-            else if (item.Status == WorkStatus.Claimed && item.Lease > TimeSpan.Zero && item.LeaseUntil - now > item.Lease)
-                state = state.With(item with { LeaseUntil = now + item.Lease });
+            if (await items.ApplyAsync(new ClaimItem(worker, lease)) is (IsDone: true, var claim))
+                return claim;
         }
+    });
 
-        return state;
-    }
+    public ValueTask<bool> Complete(string id, long token, string result) =>
+        _work.ApplyAsync(new CompleteWork(id, token, result), items => items.ApplyAsync(new CompleteItem(id, token, result)));
 
-    public static WorkItem Released(WorkItem item, DateTimeOffset dueAt, string error) => item with
-    {
-        Status = item.Attempts < item.MaxAttempts ? WorkStatus.Waiting : WorkStatus.Failed,
-        DueAt = dueAt,
-        Outcome = error,
-    };
-}
+    public ValueTask<bool> Fail(string id, long token, string error, TimeSpan? retryAfter) =>
+        _work.ApplyAsync(new FailWork(id, token, error, retryAfter), items => items.ApplyAsync(new FailItem(id, token, error, retryAfter)));
 
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.ScheduleWork")]
-internal sealed record ScheduleWork(
-    [property: Id(0)] string Id, [property: Id(1)] string Payload, [property: Id(2)] DateTimeOffset? DueAt, [property: Id(3)] int MaxAttempts)
-    : IReplicatedOperation<SchedulerState, bool>
-{
-    public OperationResult<SchedulerState, bool> Apply(SchedulerState state, in OperationContext context) => state.Find(Id) is not null
-        ? (state, false)
-        : (state.With(new WorkItem(Id, Payload, WorkStatus.Waiting, DueAt ?? context.Timestamp, MaxAttempts, 0, null, 0, default, null)), true);
-}
+    public ValueTask<bool> Remove(string id) => _work.ApplyAsync(new RemoveWork(id), items => items.ApplyAsync(new RemoveItem(id)));
 
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.ClaimWork")]
-internal sealed record ClaimWork([property: Id(0)] string Worker, [property: Id(1)] TimeSpan Lease) : IReplicatedOperation<SchedulerState, WorkClaim?>
-{
-    public OperationResult<SchedulerState, WorkClaim?> Apply(SchedulerState state, in OperationContext context)
-    {
-        var (now, time) = (state.At(context.Timestamp), context.Timestamp);
-
-        // The items are sorted by id, and MinBy returns the first of several minimums, so the choice is deterministic.
-        if (now.Items.Values.Where(item => item.Status == WorkStatus.Waiting && item.DueAt <= time).MinBy(item => item.DueAt) is not { } due)
-            return (now, null);
-        var claimed = due with
-        {
-            Status = WorkStatus.Claimed,
-            Attempts = due.Attempts + 1,
-            Worker = Worker,
-            Token = context.Index,
-            LeaseUntil = time + Lease,
-            Lease = Lease,
-        };
-        return (now.With(claimed), new WorkClaim(claimed.Id, claimed.Payload, claimed.Token, claimed.Attempts, claimed.LeaseUntil));
-    }
-}
-
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.CompleteWork")]
-internal sealed record CompleteWork([property: Id(0)] string Id, [property: Id(1)] long Token, [property: Id(2)] string Result)
-    : IReplicatedOperation<SchedulerState, bool>
-{
-    public OperationResult<SchedulerState, bool> Apply(SchedulerState state, in OperationContext context) => state.FindClaimed(Id, Token) is { } item
-        ? (state.With(item with { Status = WorkStatus.Done, Outcome = Result }), true)
-        : (state, false);
-}
-
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.FailWork")]
-internal sealed record FailWork(
-    [property: Id(0)] string Id, [property: Id(1)] long Token, [property: Id(2)] string Error, [property: Id(3)] TimeSpan? RetryAfter)
-    : IReplicatedOperation<SchedulerState, bool>
-{
-    public OperationResult<SchedulerState, bool> Apply(SchedulerState state, in OperationContext context) => state.FindClaimed(Id, Token) is { } item
-        ? (state.With(SchedulerState.Released(item, context.Timestamp + (RetryAfter ?? TimeSpan.Zero), Error)), true)
-        : (state, false);
-}
-
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.RemoveWork")]
-[FreesSpace]
-internal sealed record RemoveWork([property: Id(0)] string Id) : IReplicatedOperation<SchedulerState, bool>
-{
-    public OperationResult<SchedulerState, bool> Apply(SchedulerState state, in OperationContext context) =>
-        state.Find(Id) is null ? (state, false) : (state with { Items = state.Items.Remove(Id) }, true);
+    public async ValueTask<WorkItem?> Get(string id, ReadConsistency consistency) => await _work.ReadWholeAsync(consistency) is { } state
+        ? state.Find(id)
+        : (await _work.Items.TryGetValueAsync(WorkList.KeyOf(id), consistency))?.Value.Item;
 }

@@ -3,6 +3,7 @@ using Orleans.Replication.Benchmarks.Calls;
 using Orleans.Replication.Benchmarks.Clustering;
 using Orleans.Replication.Benchmarks.Frames;
 using Orleans.Replication.Benchmarks.Groups;
+using Orleans.Replication.Benchmarks.Growth;
 using Orleans.Replication.Benchmarks.Leases;
 using Orleans.Replication.Benchmarks.Partitions;
 using Orleans.Replication.Benchmarks.Reads;
@@ -31,5 +32,6 @@ return await new RootCommand("Measures Orleans.Replication.")
     new WriteCostCommand(),
     new OverloadCommand(),
     new GroupsCommand(),
+    new GrowthCommand(),
     new ServePartitionsCommand(),
 }.Parse(args).InvokeAsync();

@@ -45,7 +45,7 @@ public sealed class MapTests(ThreeSilos silos)
         Assert.True(await maps[0].TryAdd("B", "B"));
         Assert.Equal(keys.Append("B").Order(StringComparer.Ordinal), (await maps[1].GetAll()).Keys);
         await Task.WhenAll(silos.All.Select(silo => silo.Group.ReadBarrierAsync(TestContext.Current.CancellationToken).AsTask()));
-        var replicas = silos.All.Select(silo => string.Join('\n', silo.Group.GetReader("states").Scan(default)
+        var replicas = silos.All.Select(silo => string.Join('\n', silo.Group.GetReader("collections").Scan(default)
             .Where(row => System.Text.Encoding.UTF8.GetString(row.Key.Span).Contains("order", StringComparison.Ordinal))
             .Select(row => Convert.ToHexString(row.Value.Value.Span)))).ToList();
         Assert.NotEqual("", replicas[0]);

@@ -31,6 +31,9 @@ internal sealed class ThreeLocalSilos : IAsyncDisposable
     /// <summary>The grains as code on one silo calls them.</summary>
     public IGrainFactory GrainsOn(int silo) => _hosts[silo].Services.GetRequiredService<IGrainFactory>();
 
+    /// <summary>The group <c>default</c> as code on one silo uses it.</summary>
+    public IReplicationGroup GroupOn(int silo) => _hosts[silo].Services.GetRequiredService<IReplicationGroup>();
+
     /// <summary>A silo's default grain storage.</summary>
     public IGrainStorage StorageOn(int silo) => _hosts[silo].Services.GetRequiredKeyedService<IGrainStorage>(ProviderConstants.DEFAULT_STORAGE_PROVIDER_NAME);
 

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.TestingHost;
 
 namespace Orleans.Replication.Testing.Tests.Collections;
 
@@ -38,6 +39,29 @@ public sealed class CollectionGrainTests(CollectionSilo silo)
 
         int Records() => silo.Services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default)
             .GetReader("collections").Scan((byte[])[5, .. "owner"u8, 5, .. "space"u8]).Count();
+    }
+
+    [Fact]
+    [Trait("Takes", "long")]
+    public async Task After_a_restart_the_leader_finds_what_expires_and_a_queue_continues()
+    {
+        await using var cluster = new InProcessTestClusterBuilder(1).AddRaftReplication().Build();
+        await cluster.DeployAsync();
+        var owner = GrainId.Create("owner", "restart");
+        var (jobs, expiring) = (new LogReference<int>(owner, "jobs"), new DictionaryReference<int, int>(owner, "expiring"));
+        var before = cluster.GetSiloServiceProvider();
+        await before.GetRequiredService<IReplicationGroup>()
+            .TransactAsync(new GroupTransaction().Enqueue(jobs, 7).Set(expiring, 1, 1, TimeSpan.FromDays(1)));
+
+        // The log is not applied again after a snapshot, so only the search through the headers can find the dictionary.
+        await before.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default).TakeSnapshotAsync();
+        var after = (await cluster.RestartSiloAsync(cluster.Silos[0]))!.ServiceProvider;
+        var replica = after.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default);
+        Assert.Equal(5, replica.GetReader("collections").Scan(default).Count());
+        await replica.SetTimeAsync(replica.Time.AddDays(2));
+
+        await CollectionSilo.UntilAsync(() => Task.FromResult(replica.GetReader("collections").Scan(default).Count() == 2));
+        Assert.Equal(7, await after.GetRequiredService<IReplicationGroup>().GetQueue(jobs).DequeueAsync());
     }
 }
 

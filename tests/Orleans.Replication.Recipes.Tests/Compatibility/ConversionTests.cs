@@ -1,0 +1,161 @@
+using System.Collections.Immutable;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging.Abstractions;
+using Orleans.Configuration;
+using Orleans.Replication.Testing;
+using Orleans.Replication.Tests.Silos;
+
+namespace Orleans.Replication.Recipes.Tests.Compatibility;
+
+/// <summary>Maps and schedulers that earlier releases have stored as one state.</summary>
+public sealed class ConversionTests(ThreeSilos silos)
+{
+    private static readonly string LongKey = new('€', 5_000);
+
+    private readonly FailingGroup _group = new(new InMemoryReplicationGroup());
+
+    private IReplicatedState<MapState<string>> State => field ??= _group.GetState(new StateReference<MapState<string>>(GrainId.Create("map", "a"), "map"));
+
+    [Fact]
+    public async Task A_stored_map_keeps_all_values_while_all_silos_write()
+    {
+        var maps = silos.OnEach<IMapGrain<string>>("stored");
+        var state = silos[0].Services.GetRequiredService<IReplicationGroup>().GetState(new StateReference<MapState<string>>(maps[0].GetGrainId(), "map"));
+        var stored = Map(600).Values.Add(LongKey + "1", "long").Add(LongKey + "2", "longer");
+        await state.WriteAsync(new() { Values = stored });
+        Assert.Equal(new(true, "7"), await maps[1].Get("7"));
+
+        var replaced = await Task.WhenAll(maps.Select((map, silo) => map.Set($"{silo}", "new").AsTask()));
+
+        Assert.Equal(["0", "1", "2"], replaced.Select(entry => entry.Value));
+        Assert.Equal(stored.SetItem("0", "new").SetItem("1", "new").SetItem("2", "new"), await maps[2].GetAll());
+        Assert.Equal(new(true, "longer"), await maps[0].Get(LongKey + "2"));
+        Assert.Empty((await state.ReadAsync()).Values);
+    }
+
+    [Fact]
+    public async Task A_silo_that_does_not_know_the_version_yet_follows_the_conversion()
+    {
+        var (behind, ahead) = (Activate(hasCollections: false), Activate());
+        await SetAsync(behind, "a");
+        Assert.Equal(0, await behind.Items.CountAsync());
+
+        await SetAsync(ahead, "b");
+        await SetAsync(behind, "c");
+
+        Assert.Equal(["a", "b", "c"], (await ahead.Items.GetRangeAsync()).Items.Select(item => item.Key));
+    }
+
+    [Fact]
+    public async Task An_interrupted_conversion_stays_readable_and_continues_where_it_was()
+    {
+        await State.WriteAsync(Map(600));
+        _group.Fail = transaction => transaction == 4 ? new ReplicationOutcomeUnknownException("Lost.") : null;
+        await Assert.ThrowsAsync<ReplicationOutcomeUnknownException>(() => SetAsync(Activate(), "lost"));
+        var next = Activate();
+        Assert.Equal(600, (await next.ReadWholeAsync(ReadConsistency.Stale))!.Values.Count);
+
+        await SetAsync(next, "new");
+
+        Assert.Equal((601, 6), (await next.Items.CountAsync(), _group.Transactions));
+    }
+
+    [Fact]
+    public async Task On_a_full_disk_the_state_becomes_whole_again_and_is_converted_later()
+    {
+        await State.WriteAsync(Map(600));
+        _group.Fail = transaction => transaction == 3 ? new ReplicationDiskFullException("Full.") : null;
+        var map = Activate();
+
+        await map.ApplyAsync(new RemoveFromMap<string>("0"), _ => throw new InvalidOperationException("It is not converted."));
+        Assert.Equal((599, 0), (State.Value.Values.Count, await map.Items.CountAsync()));
+        await SetAsync(map, "new");
+
+        Assert.Equal((600, false), (await map.Items.CountAsync(), await map.Items.ContainsKeyAsync("0")));
+    }
+
+    [Fact]
+    public async Task Large_items_are_copied_in_smaller_steps_and_one_that_never_fits_leaves_the_state_whole()
+    {
+        await State.WriteAsync(Map(1));
+        _group.MaxParts = 1;
+        var refused = Activate();
+        await SetAsync(refused, "a");
+        Assert.Equal((ConversionPhase.Whole, 2), (State.Value.Phase, State.Value.Values.Count));
+
+        await State.WriteAsync(Map(9));
+        _group.MaxParts = 3;
+        await SetAsync(Activate(), "b");
+        await SetAsync(refused, "c");
+
+        Assert.Equal(11, await refused.Items.CountAsync());
+    }
+
+    [Fact]
+    [Trait("Takes", "long")]
+    public async Task At_cluster_version_2_the_recipes_use_their_states_and_after_the_rise_their_dictionaries()
+    {
+        var speaks = 2;
+        await using var cluster = await TestSilos.CreateAsync(
+            1, silo => silo.Services.PostConfigure<RaftReplicationOptions>(options => options.NewestVersion = speaks));
+        await Scheduler().Schedule("claimed", "first");
+        await Scheduler().Schedule("waiting", "second");
+        var claim = await Scheduler().Claim("worker", TimeSpan.FromDays(1));
+        speaks = 3;
+        await cluster.RestartAsync(0);
+        await Map().Set("a", 1);
+        var early = cluster.Services(0).GetRequiredService<IReplicationGroup>();
+        var queue = new LogReference<int>(GrainId.Create("early", "a"), "queue");
+        await Assert.ThrowsAsync<OperationRejectedException>(async () => await early.GetQueue(queue).EnqueueAsync(1));
+        await Assert.ThrowsAsync<OperationRejectedException>(async () => await early.TransactAsync(new GroupTransaction().Enqueue(queue, 1)));
+        Assert.Empty(cluster[0].Group.GetReader("collections").Scan(default));
+
+        await Wait.UntilAsync("the version has risen", async () => await Record.ExceptionAsync(() => cluster[0].Group.RaiseClusterVersionAsync()) is null);
+
+        Assert.Equal(new(true, 1), await Map().Set("a", 2));
+        Assert.True(await Scheduler().Complete("claimed", claim!.Token, "done"));
+        Assert.Equal("second", (await Scheduler().Claim("worker", TimeSpan.FromDays(1)))?.Payload);
+        Assert.NotEmpty(cluster[0].Group.GetReader("collections").Scan(default));
+
+        IMapGrain<int> Map() => cluster.Grains(0).GetGrain<IMapGrain<int>>("map");
+
+        ISchedulerGrain Scheduler() => cluster.Grains(0).GetGrain<ISchedulerGrain>("scheduler");
+    }
+
+    private static MapState<string> Map(int count) =>
+        new() { Values = Enumerable.Range(0, count).ToImmutableSortedDictionary(i => $"{i}", i => $"{i}", StringComparer.Ordinal) };
+
+    private static async Task SetAsync(ConvertedState<MapState<string>, string, MapItem<string>> map, string key) =>
+        await map.ApplyAsync(new SetInMap<string>(key, key), items => items.ApplyAsync(new SetMapItem<string>(key, key)));
+
+    private ConvertedState<MapState<string>, string, MapItem<string>> Activate(bool hasCollections = true) =>
+        new(State, _group, () => hasCollections, NullLogger.Instance);
+
+    private sealed class FailingGroup(IReplicationGroup group) : IReplicationGroup
+    {
+        public string Name => group.Name;
+
+        public int Transactions { get; private set; }
+
+        /// <summary>Returns the error for a transaction, by its number from 1.</summary>
+        public Func<int, Exception?> Fail { get; set; } = _ => null;
+
+        /// <summary>Stands for the size of a command. Freezing and thawing, which have three parts, always fit.</summary>
+        public int MaxParts { get; set; } = int.MaxValue;
+
+        public ValueTask<TransactionResult> TransactAsync(GroupTransaction transaction, CancellationToken cancellationToken) =>
+            Fail(++Transactions) is { } error ? throw error
+            : transaction.Parts > MaxParts && transaction.Parts != 3 ? throw new ArgumentException("Too large.")
+            : group.TransactAsync(transaction, cancellationToken);
+
+        public IReplicatedState<TState> GetState<TState>(StateReference<TState> state) => group.GetState(state);
+
+        public IReplicatedDictionary<TKey, TValue> GetDictionary<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) =>
+            group.GetDictionary(dictionary);
+
+        public IAsyncEnumerable<GroupChange> WatchAsync(long? fromVersion, CancellationToken cancellationToken) =>
+            group.WatchAsync(fromVersion, cancellationToken);
+
+        public StateChange<TState> Read<TState>(GroupChange change) => group.Read<TState>(change);
+    }
+}
