@@ -31,6 +31,17 @@ public sealed class SerializerAnalyzerTests
         """));
 
     [Fact]
+    public async Task The_values_and_operations_of_collections_need_a_serializer() => Assert.Equal(["Job", "Price", "Raise"], await ReportedAsync("""
+        public record Job(int Number);
+        public record Price(int Cents);
+        public class ShopGrain(IReplicatedQueue<Job> jobs) { public object Jobs => jobs; }
+        public record Raise : IDictionaryOperation<string, Price, bool>
+        {
+            public bool Apply(IDictionaryItems<string, Price> items, in OperationContext context) => true;
+        }
+        """));
+
+    [Fact]
     public async Task Types_with_a_serializer_are_not_reported() => Assert.Empty(await ReportedAsync("""
         [GenerateSerializer] public record Stock<T>([property: Id(0)] T Count);
         [GenerateSerializer] public record Add([property: Id(0)] int Count) : IReplicatedOperation<Stock<int>, int>

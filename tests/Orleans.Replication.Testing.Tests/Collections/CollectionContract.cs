@@ -176,7 +176,8 @@ public abstract class CollectionContract(IReplicationGroup group) : IDisposable
     [Fact]
     public async Task A_watch_of_a_log_and_a_waiting_consumer_get_new_items()
     {
-        var (watched, waiting) = (Log.WatchAsync(1, _patience.Token).Take(2).ToListAsync(), Queue.WaitAsync(_patience.Token));
+        var watched = Log.WatchAsync(1, _patience.Token).Take(2).ToListAsync().AsTask();
+        var waiting = Queue.WaitAsync(_patience.Token).AsTask();
         Assert.False(waiting.IsCompleted);
 
         await Queue.EnqueueManyAsync(["a", "b"]);
@@ -287,5 +288,6 @@ public sealed class CollectionsInMemoryTests : CollectionContract
 public sealed class CollectionsOnSiloTests(CollectionSilo silo) : CollectionContract(silo.Services.GetRequiredService<IReplicationGroup>());
 
 [Collection(nameof(CollectionSilo))]
+[Trait("Takes", "long")]
 public sealed class CollectionsOfShardsThroughClientTests(CollectionSilo silo)
     : CollectionContract(silo.Client.ServiceProvider.GetRequiredKeyedService<IReplicationGroup>(CollectionSilo.Shards));

@@ -93,7 +93,9 @@ internal sealed class LocalData(ILocalReplicas host, ShardReplicas shards, RaftR
         try
         {
             // Only the silos with the provider have the table of durable journals.
-            return group.Tables.Any(table => table.Name == range.Table) ? range.HasRecords(group.GetReader(range.Table)) : null;
+            var found = range.Tables.Where(name => group.Tables.Any(table => table.Name == name))
+                .Select(name => range.HasRecords(group.GetReader(name))).ToList();
+            return found.Contains(true) ? true : found.Count == 0 || found.Contains(null) ? null : false;
         }
         catch (Exception error) when (error is RaftException or ObjectDisposedException)
         {

@@ -23,6 +23,9 @@ internal sealed class DataRange
 
     public string Table => _tables[0];
 
+    /// <inheritdoc cref="TablesOf"/>
+    public IReadOnlyList<string> Tables => _tables;
+
     /// <summary>The start of all keys of the provider, in each of its tables.</summary>
     public ReadOnlyMemory<byte> Prefix => _prefix;
 
