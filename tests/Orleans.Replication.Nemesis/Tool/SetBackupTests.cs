@@ -34,6 +34,17 @@ public sealed class SetBackupTests(ShardsTests.SiloWithShards fixture) : IClassF
     }
 
     [Fact]
+    public async Task A_backup_has_all_shards_or_says_that_it_is_partial()
+    {
+        var whole = (await AskAsync("backup", _backup)).Done().Output;
+        Assert.Contains("group 'default', set 'orders' with 3 shard(s). Writes waited", whole, StringComparison.Ordinal);
+        Assert.False((await ToolRun.StartAsync("verify", _backup, "--json")).Done().Json[0].GetProperty("isPartial").GetBoolean());
+
+        Assert.Contains("PARTIAL", (await AskAsync("backup", _data, "--group", "default")).Done().Output, StringComparison.Ordinal);
+        Assert.Contains("PARTIAL", (await ToolRun.StartAsync("verify", _data)).Done().Output, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Wrong_arguments_and_a_running_silo_are_refused()
     {
         AssertRefused(await AskAsync("backup", _backup, "--set", "order"), 2, "no shard set 'order'");
