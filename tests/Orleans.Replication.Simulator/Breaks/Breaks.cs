@@ -71,7 +71,8 @@ internal static class Breaks
         new("a cut holds no write", typeof(HoldTable), nameof(HoldTable.Defers), nameof(False), World: "backups") { Rule = CutCheck.OneCut },
         new("a cut ignores an early end", typeof(LocalBackupSource), "HasHeld", nameof(True), World: "backups") { Rule = CutCheck.OneCut },
         new("a cut keeps later writes", typeof(RewindPoint), nameof(RewindPoint.Note), nameof(Nothing), World: "backups") { Rule = CutCheck.OneCut },
-        new("the holds of a cut have no limit", typeof(HoldExpiry), "EndAsync", nameof(Done), World: "backups"),
+        new("the holds of a cut have no limit", typeof(HoldExpiry), "EndAsync", nameof(Done),
+            World: $"{nameof(BackupsWorld)}.{nameof(BackupsWorld.A_backup_delays_writes_by_less_than_a_second_and_a_lost_one_stops_no_group)}"),
         new("a move holds no writes", typeof(MoveGates), nameof(MoveGates.FindReason), nameof(Nothing), World: "moves"),
         new("a move switches before the last changes", typeof(MoveRules), nameof(MoveRules.MaySwitch), nameof(True), World: "moves"),
     ];

@@ -65,42 +65,59 @@ internal sealed class BackupsWorld(SiloCluster cluster)
         cluster.Start(cluster.Silos);
         await SettleAsync();
         for (var round = 0; round < 3; round++)
-        {
-            using var cancel = new CancellationTokenSource();
-            var (taker, isHealed) = (_sim.Pick(cluster.Silos), false);
-            void Interrupt()
-            {
-                if (isHealed)
-                    return;
-                _sim.Pick<Action>(
-                    cancel.Cancel,
-                    () => faults.Inject(taker),
-                    () => faults.Inject(_sim.Pick(cluster.Silos)),
-                    () => faults.TakeOut(_sim.Pick(cluster.Silos)),
-                    () => Delay(_sim.Pick(cluster.Silos)))();
-            }
-
-            // The holds follow the start within a few writes, the seals flush, and the copies write to the destination.
-            var (writes, when) = (int.MaxValue, _sim.Pick(0, 0, 0, 1, 2));
-            if (when == 0)
-                _sim.Scheduler.After(step * _sim.Between(0.1, 8), _sim.Scheduler.Outside, Interrupt);
-            else if (when == 1)
-                faults.AtFlush(_sim.Dice.Next(1, 3 * cluster.Histories.Count), _ => Interrupt());
-            else
-                writes = _sim.Dice.Next(1, 20 * cluster.Histories.Count);
-            var backups = Task.WhenAll(
-                BackUpAsync(taker, new Destination(writes, () => _sim.Scheduler.After(TimeSpan.Zero, _sim.Scheduler.Outside, Interrupt)), cancel.Token),
-                _sim.Chance(0.2) ? BackUpAsync(_sim.Pick(cluster.Silos)) : Task.CompletedTask);
-            var writing = WriteWhileAsync(backups, step);
-            await Task.WhenAny(backups, _sim.Delay(Seconds(_sim.Between(1, 30))));
-            isHealed = true;
-            await HealAsync(faults, Task.WhenAll(backups, writing));
-        }
-
+            await (_sim.Chance(0.25) ? BackUpOverSlowLinkAsync(faults, step) : InterruptAsync(faults, step));
         var last = BackUpAsync(_sim.Pick(cluster.Silos));
         await WriteWhileAsync(last, step);
         if (await last is null && _sim.Machines.All(machine => machine.Disk.FlushTime < Seconds(0.5)))
             _sim.Fail(Rules.Progress, "A healthy cluster has taken no backup.");
+    }
+
+    /// <summary>Some groups begin their holds when those of the others have ended.</summary>
+    private async Task BackUpOverSlowLinkAsync(Faults faults, TimeSpan step)
+    {
+        var taker = _sim.Pick(cluster.Silos);
+        var link = _sim.Network[taker.Machine, _sim.Pick([.. cluster.Silos.Except([taker])]).Machine];
+        var before = link.RoundTrip;
+        link.RoundTrip = Seconds(_sim.Between(2.5, 5));
+        _sim.Note($"slow link: from {link.From} to {link.To}");
+        var backup = BackUpAsync(taker);
+        var writing = WriteWhileAsync(backup, step);
+        await Task.WhenAny(backup, _sim.Delay(Seconds(30)));
+        link.RoundTrip = before;
+        await HealAsync(faults, Task.WhenAll(backup, writing));
+    }
+
+    private async Task InterruptAsync(Faults faults, TimeSpan step)
+    {
+        using var cancel = new CancellationTokenSource();
+        var (taker, isHealed) = (_sim.Pick(cluster.Silos), false);
+        void Interrupt()
+        {
+            if (isHealed)
+                return;
+            _sim.Pick<Action>(
+                cancel.Cancel,
+                () => faults.Inject(taker),
+                () => faults.Inject(_sim.Pick(cluster.Silos)),
+                () => faults.TakeOut(_sim.Pick(cluster.Silos)),
+                () => Delay(_sim.Pick(cluster.Silos)))();
+        }
+
+        // The holds follow the start within a few writes, the seals flush, and the copies write to the destination.
+        var (writes, when) = (int.MaxValue, _sim.Pick(0, 0, 0, 1, 2));
+        if (when == 0)
+            _sim.Scheduler.After(step * _sim.Between(0.1, 8), _sim.Scheduler.Outside, Interrupt);
+        else if (when == 1)
+            faults.AtFlush(_sim.Dice.Next(1, 3 * cluster.Histories.Count), _ => Interrupt());
+        else
+            writes = _sim.Dice.Next(1, 20 * cluster.Histories.Count);
+        var backups = Task.WhenAll(
+            BackUpAsync(taker, new Destination(writes, () => _sim.Scheduler.After(TimeSpan.Zero, _sim.Scheduler.Outside, Interrupt)), cancel.Token),
+            _sim.Chance(0.2) ? BackUpAsync(_sim.Pick(cluster.Silos)) : Task.CompletedTask);
+        var writing = WriteWhileAsync(backups, step);
+        await Task.WhenAny(backups, _sim.Delay(Seconds(_sim.Between(1, 30))));
+        isHealed = true;
+        await HealAsync(faults, Task.WhenAll(backups, writing));
     }
 
     /// <summary>Makes a silo miss the limit of a hold, but not lose its connections.</summary>
@@ -144,7 +161,7 @@ internal sealed class BackupsWorld(SiloCluster cluster)
     private async Task WriteWhileAsync(Task backup, TimeSpan step)
     {
         List<Task> writes = [];
-        for (var began = _sim.Now; !backup.IsCompleted; await _sim.Delay(((step / 2) + ((_sim.Now - began) / 15)) * _sim.Dice.NextDouble()))
+        for (var began = _sim.Now; !backup.IsCompleted; await _sim.Delay(((step / 2) + ((_sim.Now - began) / 30)) * _sim.Dice.NextDouble()))
             writes.Add(_check.WriteAsync());
         await Task.WhenAll(writes);
     }
