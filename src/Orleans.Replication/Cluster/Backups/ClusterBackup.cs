@@ -23,7 +23,7 @@ internal sealed partial class ClusterBackup(
     IOptions<RaftReplicationOptions> options,
     IOptions<ClusterOptions> cluster,
     TimeProvider time,
-    ILogger<ClusterBackup> logger) : IClusterBackup
+    ILogger<IClusterBackup> logger) : IClusterBackup
 {
     private const int MaxAttempts = 6;
 
