@@ -54,7 +54,7 @@ internal sealed class LocalBackupSource(ILocalReplicas host, IServedShards shard
                 answer.EndedEarly.AddRange(await ReleaseAsync(cancellationToken).ConfigureAwait(false));
                 break;
             case BackupStep.Types.Kind.Seal:
-                answer.Parts.AddRange(await SealAsync(step.Groups, cancellationToken).ConfigureAwait(false));
+                answer.Parts.AddRange(await SealAsync([.. step.Groups], cancellationToken).ConfigureAwait(false));
                 break;
             case BackupStep.Types.Kind.Copy:
                 foreach (var group in step.Groups)
@@ -117,7 +117,7 @@ internal sealed class LocalBackupSource(ILocalReplicas host, IServedShards shard
         return groups.Where((_, i) => !HasHeld(results[i])).Select(group => group.Name);
     }
 
-    private async Task<BackupPart[]> SealAsync(IList<string> groups, CancellationToken cancellationToken)
+    private async Task<BackupPart[]> SealAsync(List<string> groups, CancellationToken cancellationToken)
     {
         var parts = new BackupPart[groups.Count];
         var parallel = new ParallelOptions { MaxDegreeOfParallelism = MaxParallelSeals, CancellationToken = cancellationToken };
