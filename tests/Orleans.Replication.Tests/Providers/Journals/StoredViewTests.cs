@@ -48,6 +48,7 @@ public sealed class Total
     public int Sum { get; set; }
 
     /// <summary>Not serialized, so it counts the events that were applied to this object.</summary>
+    [field: NonSerialized]
     public int Replayed { get; set; }
 
     public void Apply(Booked booked) => (Sum, Replayed) = (Sum + booked.Amount, Replayed + 1);
