@@ -25,9 +25,24 @@ internal sealed class MoveCommand : RemoteCommand
         Arity = ArgumentArity.ZeroOrOne,
     };
 
-    private readonly Option<int?> _shards = new("--shards") { Description = "The number of shards. The set is created if necessary.", HelpName = "COUNT" };
-    private readonly Option<string> _to = new("--to") { Description = "The group or shard set. Default: a name such as default-16.", HelpName = "NAME" };
-    private readonly Option<int?> _replicas = new("--replicas") { Description = "The replicas of each new shard: 1, 3 or 5. Default: 3.", HelpName = "COUNT" };
+    private readonly Option<int?> _shards = new("--shards")
+    {
+        Description = "The number of shards. The set is created if necessary.",
+        HelpName = "COUNT",
+    };
+
+    private readonly Option<string> _to = new("--to")
+    {
+        Description = "The group or shard set. Default: a name such as default-16.",
+        HelpName = "NAME",
+    };
+
+    private readonly Option<int?> _replicas = new("--replicas")
+    {
+        Description = "The replicas of each new shard: 1, 3 or 5. Default: 3.",
+        HelpName = "COUNT",
+    };
+
     private readonly Option<bool> _yes = new("--yes") { Description = "Starts without asking." };
     private readonly Option<bool> _noWait = new("--no-wait") { Description = "Does not wait for the end of the move." };
     private readonly Option<bool> _cancel = new("--cancel") { Description = "Cancels the move before its switch, and deletes the copy." };
@@ -39,18 +54,22 @@ internal sealed class MoveCommand : RemoteCommand
             Options.Add(option);
     }
 
-    protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
+    protected override async Task<int> AskAsync(
+        AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var (request, errors) = (ReadRequest(arguments), arguments.InvocationConfiguration.Error);
         var reply = await AskAsync(client, request, cancellationToken).ConfigureAwait(false);
         if (reply.Plan is { } plan)
         {
             await ConfirmAsync(request.Name, plan, arguments.GetValue(_yes), errors, cancellationToken).ConfigureAwait(false);
-            reply = await AskAsync(client, new(request) { Action = MoveAction.Start, To = plan.Move.To }, cancellationToken).ConfigureAwait(false);
+            reply = await AskAsync(client, new(request) { Action = MoveAction.Start, To = plan.Move.To }, cancellationToken)
+                .ConfigureAwait(false);
         }
         else if (request.Action == MoveAction.Plan && reply.Moves is not [{ Move.IsActive: true }])
         {
-            report.Write(new { request.Name, Phase = MovePhase.Done }, people => people.Line($"'{request.Name}' is there already. Nothing was changed."));
+            report.Write(
+                new { request.Name, Phase = MovePhase.Done },
+                people => people.Line($"'{request.Name}' is there already. Nothing was changed."));
             return ExitCodes.Done;
         }
 
@@ -67,7 +86,8 @@ internal sealed class MoveCommand : RemoteCommand
     private MoveRequest ReadRequest(ParseResult arguments)
     {
         var (shards, replicas, to) = (arguments.GetValue(_shards), arguments.GetValue(_replicas), arguments.GetValue(_to));
-        var (name, starts, cancels) = (arguments.GetValue(_name)?.FirstOrDefault() ?? "", (shards ?? replicas) is not null || to is not null, arguments.GetValue(_cancel));
+        var name = arguments.GetValue(_name)?.FirstOrDefault() ?? "";
+        var (starts, cancels) = ((shards ?? replicas) is not null || to is not null, arguments.GetValue(_cancel));
         if (name.Length == 0 && (starts || cancels))
             throw new ArgumentException("Name the data, for example: move storage/Default --shards 16. 'catalog' lists the names.");
         if (starts && cancels)
@@ -81,12 +101,14 @@ internal sealed class MoveCommand : RemoteCommand
     private static async Task<MoveReply> AskAsync(AdminClient client, MoveRequest request, CancellationToken cancellationToken) =>
         (await client.AskAsync(new AdminRequest { Move = request }, cancellationToken).ConfigureAwait(false)).Move;
 
-    private static async Task ConfirmAsync(string name, PlannedMove plan, bool isConfirmed, TextWriter errors, CancellationToken cancellationToken)
+    private static async Task ConfirmAsync(
+        string name, PlannedMove plan, bool isConfirmed, TextWriter errors, CancellationToken cancellationToken)
     {
         var target = plan.Move.ToCount == 0
             ? $"the group '{plan.Move.To}'"
             : $"the {(plan.IsNewSet ? "new " : "")}set '{plan.Move.To}' of {plan.Move.ToCount} shards with {plan.Replicas} replicas each";
-        await errors.WriteLineAsync($"'{name}' moves from '{plan.Move.From}' to {target}. Until the end, the disks hold the data twice.").ConfigureAwait(false);
+        await errors.WriteLineAsync($"'{name}' moves from '{plan.Move.From}' to {target}. Until the end, the disks hold the data twice.")
+            .ConfigureAwait(false);
         foreach (var warning in plan.Warnings)
             await errors.WriteLineAsync($"- {warning}").ConfigureAwait(false);
         if (isConfirmed)
@@ -98,7 +120,8 @@ internal sealed class MoveCommand : RemoteCommand
     }
 
     /// <summary>Shows the progress until the move has ended. A silo that does not answer gets the time of <c>--timeout</c>.</summary>
-    private static async Task<MoveStatus> WatchAsync(AdminClient client, MoveStatus status, TextWriter errors, CancellationToken cancellationToken)
+    private static async Task<MoveStatus> WatchAsync(
+        AdminClient client, MoveStatus status, TextWriter errors, CancellationToken cancellationToken)
     {
         var (name, shown, sinceLine, sinceAnswer) = (status.Name, default(MoveStatus), Stopwatch.StartNew(), Stopwatch.StartNew());
         while (status.Move.IsActive)
@@ -119,7 +142,9 @@ internal sealed class MoveCommand : RemoteCommand
             catch (AdminException error) when (error.ExitCode == ExitCodes.Unavailable)
             {
                 if (sinceAnswer.Elapsed >= client.Timeout)
-                    throw new AdminException(error.ExitCode, $"{error.Message} The move goes on. 'move {CatalogConflict.ForShell(name)}' shows it on any silo.", error);
+                    throw new AdminException(
+                        error.ExitCode,
+                        $"{error.Message} The move goes on. 'move {CatalogConflict.ForShell(name)}' shows it on any silo.", error);
             }
         }
 

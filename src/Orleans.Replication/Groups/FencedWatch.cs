@@ -14,7 +14,8 @@ internal static class FencedWatch
     /// <param name="cancellationToken">Ends the watch.</param>
     /// <exception cref="ReplicationConfigurationException">The data has left the group, or has not arrived yet.</exception>
     public static async IAsyncEnumerable<T> UntilFencedAsync<T>(
-        this IAsyncEnumerable<T> watch, FenceTable fences, string table, byte[] key, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        this IAsyncEnumerable<T> watch, FenceTable fences, string table, byte[] key,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default)
     {
         // Never disposed, because the fences may still cancel it. It has no timer.
         var fenced = new CancellationTokenSource();
@@ -34,7 +35,8 @@ internal static class FencedWatch
 
         void Check()
         {
-            if (fences.FindReason(table, key, mayBeStale: true) is { } found && Interlocked.CompareExchange(ref reason, found, null) is null)
+            if (fences.FindReason(table, key, mayBeStale: true) is { } found
+                && Interlocked.CompareExchange(ref reason, found, null) is null)
                 _ = fenced.CancelAsync();
         }
 

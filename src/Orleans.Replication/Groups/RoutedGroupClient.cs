@@ -64,7 +64,11 @@ internal sealed class RoutedGroupClient : IGroupClient
 
     /// <remarks>After a move, the gate of a replica opens only when it has all records.</remarks>
     public ValueTask<IStateSnapshot> ReadAgainAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) =>
-        UseAsync((table, ranges), static (group, what, stop) => group.ReadAgainAsync(what.table, what.ranges, stop), cancellationToken, needsLeader: false);
+        UseAsync(
+            (table, ranges),
+            static (group, what, stop) => group.ReadAgainAsync(what.table, what.ranges, stop),
+            cancellationToken,
+            needsLeader: false);
 
     /// <remarks>A group refuses a scan only before its first page.</remarks>
     public IAsyncEnumerable<RecordPage> ScanAsync(RecordScan scan, CancellationToken cancellationToken) =>
@@ -105,7 +109,8 @@ internal sealed class RoutedGroupClient : IGroupClient
     /// </remarks>
     public IAsyncEnumerable<IReadOnlyList<RecordedChange>> WatchStates(byte[]? state, GroupVersion? fromVersion) =>
         FollowAsync<IReadOnlyList<RecordedChange>>(
-            (group, last, isRepeated) => group.WatchStates(state, last is null ? fromVersion ?? (isRepeated ? new(1) : null) : new(last[^1].Version)),
+            (group, last, isRepeated) =>
+                group.WatchStates(state, last is null ? fromVersion ?? (isRepeated ? new(1) : null) : new(last[^1].Version)),
             CancellationToken.None);
 
     private Target Resolve(CatalogView view) => new(view, _route.Resolve(view, _grain, _others, _pinned));
@@ -158,7 +163,8 @@ internal sealed class RoutedGroupClient : IGroupClient
                 {
                     // A quiet watch may have served since its last wait, until the next move.
                     var isSameWait = refusedBy == group && begun == _route.Routes.View.Catalog;
-                    waitsSince = await PrepareRepetitionAsync(group, error, isSameWait ? waitsSince : null, cancellationToken).ConfigureAwait(false);
+                    waitsSince = await PrepareRepetitionAsync(group, error, isSameWait ? waitsSince : null, cancellationToken)
+                        .ConfigureAwait(false);
                     refusedBy = group;
                     break;
                 }
@@ -171,7 +177,8 @@ internal sealed class RoutedGroupClient : IGroupClient
 
     /// <summary>Throws the error of a group, unless the data is elsewhere now, or will be served soon. Nothing was written.</summary>
     /// <returns>Since when the call waits for a move.</returns>
-    private async ValueTask<long?> PrepareRepetitionAsync(IGroupClient group, Exception error, long? waitsSince, CancellationToken cancellationToken)
+    private async ValueTask<long?> PrepareRepetitionAsync(
+        IGroupClient group, Exception error, long? waitsSince, CancellationToken cancellationToken)
     {
         // If the catalog cannot be read, the caller gets the first error.
         await _route.Routes.RefreshAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

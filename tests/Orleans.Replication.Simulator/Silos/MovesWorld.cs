@@ -8,7 +8,7 @@ namespace Orleans.Replication.Simulator.Silos;
 
 /// <summary>
 /// Moves the data of a provider between the group <c>default</c> and shard sets, while it is used. Faults and cancellations
-/// follow the changes of the phase closely, so that they hit each step.
+/// follow the changes of the phase closely, so that they hit each step. So do backups, which new silos then restore.
 /// </summary>
 internal sealed class MovesWorld
 {
@@ -22,6 +22,8 @@ internal sealed class MovesWorld
     private DataMove _move = new();
     private Action _onStep = () => { };
     private bool _isUsed;
+    private bool _takesBackups;
+    private Task<(ClusterBackupInfo Info, string Path)?>? _backup;
 
     private MovesWorld(Simulation sim, int silos, Conditions conditions)
     {
@@ -33,18 +35,25 @@ internal sealed class MovesWorld
 
     private TimeSpan Step => _conditions.FlushTime + _conditions.RoundTrip;
 
-    [World("moves", share: 1)]
+    private TimeSpan Bound => 8 * (_cluster.Bound - (2 * _cluster.Layout.GracePeriod));
+
+    /// <summary>Has no seeds of its own: the world of silos gives it some.</summary>
+    [World("moves", share: 0)]
     public static async Task RunAsync(Simulation sim)
     {
         var world = new MovesWorld(sim, sim.Pick(3, 4), Conditions.Draw(sim));
         sim.Description = $"{world._cluster.Silos.Count} silos, {world._conditions}";
         await world.StartAsync();
+        world._takesBackups = sim.Chance(0.5);
         for (var moves = sim.Pick(1, 2, 3); moves > 0; moves--)
         {
             var request = world._move.Phase == MovePhase.Done && sim.Chance(0.5)
                 ? new MoveRequest { To = world._move.From }
                 : new MoveRequest { Shards = sim.Pick(1, 2, 3), Replicas = sim.Pick(0, 0, 1) };
             await world.MoveAsync(request, faults: sim.Pick(1, 3, 6));
+            if (world._backup is { } taken && await taken is var (info, path))
+                await world.RestoreAsync(info, path);
+            world._backup = null;
         }
     }
 
@@ -90,7 +99,9 @@ internal sealed class MovesWorld
         var before = _move.Id;
         _onStep = () =>
         {
-            if (faults > 0 && _sim.Chance(0.6) && faults-- > 0)
+            if (_takesBackups && _isUsed && _backup is null && _move.Phase != MovePhase.Preparing && _sim.Chance(0.5))
+                _backup = TryBackUpAsync();
+            else if (faults > 0 && _sim.Chance(0.6) && faults-- > 0)
                 Disturb();
         };
         _isUsed = true;
@@ -100,18 +111,57 @@ internal sealed class MovesWorld
             await _sim.Delay(Seconds(1));
         if (reply.Plan is not null || reply.Moves is [{ Move.IsActive: true }])
         {
-            var bound = 8 * (_cluster.Bound - (2 * _cluster.Layout.GracePeriod));
-            if (!await _sim.UntilAsync(bound, () => _move.Id > before && !_move.IsActive))
+            if (!await _sim.UntilAsync(Bound, () => _move.Id > before && !_move.IsActive))
                 _sim.Fail(Rules.Progress, $"The move has not ended: {(await AskAsync(new() { Name = Name }))?.Moves}");
         }
 
         (faults, _isUsed) = (0, false);
         await calls;
+        _onStep = () => { };
         HealAll();
         await _cluster.RequireSettledAsync(_cluster.Silos);
         await _states.RequireAllAsync();
         if (_move.Id > before)
             await RequireCleanAsync();
+    }
+
+    private async Task<(ClusterBackupInfo Info, string Path)?> TryBackUpAsync()
+    {
+        _states.BeginBackup();
+        using var content = new MemoryStream();
+        if (await _sim.Pick(_cluster.Silos).TryBackUpAsync(content, CancellationToken.None) is not { } info)
+            return null;
+        using var file = File.Create(_sim.PathOf($"backup-{_move.Id}"));
+        content.WriteTo(file);
+        return (info, file.Name);
+    }
+
+    /// <summary>Replaces all silos by new ones with a backup. They must have every state at once, and must end the move.</summary>
+    private async Task RestoreAsync(ClusterBackupInfo backup, string path)
+    {
+        foreach (var silo in _cluster.Silos)
+            silo.Machine.Kill();
+        _cluster.GoBack(ReplicationGroups.Default, backup.Groups[0].Commands);
+        _states.GoBack();
+        foreach (var silo in _cluster.Silos)
+        {
+            silo.Wipe();
+            silo.RestoreFrom = path;
+        }
+
+        _move = new();
+        _cluster.Start(_cluster.Silos);
+        _sim.Require(await _sim.UntilAsync(Bound, () => _move.Id > 0), "The silos have not restored the move.");
+        _sim.Count($"restores: {_move.Phase}");
+        await _states.RequireAllAsync();
+        _isUsed = true;
+        var calls = UseAsync();
+        await _cluster.RequireSettledAsync(_cluster.Silos);
+        _sim.Require(await _sim.UntilAsync(Bound, () => !_move.IsActive), "The restored move has not ended.");
+        _isUsed = false;
+        await calls;
+        await _states.RequireAllAsync();
+        await RequireCleanAsync();
     }
 
     private void Disturb()
@@ -169,10 +219,11 @@ internal sealed class MovesWorld
     {
         var layout = new MoveLayout(Name, _move);
         var left = _move.Phase == MovePhase.Done ? layout.Sources : layout.Targets;
-        if (!await _sim.UntilAsync(_cluster.Bound, () => _cluster.Silos.All(silo => layout.Sources.Concat(layout.Targets).All(group => !silo.Read(
-            group,
-            replica => !FenceTable.Of(replica)!.Gates.AreOpen
-                || (left.Contains(group) && DataRange.Of(Name)!.HasRecords(replica.GetReader(layout.Tables[0].Name)) == true))))))
+        var groups = layout.Sources.Concat(layout.Targets).ToList();
+        if (!await _sim.UntilAsync(Bound, () => !_cluster.Silos.Any(silo => groups.Exists(group => silo.Read(group, IsDirty)))))
             _sim.Fail(StoredStates.Moved, "A gate stays closed, or the former place still has records.");
+
+        bool IsDirty(RaftGroup replica) => !FenceTable.Of(replica)!.Gates.AreOpen
+            || (left.Contains(replica.Name) && DataRange.Of(Name)!.HasRecords(replica.GetReader(layout.Tables[0].Name)) == true);
     }
 }

@@ -66,7 +66,8 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
 
     /// <summary>Runs a call of an application in the process of this silo.</summary>
     /// <exception cref="ReplicationUnavailableException">The silo does not serve.</exception>
-    public Task<T> CallAsync<T>(Func<IServiceProvider, Task<T>> call) => _serving is ({ IsDead: false } process, var services) && !IsStopping
+    public Task<T> CallAsync<T>(Func<IServiceProvider, Task<T>> call) =>
+        _serving is ({ IsDead: false } process, var services) && !IsStopping
         ? process.RunAsync(() => call(services))
         : Task.FromException<T>(new ReplicationUnavailableException($"{this} is down."));
 

@@ -43,6 +43,7 @@ internal sealed class SilosWorld
     {
         < 0.35 => MistakesWorld.RunAsync(sim),
         < 0.5 => RestoreWorld.RunAsync(sim),
+        >= 0.85 => MovesWorld.RunAsync(sim),
         _ => new SilosWorld(sim).RunAsync(),
     };
 

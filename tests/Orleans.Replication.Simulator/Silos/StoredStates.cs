@@ -14,6 +14,9 @@ internal sealed class StoredStates(Simulation sim, IReadOnlyList<Silo> silos)
 {
     public const string Moved = "SAFETY 23: a move keeps each acknowledged write and its version, and versions only rise";
 
+    /// <summary>The value of a state that was not read since a restore.</summary>
+    private const int Unknown = -1;
+
     private readonly State[] _states = [.. Enumerable.Range(0, 40).Select(i => new State(GrainId.Create("moved", $"{i}")))];
     private int _lastValue;
 
@@ -33,7 +36,26 @@ internal sealed class StoredStates(Simulation sim, IReadOnlyList<Silo> silos)
     {
         var state = _states[sim.Dice.Next(sim.Pick(8, 30))];
         var value = state is { Value: not 0, MayBeCreatedLate: false } && sim.Chance(0.3) ? 0 : ++_lastValue;
-        return state.IsBusy ? Task.CompletedTask : UseAsync(state, sim.Chance(0.4) ? () => ReadAsync(state) : () => WriteAsync(state, value));
+        return state.IsBusy ? Task.CompletedTask : UseAsync(
+            state, sim.Chance(0.4) ? () => ReadAsync(state) : () => WriteAsync(state, value));
+    }
+
+    /// <summary>Call this before a backup begins. It must have each state as it is now, or with a later write.</summary>
+    public void BeginBackup()
+    {
+        foreach (var state in _states)
+            state.SinceBackup = [state.Value, .. state.InDoubt, .. state.IsBusy ? [state.LastTried] : (int[])[]];
+    }
+
+    /// <summary>Expects the states of that backup. New versions must still be above all earlier ones.</summary>
+    public void GoBack()
+    {
+        foreach (var state in _states)
+        {
+            (state.Value, state.Version) = (Unknown, long.MaxValue);
+            state.InDoubt.Clear();
+            state.InDoubt.AddRange(state.SinceBackup);
+        }
     }
 
     /// <summary>Reads every state.</summary>
@@ -67,7 +89,8 @@ internal sealed class StoredStates(Simulation sim, IReadOnlyList<Silo> silos)
     private async Task ReadAsync(State state)
     {
         var record = await CallAsync(state, group => group.FindAsync(GrainStorageTable.TableName, state.Key, CancellationToken.None));
-        var (value, version) = record is { } found ? (BitConverter.ToInt32(GrainRecord.Decode(found.Value).State.Span), found.Version) : (0, 0);
+        var (value, version) =
+            record is { } found ? (BitConverter.ToInt32(GrainRecord.Decode(found.Value).State.Span), found.Version) : (0, 0);
         if ((value, version) == (state.Value, state.Version))
             return;
         if (!state.InDoubt.Contains(value))
@@ -80,6 +103,7 @@ internal sealed class StoredStates(Simulation sim, IReadOnlyList<Silo> silos)
     private async Task WriteAsync(State state, int value)
     {
         var payload = value == 0 ? GrainRecord.Deletion : GrainRecord.Encode(BitConverter.GetBytes(value));
+        state.SinceBackup.Add(state.LastTried = value);
         try
         {
             var command = new Command(GrainStorageTable.TableName, state.Key, payload, state.Version);
@@ -99,14 +123,15 @@ internal sealed class StoredStates(Simulation sim, IReadOnlyList<Silo> silos)
 
     private void Set(State state, int value, long version)
     {
-        if (value != 0 && version <= state.Highest)
+        if (value != 0 && version <= state.Highest && state.Value != Unknown)
             sim.Fail(Moved, $"{state.Grain} has got version {version} after {state.Highest}.");
         (state.Value, state.Version, state.Highest) = (value, version, Math.Max(state.Highest, version));
         state.InDoubt.Clear();
     }
 
     private Task<T> CallAsync<T>(State state, Func<IGroupClient, ValueTask<T>> call) => sim.Pick(silos).CallAsync(services => call(services
-        .GetRequiredService<DataRoutes>().Of(DataNames.Storage, SimulatedClaims.Provider, ReplicationGroups.Default).For(state.Grain)).AsTask());
+        .GetRequiredService<DataRoutes>().Of(DataNames.Storage, SimulatedClaims.Provider, ReplicationGroups.Default).For(
+            state.Grain)).AsTask());
 
     private sealed class State(GrainId grain)
     {
@@ -126,6 +151,11 @@ internal sealed class StoredStates(Simulation sim, IReadOnlyList<Silo> silos)
 
         /// <summary>True if a write in doubt has expected no record. It could be applied after any later deletion.</summary>
         public bool MayBeCreatedLate { get; set; }
+
+        public int LastTried { get; set; }
+
+        /// <summary>The values that the last backup may have.</summary>
+        public List<int> SinceBackup { get; set; } = [];
 
         public bool IsBusy { get; set; }
     }

@@ -47,7 +47,8 @@ internal sealed partial class CatalogCommands(DataRoutes routes, CatalogWatch wa
             throw new ArgumentException($"{obstacle} Nothing was changed.");
         if (request.Forget && entry is { Aliases.Count: > 0 } && (DataNames.KindOf(entry.Name) == DataNames.States
             || claims.Own.Any(claim => claim.Name == entry.Name) || claims.ReadAll()?.Contains(entry.Name) == true))
-            throw new ArgumentException($"'{entry.Name}' has been moved, and silos find its data only through the catalog. Nothing was changed.");
+            throw new ArgumentException(
+                $"'{entry.Name}' has been moved, and silos find its data only through the catalog. Nothing was changed.");
         if (request.Forget)
             return entry is null ? null : new() { Remove = { entry.Name } };
         if (entry is null)

@@ -101,7 +101,8 @@ internal sealed partial class CatalogWatch(
     }
 
     /// <returns>True after a change; false after the interval.</returns>
-    private Task<bool> WaitAsync(CancellationToken cancellationToken) => _updates.WaitAsync(host is null ? RemoteInterval : Interval, cancellationToken);
+    private Task<bool> WaitAsync(CancellationToken cancellationToken) =>
+        _updates.WaitAsync(host is null ? RemoteInterval : Interval, cancellationToken);
 
     /// <summary>Returns the closed gates that no move controls any more.</summary>
     private static List<Gate> FindLeftGates(RaftGroup group, CatalogContent catalog) =>

@@ -110,6 +110,7 @@ internal sealed class Differences(MoveLayout layout, int source, IReadOnlyList<I
         }
 
         /// <summary>Removes the next record, if it has this key.</summary>
-        public ScannedRecord? Take(ReadOnlySpan<byte> key) => _page.TryPeek(out var next) && next.Key.Span.SequenceEqual(key) ? _page.Dequeue() : null;
+        public ScannedRecord? Take(ReadOnlySpan<byte> key) =>
+            _page.TryPeek(out var next) && next.Key.Span.SequenceEqual(key) ? _page.Dequeue() : null;
     }
 }

@@ -44,19 +44,22 @@ internal sealed partial class MoveCommands(
     }
 
     /// <returns>Null if there is nothing to change.</returns>
-    private async Task<CatalogChange?> DecideAsync(CatalogContent catalog, MoveRequest request, MoveReply reply, CancellationToken cancellationToken)
+    private async Task<CatalogChange?> DecideAsync(
+        CatalogContent catalog, MoveRequest request, MoveReply reply, CancellationToken cancellationToken)
     {
         if (request.Action == MoveAction.Cancel)
         {
             var entry = catalog.Find(request.Name);
-            return MoveRules.Cancel(request.Name, entry?.Move) is { } next ? new() { Put = { MoveRules.Advance(entry!, next, catalog) } } : null;
+            return MoveRules.Cancel(request.Name, entry?.Move) is { } next
+                ? new() { Put = { MoveRules.Advance(entry!, next, catalog) } }
+                : null;
         }
 
         if (request.Action is not (MoveAction.Plan or MoveAction.Start) || MovePlan.Of(catalog, request, ReplicasOf) is not { } plan)
             return null;
         await RequirePossibleAsync(plan, cancellationToken).ConfigureAwait(false);
         reply.Plan = new() { Move = plan.Move, Replicas = plan.Set?.Replicas ?? 0, IsNewSet = plan.IsNewSet, Warnings = { plan.Warnings } };
-        return request.Action == MoveAction.Plan ? null : new() { Put = { plan.Set is null ? [plan.Entry] : new[] { plan.Entry, plan.Set } } };
+        return request.Action == MoveAction.Plan ? null : new() { Put = { new[] { plan.Entry, plan.Set }.OfType<CatalogEntry>() } };
     }
 
     private int ReplicasOf(string set) => options.Value.Shards.TryGetValue(set, out var found) ? found.Replicas : 0;
@@ -65,8 +68,8 @@ internal sealed partial class MoveCommands(
     private async Task RequirePossibleAsync(MovePlan plan, CancellationToken cancellationToken)
     {
         var (move, layout) = (plan.Move, new MoveLayout(plan.Entry.Name, plan.Move));
-        if (services.GetKeyedServices<IReplicatedTable>(move.From)
-            .FirstOrDefault(table => RecordOwners.Of(table) is null && table.GetType().Assembly != typeof(MoveCommands).Assembly) is { } unknown)
+        if (services.GetKeyedServices<IReplicatedTable>(move.From).FirstOrDefault(
+            table => RecordOwners.Of(table) is null && table.GetType().Assembly != typeof(MoveCommands).Assembly) is { } unknown)
         {
             throw MovePlan.Refuse(
                 $"'{move.From}' has the table '{unknown.Name}', which does not declare the grains of its records. Implement {nameof(IGrainTable)} on it.");
@@ -76,7 +79,8 @@ internal sealed partial class MoveCommands(
             throw MovePlan.Refuse($"This silo has no table '{missing.Name}'. Add the provider to all silos with replicas.");
         if (new[] { (Name: move.From, Count: move.FromCount), (Name: move.To, Count: plan.IsNewSet ? -1 : move.ToCount) }
             .FirstOrDefault(place => place.Count == 0 && host.Find(place.Name) is null).Name is { } absent)
-            throw MovePlan.Refuse($"This silo has no group '{absent}'. Add it to the {nameof(RaftReplicationOptions.Groups)} of all silos.");
+            throw MovePlan.Refuse(
+                $"This silo has no group '{absent}'. Add it to the {nameof(RaftReplicationOptions.Groups)} of all silos.");
         var map = ShardMaps.Find(Cluster, move.To)?.Map;
         if (map is not null && move.ToCount > 0 && map.Shards.Length != move.ToCount)
             throw MovePlan.Refuse($"The cluster once had a set '{move.To}' with {map.Shards.Length} shards. Choose another name.");

@@ -18,7 +18,8 @@ namespace Orleans.Replication.Cluster.Moves;
 /// <param name="routes">Reads the catalog, and has the clients of the groups.</param>
 /// <param name="time">The clock.</param>
 /// <param name="logger">The log.</param>
-internal sealed partial class MoveCoordinator(string name, DataMove move, RaftGroup cluster, DataRoutes routes, TimeProvider time, ILogger logger)
+internal sealed partial class MoveCoordinator(
+    string name, DataMove move, RaftGroup cluster, DataRoutes routes, TimeProvider time, ILogger logger)
 {
     private const int MaxParallelDeletions = 4;
 
@@ -115,7 +116,8 @@ internal sealed partial class MoveCoordinator(string name, DataMove move, RaftGr
             var reports = await AwaitReportsAsync(MoveRules.MaySwitch, either.Token).ConfigureAwait(false);
             var floor = reports.Max(report => report!.Counter) + MoveRules.VersionMargin;
             var raise = LoadTable.Raise(floor, new(reports.Max(report => report!.TimeTicks), TimeSpan.Zero));
-            await ForEachAsync(_layout.Targets, group => group.ProposeAsync(raise, either.Token).AsTask(), either.Token).ConfigureAwait(false);
+            await ForEachAsync(_layout.Targets, group => group.ProposeAsync(raise, either.Token).AsTask(), either.Token)
+                .ConfigureAwait(false);
             return new(move) { Phase = MovePhase.Cleaning, Floor = floor, HoldTicks = time.GetElapsedTime(began).Ticks };
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
@@ -129,7 +131,8 @@ internal sealed partial class MoveCoordinator(string name, DataMove move, RaftGr
     private async Task<DataMove> CleanAsync(IReadOnlyList<string> groups, MovePhase next, CancellationToken cancellationToken)
     {
         await SetGatesAsync(cancellationToken).ConfigureAwait(false);
-        await ForEachAsync(groups, group => DeleteAsync(group, cancellationToken), cancellationToken, MaxParallelDeletions).ConfigureAwait(false);
+        await ForEachAsync(groups, group => DeleteAsync(group, cancellationToken), cancellationToken, MaxParallelDeletions)
+            .ConfigureAwait(false);
         await ReportOnceAsync(cancellationToken).ConfigureAwait(false);
         return new(move) { Phase = next };
     }
@@ -139,7 +142,11 @@ internal sealed partial class MoveCoordinator(string name, DataMove move, RaftGr
         var ticket = new Ticket { Provider = name, Step = move.Step };
         var taken = await group.ProposeAsync(MoveGates.Take(ticket), cancellationToken).ConfigureAwait(false);
         RequireCurrent(group, taken);
-        var load = new BulkLoad(group, cluster.Settings.MaxCommandBytes, time) { Flags = LoadFlags.PastFences, Guard = MoveGates.GuardOf(ticket, taken) };
+        var load = new BulkLoad(group, cluster.Settings.MaxCommandBytes, time)
+        {
+            Flags = LoadFlags.PastFences,
+            Guard = MoveGates.GuardOf(ticket, taken),
+        };
         foreach (var table in _layout.Tables)
         {
             await foreach (var page in group.ScanAsync(table.ScanKeys(after: null, maxRecords: 0), cancellationToken).ConfigureAwait(false))
@@ -164,11 +171,13 @@ internal sealed partial class MoveCoordinator(string name, DataMove move, RaftGr
     private static void RequireCurrent(IGroupClient group, CommandResult result)
     {
         if (result.Status != CommandStatus.Ok)
-            throw new ReplicationUnavailableException($"Group '{group.Name}' knows a later step. If this stays, cancel the move, and start it again.");
+            throw new ReplicationUnavailableException(
+                $"Group '{group.Name}' knows a later step. If this stays, cancel the move, and start it again.");
     }
 
     /// <summary>Repeats a step for each group until it has succeeded there.</summary>
-    private Task ForEachAsync(IReadOnlyList<string> groups, Func<IGroupClient, Task> step, CancellationToken cancellationToken, int parallel = ShardSets.MaxCount) =>
+    private Task ForEachAsync(
+        IReadOnlyList<string> groups, Func<IGroupClient, Task> step, CancellationToken cancellationToken, int parallel = ShardSets.MaxCount) =>
         Task.WhenAll(groups.Index().GroupBy(group => group.Index % parallel, group => group.Item).Select(async share =>
         {
             foreach (var group in share)
@@ -194,7 +203,8 @@ internal sealed partial class MoveCoordinator(string name, DataMove move, RaftGr
         }
     }
 
-    private async Task<List<MoveReport?>> AwaitReportsAsync(Func<DataMove, IEnumerable<MoveReport?>, bool> suffice, CancellationToken cancellationToken)
+    private async Task<List<MoveReport?>> AwaitReportsAsync(
+        Func<DataMove, IEnumerable<MoveReport?>, bool> suffice, CancellationToken cancellationToken)
     {
         while (true)
         {

@@ -19,7 +19,8 @@ internal sealed class MoveLayout(string name, DataMove move)
 
     public IReadOnlyList<string> Targets { get; } = ShardSets.GroupsOf(move.To, move.ToCount);
 
-    public IReadOnlyList<MovedTable> Tables { get; } = [.. DataRange.TablesOf(name).Select(table => new MovedTable(table, DataRange.Of(name)!))];
+    public IReadOnlyList<MovedTable> Tables { get; } =
+        [.. DataRange.TablesOf(name).Select(table => new MovedTable(table, DataRange.Of(name)!))];
 
     /// <summary>True if a group has any record of the data, also behind a fence.</summary>
     /// <exception cref="ReplicationException">The group has not answered.</exception>

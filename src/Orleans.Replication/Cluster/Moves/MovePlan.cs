@@ -22,7 +22,9 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
         {
             if (Set is null)
                 yield break;
-            var scope = DataNames.KindOf(Entry.Name) == DataNames.States ? "" : " This concerns replicated states, which stay where they are.";
+            var scope = DataNames.KindOf(Entry.Name) == DataNames.States
+                ? ""
+                : " This concerns replicated states, which stay where they are.";
             yield return "Shards have no transactions over any keys: a GroupTransaction fails unless its grains are in one shard. "
                 + $"Orleans' own transactions keep working.{scope}";
             yield return $"Shards have no watch of the whole group: IReplicationGroup.WatchAsync needs one shard, such as '{Move.To}.0'.{scope}";
@@ -46,7 +48,9 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
             throw Refuse($"Name a group or a shard set, or 1 to {ShardSets.MaxCount} shards. A shard can have 1, 3 or 5 replicas.");
         var isUnderWay = entry.Move is { Phase: MovePhase.Preparing or MovePhase.Copying or MovePhase.Holding };
         var (from, goal) = (entry.Places[0], isUnderWay ? entry.Move.To : entry.Places[0]);
-        var to = request.To.Length > 0 ? request.To : catalog.CountOf(goal) == request.Shards ? goal : NameFor(from, catalog, request.Shards);
+        var to = request.To.Length > 0 ? request.To
+            : catalog.CountOf(goal) == request.Shards ? goal
+            : NameFor(from, catalog, request.Shards);
         var known = catalog.Find(DataNames.Of(DataNames.Group, to));
         var set = known is null ? NewSet(catalog, to, request) : KnownSet(known, to, request, replicasOf(to));
         if (to == goal)
@@ -95,7 +99,8 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
         if (groups.Find(group => $"{group.Name}.".StartsWith($"{name}.", StringComparison.OrdinalIgnoreCase)).Name is { } taken)
             throw Refuse($"The folders of '{name}' could not be told from those of '{taken}'. Choose another name.");
         if (groups.Sum(group => catalog.CountOf(group.Name)) is var used && used + request.Shards > ShardSets.MaxCount)
-            throw Refuse($"The cluster has {used} shards, and can have {ShardSets.MaxCount}. Choose fewer, or remove a set that has no data.");
+            throw Refuse(
+                $"The cluster has {used} shards, and can have {ShardSets.MaxCount}. Choose fewer, or remove a set that has no data.");
         var set = Create(catalog, DataNames.Of(DataNames.Group, name), DataNames.Shards(request.Shards));
         set.Replicas = request.Replicas == 0 ? DefaultReplicas : request.Replicas;
         return set;
@@ -125,7 +130,8 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
         {
             var kind = DataNames.KindOf(entry.Name);
             if (kind == DataNames.Streams && (entry.Places.Contains(from) || entry.Places.Contains(to)))
-                throw Refuse($"'{entry.Name}' publishes the changes of the states in '{entry.Places[0]}', and cannot follow. Remove it first.");
+                throw Refuse(
+                    $"'{entry.Name}' publishes the changes of the states in '{entry.Places[0]}', and cannot follow. Remove it first.");
             var places = kind switch
             {
                 DataNames.States => [.. entry.Places, .. entry.Left, .. entry.Move is { IsActive: true } other ? [other.To] : (string[])[]],

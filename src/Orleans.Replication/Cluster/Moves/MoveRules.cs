@@ -72,7 +72,8 @@ internal static class MoveRules
         MovePhase.Copying or MovePhase.Holding => new(move) { Phase = MovePhase.Cancelling },
         MovePhase.Cancelling or MovePhase.Cancelled => null,
         null => throw new ArgumentException($"'{name}' is not being moved. Nothing was changed."),
-        _ => throw new ArgumentException($"'{name}' is in '{move.To}' already. To undo that, move it to '{move.From}'. Nothing was changed."),
+        _ => throw new ArgumentException(
+            $"'{name}' is in '{move.To}' already. To undo that, move it to '{move.From}'. Nothing was changed."),
     };
 
     /// <summary>True if the hold may begin.</summary>
@@ -92,7 +93,8 @@ internal static class MoveRules
     public static Pace After(Pace pace, int records, long bytes)
     {
         var stalled = records < pace.FewestRecords ? 0 : pace.StalledRounds + 1;
-        return new(Math.Min(records, pace.FewestRecords), stalled, (records <= FewRecords && bytes <= FewBytes) || stalled >= MaxStalledRounds);
+        return new(
+            Math.Min(records, pace.FewestRecords), stalled, (records <= FewRecords && bytes <= FewBytes) || stalled >= MaxStalledRounds);
     }
 
     private static Gate GateOf(string name, GateState state, long step) => new() { Provider = name, State = state, Step = step };

@@ -53,7 +53,8 @@ internal sealed partial class MoveService(
     {
         if (options.Value.NewestVersion < CatalogTable.SinceVersion)
             return;
-        _meter.CreateObservableGauge("orleans.replication.catalog.moves", () => Moving.Count(), "{name}", "Names whose data is being moved.");
+        _meter.CreateObservableGauge(
+            "orleans.replication.catalog.moves", () => Moving.Count(), "{name}", "Names whose data is being moved.");
         loops.Subscribe(observer, "Moves", ReplicationStages.CatchUp + 2, RunAsync);
     }
 
@@ -78,7 +79,8 @@ internal sealed partial class MoveService(
                     LogInterrupted(error);
                 }
 
-                await wakeup.WaitAsync(_running.Count > 0 || Moving.Any() ? Interval : IdleInterval, cancellationToken).ConfigureAwait(false);
+                await wakeup.WaitAsync(_running.Count > 0 || Moving.Any() ? Interval : IdleInterval, cancellationToken)
+                    .ConfigureAwait(false);
             }
         }
         finally
@@ -115,13 +117,15 @@ internal sealed partial class MoveService(
     private IEnumerable<(Job, Func<CancellationToken, Task>)> JobsOf(string name, DataMove move, RaftGroup cluster)
     {
         if (cluster is { Role: RaftRole.Leader, IsServing: true })
-            yield return (new(name, move.Step, MoveTable.Coordinator), new MoveCoordinator(name, move, cluster, routes, time, _logger).RunAsync);
+            yield return (new(name, move.Step, MoveTable.Coordinator),
+                new MoveCoordinator(name, move, cluster, routes, time, _logger).RunAsync);
         var layout = new MoveLayout(name, move);
         foreach (var (i, source) in (move.IsCopying ? layout.Sources : []).Index())
         {
             var job = new Job(name, move.Id, source);
             if ((shards.FindPlacement(source) is null ? host.Find(source) : shards.FindServing(source)) is { } replica
-                && (_running.ContainsKey(job) || (IsVacant(job, MoveTable.Find(cluster, layout, source)) && replica.Role == RaftRole.Leader)))
+                && (_running.ContainsKey(job)
+                    || (IsVacant(job, MoveTable.Find(cluster, layout, source)) && replica.Role == RaftRole.Leader)))
                 yield return (job, stop => new MoveWorker(layout, i, replica, cluster, routes, time).RunAsync(stop));
         }
     }

@@ -43,7 +43,8 @@ internal sealed class MoveTable() : ProviderTable<MoveReport>(TableName), IVersi
             : default;
 
     /// <summary>Reads the report of each source group.</summary>
-    public static List<MoveReport?> FindAll(RaftGroup group, MoveLayout move) => [.. move.Sources.Select(source => Find(group, move, source).Report)];
+    public static List<MoveReport?> FindAll(RaftGroup group, MoveLayout move) =>
+        [.. move.Sources.Select(source => Find(group, move, source).Report)];
 
     public override void Changed(in RecordChange change) => _isChanged = true;
 

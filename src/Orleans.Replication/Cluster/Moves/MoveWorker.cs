@@ -68,7 +68,8 @@ internal sealed class MoveWorker(MoveLayout layout, int source, RaftGroup replic
             await _hasNews.WaitAsync(ReportInterval, cancellationToken).ConfigureAwait(false);
             try
             {
-                var result = await cluster.ProposeAsync(MoveTable.Report(layout, replica.Name, _report), cancellationToken).ConfigureAwait(false);
+                var result = await cluster.ProposeAsync(MoveTable.Report(layout, replica.Name, _report), cancellationToken)
+                    .ConfigureAwait(false);
                 if (result.Status != CommandStatus.Ok)
                     return;
             }
@@ -84,7 +85,8 @@ internal sealed class MoveWorker(MoveLayout layout, int source, RaftGroup replic
         var wakeup = new Wakeup(time);
         var store = (replica.Started ?? throw new GroupUnavailableException($"The replica of '{replica.Name}' is closed.")).State;
         using var following = _fences.Updated.Add(wakeup.Signal);
-        using var changes = new ChangedKeys(store.Watches, [.. layout.Tables.Select(table => (byte[])[.. table.Prefix, .. table.Range.First.Span])]);
+        using var changes = new ChangedKeys(
+            store.Watches, [.. layout.Tables.Select(table => (byte[])[.. table.Prefix, .. table.Range.First.Span])]);
 
         // A replica that was opened again has another store.
         while (replica.Started?.State == store && replica.IsServing)
@@ -179,7 +181,8 @@ internal sealed class MoveWorker(MoveLayout layout, int source, RaftGroup replic
         if (pin.Position.Commands > _raisedTo)
         {
             var counter = pin.Position.Commands + MoveRules.VersionMargin;
-            await Task.WhenAll(loads.Select(load => load.RaiseAsync(counter, pin.Position.Time, cancellationToken).AsTask())).ConfigureAwait(false);
+            await Task.WhenAll(loads.Select(load => load.RaiseAsync(counter, pin.Position.Time, cancellationToken).AsTask()))
+                .ConfigureAwait(false);
             _raisedTo = counter;
         }
 

@@ -42,7 +42,8 @@ internal static class CatalogRules
                 ? silo.FindElsewhere(claim) is { } found ? new CatalogConflict(claim, [found], 0) : null
                 : Replaces(claim, entry) ? new CatalogConflict(claim, entry.Places, entry.Generation) : null;
             var mayWrite = silo.HasReplicas || DataNames.KindOf(claim.Name) != DataNames.Group;
-            if (conflict is not null && (conflict.IsOfCount || !mayWrite || !IsPermitted(conflict) || FindObstacle(catalog, claim.Name) is not null))
+            if (conflict is not null
+                && (conflict.IsOfCount || !mayWrite || !IsPermitted(conflict) || FindObstacle(catalog, claim.Name) is not null))
             {
                 conflicts.Add(conflict);
                 continue;

@@ -26,7 +26,8 @@ internal sealed class MoveGates
     /// <summary>True if a closed gate has refused a call. Nothing was written, and the call will succeed soon, here or elsewhere.</summary>
     /// <remarks>Only the message of a refusal reaches a caller on another silo.</remarks>
     public static bool HasRefused(Exception error) =>
-        error is ReplicationConfigurationException or OperationRejectedException && error.Message.Contains(Moving, StringComparison.Ordinal);
+        error is ReplicationConfigurationException or OperationRejectedException
+        && error.Message.Contains(Moving, StringComparison.Ordinal);
 
     /// <summary>True for the key of a gate or a ticket.</summary>
     public static bool IsOwn(ReadOnlySpan<byte> key) => key is [0, ..];

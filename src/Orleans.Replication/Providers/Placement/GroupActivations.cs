@@ -154,7 +154,8 @@ internal sealed partial class GroupActivations(
     private Task DeactivateWithoutReplica(CancellationToken cancellationToken)
     {
         FollowMoves();
-        foreach (var (key, activations) in _activations.Where(found => found.Key.IsReplicated && ShardSets.IsShard(options.Value, found.Key.Group)))
+        foreach (var (key, activations) in _activations
+            .Where(found => found.Key.IsReplicated && ShardSets.IsShard(options.Value, found.Key.Group)))
         {
             if (activations.FirstOrDefault().Value is not { } first || replicas.IsHere(first.GrainId))
                 continue;

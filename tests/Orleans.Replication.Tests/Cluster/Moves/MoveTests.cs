@@ -5,6 +5,7 @@ using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers.Journals;
+using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.Storage;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
@@ -28,14 +29,16 @@ public sealed class MoveTests
         await using var silos = new CatalogSilos { Options = options => options.MaxCommandBytes = 1 << 20 };
         await silos.RestartAsync();
         await WriteAsync(silos.Services, 7);
-        var versions = await Task.WhenAll(Enumerable.Range(0, 20).Select(i => PutAsync(silos.Services, i, new byte[i == 0 ? 900_000 : i], 0)));
+        var versions = await Task.WhenAll(
+            Enumerable.Range(0, 20).Select(i => PutAsync(silos.Services, i, new byte[i == 0 ? 900_000 : i], 0)));
 
         var done = await MoveAsync(silos.Services, new() { Name = Storage, Shards = 2 });
         await silos.RestartAsync();
 
         Assert.Equal(("default-2", 21L, 21L), (done.Move.To, done.Records, done.Deleted));
         Assert.Equal(7, await ReadAsync(silos.Services));
-        Assert.Equal(900_000 + GrainRecord.HeaderBytes, (await Find(silos.Services, 0).FindAsync(GrainStorageTable.TableName, KeyOf(0), Cancelled))!.Value.Value.Length);
+        Assert.Equal(900_000 + GrainRecord.HeaderBytes,
+            (await Find(silos.Services, 0).FindAsync(GrainStorageTable.TableName, KeyOf(0), Cancelled))!.Value.Value.Length);
         foreach (var (i, version) in versions.Index())
             Assert.True(await PutAsync(silos.Services, i, [1], version) > versions.Max());
         Assert.Empty(silos.Replica("default").GetReader(GrainStorageTable.TableName).Scan(default));
@@ -52,7 +55,8 @@ public sealed class MoveTests
         await Wait.UntilAsync("the group has gates", () => Task.FromResult(group.ClusterVersion >= CatalogTable.SinceVersion));
 
         // A move in the catalog keeps the gate closed. This one waits for its source.
-        var entry = new CatalogEntry { Name = name, Places = { "none" }, Generation = 1, Move = new() { Id = 5, Step = 5, From = "none", To = "a", Phase = MovePhase.Copying } };
+        var entry = new CatalogEntry { Name = name, Places = { "none" }, Generation = 1,
+            Move = new() { Id = 5, Step = 5, From = "none", To = "a", Phase = MovePhase.Copying } };
         var catalog = await silos.Services.GetRequiredService<DataRoutes>().ReadCatalogAsync(Cancelled);
         await silos.Replica("default").ProposeAsync(CatalogTable.Change(catalog, new() { Put = { entry } }), Cancelled);
         await SetAsync(GateState.Receiving, step: 5);
@@ -89,7 +93,8 @@ public sealed class MoveTests
         var group = silos.Services.GetRequiredKeyedService<IReplicationGroup>("a");
         IReplicatedState<Basket>[] states = [group.GetState(reference), (await silos.ConnectAsync("a")).GetState(reference)];
         var first = await states[0].WriteAsync(new(), 0, Cancelled);
-        var watches = states.Select(state => state.WatchAsync(first, Cancelled).TakeWhile(change => change.Value.Total >= 0).ToListAsync(Cancelled).AsTask()).ToList();
+        var watches = states.Select(state => state.WatchAsync(first,
+            Cancelled).TakeWhile(change => change.Value.Total >= 0).ToListAsync(Cancelled).AsTask()).ToList();
         var prices = group.GetDictionary(new DictionaryReference<string, int>(reference.Grain, "prices", "a"));
         await prices.SetAsync("tea", 3, cancellationToken: Cancelled);
         var whole = group.WatchAsync(first, Cancelled).CountAsync(Cancelled).AsTask();
@@ -111,7 +116,8 @@ public sealed class MoveTests
                 && (pair.Second.Kind == StateChangeKind.Compacted || pair.Second.Value.Total == pair.First.Value.Total + 1)));
         }
 
-        Assert.Contains("has moved from 'a' to 'a-2'", (await Assert.ThrowsAsync<ReplicationConfigurationException>(() => whole)).Message, StringComparison.Ordinal);
+        Assert.Contains("has moved from 'a' to 'a-2'", (await Assert.ThrowsAsync<ReplicationConfigurationException>(() => whole)).Message,
+            StringComparison.Ordinal);
 
         async Task MoveThereAndBackAsync()
         {
@@ -122,7 +128,7 @@ public sealed class MoveTests
     }
 
     [Fact, Trait("Takes", "long")]
-    public async Task Reminders_and_journals_with_their_subscriptions_move_between_groups()
+    public async Task Reminders_journals_with_their_subscriptions_and_active_grains_follow_their_moves()
     {
         await using var cluster = await SiloCluster.CreateAsync(1, silo => silo
             .AddRaftLogConsistencyProvider("moved").UseRaftReminderService().AddRaftReplication(options => options.Groups = ["a"]));
@@ -132,9 +138,15 @@ public sealed class MoveTests
         var noticed = 0L;
         using var watch = journal.Watch(version => Volatile.Write(ref noticed, version));
         var before = await journal.AppendAsync(default, Guid.NewGuid(), [new byte[] { 1 }], Cancelled);
-        var etag = await cluster.Reminders(0).UpsertRow(new() { GrainId = Account, ReminderName = "r", StartAt = DateTime.UtcNow.AddDays(9), Period = TimeSpan.FromDays(1) });
+        var etag = await cluster.Reminders(0).UpsertRow(
+            new() { GrainId = Account, ReminderName = "r", StartAt = DateTime.UtcNow.AddDays(9), Period = TimeSpan.FromDays(1) });
+        var grain = cluster.Grains(0).GetGrain<IReplicatedBasketGrain>("moved");
+        await grain.Add(5);
 
-        var moving = Task.WhenAll(MoveAsync(services, new() { Name = "journals/moved", To = "a" }), MoveAsync(services, new() { Name = "reminders", To = "a" }));
+        var moving = Task.WhenAll(
+            MoveAsync(services, new() { Name = "journals/moved", To = "a" }),
+            MoveAsync(services, new() { Name = "reminders", To = "a" }),
+            MoveAsync(services, new() { Name = "states/default", Shards = 1 }));
         for (; !moving.IsCompleted; await Task.Delay(2, Cancelled))
             Assert.Equal(etag, Assert.Single((await cluster.Reminders(0).ReadRows(0, 0)).Reminders).ETag);
 
@@ -143,6 +155,8 @@ public sealed class MoveTests
         Assert.Equal(after.Version, Volatile.Read(ref noticed));
         Assert.Equal(2, (await journal.ReadAsync(after, 0, 2, Cancelled)).Count);
         Assert.True(await cluster.Reminders(0).RemoveRow(Account, "r", etag!));
+        Assert.Equal(5, (await grain.ReadValue()).Value.Total);
+        Assert.Equal("default-1.0", services.GetRequiredService<GrainGroups>().GroupOf(grain.GetGrainId()));
     }
 
     [Fact, Trait("Takes", "long")]
@@ -165,7 +179,8 @@ public sealed class MoveTests
     {
         var commands = silo.GetRequiredService<MoveCommands>();
         var status = (await commands.AnswerAsync(new(request) { Action = MoveAction.Start }, Cancelled)).Moves[0];
-        await Wait.UntilAsync("the move has ended", async () => !(status = (await commands.AnswerAsync(request, Cancelled)).Moves[0]).Move.IsActive);
+        await Wait.UntilAsync(
+            "the move has ended", async () => !(status = (await commands.AnswerAsync(request, Cancelled)).Moves[0]).Move.IsActive);
         Assert.Equal(MovePhase.Done, status.Move.Phase);
         return status;
     }
@@ -177,7 +192,8 @@ public sealed class MoveTests
 
     private static async Task<long> PutAsync(IServiceProvider silo, int state, byte[] value, long expected)
     {
-        var result = await Find(silo, state).ProposeAsync(new(GrainStorageTable.TableName, KeyOf(state), GrainRecord.Encode(value), expected), Cancelled);
+        var result = await Find(silo, state).ProposeAsync(
+            new(GrainStorageTable.TableName, KeyOf(state), GrainRecord.Encode(value), expected), Cancelled);
         Assert.Equal(CommandStatus.Ok, result.Status);
         return result.Version;
     }
