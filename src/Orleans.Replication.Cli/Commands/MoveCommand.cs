@@ -19,7 +19,7 @@ internal sealed class MoveCommand : RemoteCommand
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan LineInterval = TimeSpan.FromSeconds(2);
 
-    private readonly Argument<string[]> _name = new("NAME")
+    private readonly Argument<string> _name = new("NAME")
     {
         Description = "A name that 'catalog' lists, for example storage/Default, or states/GROUP for replicated states.",
         Arity = ArgumentArity.ZeroOrOne,
@@ -86,7 +86,7 @@ internal sealed class MoveCommand : RemoteCommand
     private MoveRequest ReadRequest(ParseResult arguments)
     {
         var (shards, replicas, to) = (arguments.GetValue(_shards), arguments.GetValue(_replicas), arguments.GetValue(_to));
-        var name = arguments.GetValue(_name)?.FirstOrDefault() ?? "";
+        var name = arguments.GetValue(_name) ?? "";
         var (starts, cancels) = ((shards ?? replicas) is not null || to is not null, arguments.GetValue(_cancel));
         if (name.Length == 0 && (starts || cancels))
             throw new ArgumentException("Name the data, for example: move storage/Default --shards 16. 'catalog' lists the names.");
