@@ -121,7 +121,7 @@ internal static class CatalogRules
         let isGrain = DataNames.KindOf(entry.Name) == DataNames.Grain
         from left in entry.Left
 
-        // Data may return to a place. Its gate refuses the calls until the switch.
+            // Data may return to a place. Its gate refuses the calls until the switch.
         where entry.Move is not { IsCopying: true } || left != entry.Move.To
         let provider = isGrain ? left : entry.Name
         let place = isGrain ? catalog.PlaceOf(left) : left

@@ -55,8 +55,13 @@ public sealed class MoveTests
         await Wait.UntilAsync("the group has gates", () => Task.FromResult(group.ClusterVersion >= CatalogTable.SinceVersion));
 
         // A move in the catalog keeps the gate closed. This one waits for its source.
-        var entry = new CatalogEntry { Name = name, Places = { "none" }, Generation = 1,
-            Move = new() { Id = 5, Step = 5, From = "none", To = "a", Phase = MovePhase.Copying } };
+        var entry = new CatalogEntry
+        {
+            Name = name,
+            Places = { "none" },
+            Generation = 1,
+            Move = new() { Id = 5, Step = 5, From = "none", To = "a", Phase = MovePhase.Copying }
+        };
         var catalog = await silos.Services.GetRequiredService<DataRoutes>().ReadCatalogAsync(Cancelled);
         await silos.Replica("default").ProposeAsync(CatalogTable.Change(catalog, new() { Put = { entry } }), Cancelled);
         await SetAsync(GateState.Receiving, step: 5);
