@@ -29,18 +29,20 @@
 #   build/bench.sh write-cost [--callers N...]            what a write of a grain's state costs three silos: thread-pool items, allocations, processor time, log entries
 #   build/bench.sh overload [--impatient] [--one-process] 30,000 callers on silos with the heap of a small container, beside their peak rate
 #   build/bench.sh groups [--shards N...]                 what idle shards cost three silos: start, processor time, memory
+#   build/bench.sh data [COUNT]                           a million states of 1 KiB on three silos, with the tool: import, list, export, backup, the move to 16 shards
+#                                                         under load, and a restore; each with its time and the peak memory of tool and silos
 set -euo pipefail
 root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | against | shards | kommander | clustering | recovery | restart | state-sizes | growth | reads | calls | leases | write-cost | overload | groups | transports | frames) command="$1"; shift ;;
+  storage | against | shards | kommander | clustering | recovery | restart | state-sizes | growth | reads | calls | leases | write-cost | overload | groups | data | transports | frames) command="$1"; shift ;;
 esac
 
 arguments=()
 case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
-  storage | clustering | recovery | restart | state-sizes | growth | reads | calls | leases | write-cost | overload | groups) arguments=(--work "$root/artifacts/$command") ;;
+  storage | clustering | recovery | restart | state-sizes | growth | reads | calls | leases | write-cost | overload | groups | data) arguments=(--work "$root/artifacts/$command") ;;
   shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
   against)
     commit="$(git -C "$root" rev-parse --verify --short "${1:?usage: build/bench.sh against COMMIT}^{commit}")"

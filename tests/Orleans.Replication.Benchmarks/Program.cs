@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Orleans.Replication.Benchmarks.Calls;
 using Orleans.Replication.Benchmarks.Clustering;
+using Orleans.Replication.Benchmarks.Data;
 using Orleans.Replication.Benchmarks.Frames;
 using Orleans.Replication.Benchmarks.Groups;
 using Orleans.Replication.Benchmarks.Growth;
@@ -33,5 +34,6 @@ return await new RootCommand("Measures Orleans.Replication.")
     new OverloadCommand(),
     new GroupsCommand(),
     new GrowthCommand(),
+    new DataCommand(),
     new ServePartitionsCommand(),
 }.Parse(args).InvokeAsync();

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
@@ -58,6 +59,9 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
     /// <summary>The number of shards that the silos have besides the group <c>default</c>.</summary>
     public int Shards { get; init; }
 
+    /// <summary>Further options of the replication, as <c>NAME=VALUE</c>.</summary>
+    public IReadOnlyList<string> Settings { get; init; } = [];
+
     /// <summary>Another build of this program that runs the silo; null for this one.</summary>
     public string? Program { get; init; }
 
@@ -79,6 +83,7 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
     public IHost Build(Action<ISiloBuilder>? configure = null)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.Configuration.AddCommandLine([.. Settings.Select(setting => $"Orleans:Replication:{setting}")]);
         builder.Logging.SetMinimumLevel(LogLevel.Error).AddSimpleConsole();
         builder.UseOrleans(silo =>
         {

@@ -22,12 +22,13 @@ internal sealed class ServeSiloCommand : Command
     private readonly Option<SiloStore> _store = new("--store") { Required = true };
     private readonly Option<SiloTransport> _transport = new("--transport");
     private readonly Option<int> _shards = new("--shards");
+    private readonly Option<string[]> _settings = new("--setting");
     private readonly Option<string[]> _servers = new("--servers") { Required = true, AllowMultipleArgumentsPerToken = true };
 
     public ServeSiloCommand() : base("serve-silo", "One silo of a measurement.")
     {
         Hidden = true;
-        foreach (var option in (Option[])[_data, _silo, _gateway, _store, _transport, _shards, _servers])
+        foreach (var option in (Option[])[_data, _silo, _gateway, _store, _transport, _shards, _settings, _servers])
             Options.Add(option);
         SetAction(RunAsync);
     }
@@ -37,6 +38,7 @@ internal sealed class ServeSiloCommand : Command
     [
         "serve-silo", "--data", silo.Folder, "--silo-port", $"{silo.SiloPort}", "--gateway-port", $"{silo.GatewayPort}", "--store", $"{silo.Store}",
         "--transport", $"{silo.Transport}", "--shards", $"{silo.Shards}", "--servers", .. silo.Servers,
+        .. silo.Settings.SelectMany(setting => (string[])["--setting", setting]),
     ];
 
     private async Task<int> RunAsync(ParseResult arguments, CancellationToken cancellationToken)
@@ -50,6 +52,7 @@ internal sealed class ServeSiloCommand : Command
         {
             Transport = arguments.GetValue(_transport),
             Shards = arguments.GetValue(_shards),
+            Settings = arguments.GetValue(_settings) ?? [],
         };
         using var host = silo.Build();
         await host.StartAsync(cancellationToken);

@@ -1,0 +1,93 @@
+using System.Diagnostics;
+using Orleans.Replication.Benchmarks.Silos;
+
+namespace Orleans.Replication.Benchmarks.Data;
+
+/// <summary>Three silo processes, and the real tool.</summary>
+internal sealed class DataCluster(string folder, params string[] settings) : IAsyncDisposable
+{
+    private const string Token = "admin-token-of-the-measurement";
+
+    private static readonly TimeSpan SampleInterval = TimeSpan.FromMilliseconds(50);
+
+    private readonly List<SiloProcess> _silos = [];
+    private long _toolBytes;
+
+    public IReadOnlyList<BenchSilo> Plan { get; } = BenchSilo.Plan(folder, 3);
+
+    public async Task StartAsync(CancellationToken cancellationToken)
+    {
+        _silos.AddRange(Plan.Select(silo => SiloProcess.Start(silo with { Settings = [$"AdminToken={Token}", .. settings] })));
+        await Task.WhenAll(_silos.Select(silo => silo.WaitUntilStartedAsync(cancellationToken)));
+    }
+
+    /// <summary>Runs the tool against the first silo, and passes each line of its output on.</summary>
+    /// <exception cref="InvalidOperationException">The tool has failed.</exception>
+    public async Task RunToolAsync(string[] arguments, Action<string>? output, CancellationToken cancellationToken)
+    {
+        var start = new ProcessStartInfo(
+            "dotnet", [Path.Combine(AppContext.BaseDirectory, "orleans-replication.dll"), .. arguments])
+        {
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+            Environment = { ["ORLEANS_REPLICATION_TOKEN"] = Token, ["ORLEANS_REPLICATION_AT"] = Plan[0].Servers[0] },
+        };
+        using var tool = Process.Start(start)!;
+        await using var stopping = cancellationToken.Register(tool.Kill);
+        var errors = tool.StandardError.ReadToEndAsync(cancellationToken);
+        var reading = Task.Run(
+            async () =>
+            {
+                while (await tool.StandardOutput.ReadLineAsync(cancellationToken) is { } line)
+                    output?.Invoke(line);
+                await tool.WaitForExitAsync(cancellationToken);
+            },
+            cancellationToken);
+        await SampleAsync(reading, () => _toolBytes = Math.Max(_toolBytes, MemoryOf(tool.Id)));
+        if (tool.ExitCode != 0)
+            throw new InvalidOperationException(
+                $"'{string.Join(' ', arguments)}' ended with exit code {tool.ExitCode}: {await errors}");
+    }
+
+    /// <summary>Measures a step: its time, and the highest resident memory of the tool and of any silo meanwhile.</summary>
+    public async Task<DataStep> MeasureAsync(string name, long states, Func<Task> step)
+    {
+        var (began, siloBytes) = (Stopwatch.GetTimestamp(), 0L);
+        _toolBytes = 0;
+        await SampleAsync(step(), () => siloBytes = _silos.Select(silo => MemoryOf(silo.Id)).Append(siloBytes).Max());
+        var seconds = Stopwatch.GetElapsedTime(began).TotalSeconds;
+        var result = new DataStep(name, Math.Round(seconds, 1), (long)(states / seconds), _toolBytes >> 20, siloBytes >> 20);
+        await Console.Error.WriteLineAsync(result.ToString());
+        return result;
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await Task.WhenAll(_silos.Select(silo => silo.DisposeAsync().AsTask()));
+        _silos.Clear();
+    }
+
+    private static async Task SampleAsync(Task work, Action sample)
+    {
+        do
+            sample();
+        while (await Task.WhenAny(work, Task.Delay(SampleInterval)) != work);
+        await work;
+    }
+
+    private static long MemoryOf(int processId)
+    {
+        try
+        {
+            using var process = Process.GetProcessById(processId);
+            return process.WorkingSet64;
+        }
+        catch (Exception error) when (error is ArgumentException or InvalidOperationException)
+        {
+            // The process has ended.
+            return 0;
+        }
+    }
+}
+
+internal sealed record DataStep(string Step, double Seconds, long StatesPerSecond, long ToolMebibytes, long SiloMebibytes);
