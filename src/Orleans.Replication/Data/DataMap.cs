@@ -37,7 +37,7 @@ internal sealed class DataMap(CatalogContent catalog, string? service, IReadOnly
         var names = catalog.Entries.Select(entry => entry.Name).Concat(
             from entry in catalog.Entries
             let parts = DataNames.Split(entry.Name)
-            where parts.Kind == DataNames.Group
+            where parts.Kind == DataNames.Group && !ReceivesStates(catalog, parts.Name)
             select DataNames.Of(DataNames.States, parts.Name));
         return new(catalog, catalog.Find(DataNames.Service)?.Places[0],
         [
@@ -53,6 +53,11 @@ internal sealed class DataMap(CatalogContent catalog, string? service, IReadOnly
         catalog.CountOf(place) is > 0 and var count
         ? [.. Enumerable.Range(0, count).Select(shard => ShardSets.GroupOf(place, shard))]
         : [place];
+
+    /// <summary>True while replicated states move to a place. It has only a copy of them, until their name points to it.</summary>
+    private static bool ReceivesStates(CatalogContent catalog, string place) => catalog.Entries.Any(entry =>
+        entry.Move is { IsActive: true } move && move.To == place && entry.Places[0] != place
+        && DataNames.KindOf(entry.Name) == DataNames.States);
 
     public DataProvider? Find(string name) => providers.FirstOrDefault(provider => provider.Name == name);
 
