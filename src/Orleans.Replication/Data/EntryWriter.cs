@@ -24,10 +24,10 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
 
     public BulkLoad CreateLoad(string group, Action<LoadedRecord>? skipped = null) =>
         new(routes.ClientOf(group), maxCommandBytes, time)
-    {
-        Flags = skipped is null ? LoadFlags.None : LoadFlags.SkipConflicts,
-        Skipped = skipped,
-    };
+        {
+            Flags = skipped is null ? LoadFlags.None : LoadFlags.SkipConflicts,
+            Skipped = skipped,
+        };
 
     /// <summary>Returns the head without a large value; null if there is none.</summary>
     public Task<ScannedRecord?> FindAsync(EntryPlace place, CancellationToken cancellationToken) =>
