@@ -12,6 +12,7 @@ using Orleans.Replication.Benchmarks.Recovery;
 using Orleans.Replication.Benchmarks.Silos;
 using Orleans.Replication.Benchmarks.States;
 using Orleans.Replication.Benchmarks.Storage;
+using Orleans.Replication.Benchmarks.Streams;
 using Orleans.Replication.Benchmarks.Transports;
 using Orleans.Replication.Benchmarks.Writes;
 
@@ -30,6 +31,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new ReadsCommand(),
     new CallsCommand(),
     new LeasesCommand(),
+    new StreamsCommand(),
     new WriteCostCommand(),
     new OverloadCommand(),
     new GroupsCommand(),

@@ -20,7 +20,7 @@ public sealed class ProviderGroupValidatorTests
             silo.AddRaftTransactionalStateStorage("p", options => options.Group = group),
         ["Log-consistency provider 'p'"] = (silo, group) =>
             silo.AddRaftLogConsistencyProvider("p", options => options.Group = group),
-        ["Stream provider 'p'"] = (silo, group) => silo.AddRaftStreams("p", options => options.Group = group),
+        ["Stream provider 'p'"] = (silo, group) => silo.AddRaftStreams("p", options => (options.Group, options.StateChanges) = (group, true)),
     };
 
     public static TheoryData<string> Providers => new(Add.Keys);
@@ -58,7 +58,7 @@ public sealed class ProviderGroupValidatorTests
     }
 
     [Theory, MemberData(nameof(Providers))]
-    public void Clustering_and_streams_cannot_use_a_shard_set(string provider)
+    public void Clustering_and_streams_of_states_cannot_use_a_shard_set(string provider)
     {
         using var host = Build(silo => Add[provider](silo.AddRaftReplication(options => options.Shards["orders"] = new() { Count = 8 }), "orders"));
         if (provider is not ("Clustering" or "Stream provider 'p'"))
@@ -68,7 +68,7 @@ public sealed class ProviderGroupValidatorTests
     }
 
     [Theory, MemberData(nameof(Providers))]
-    public void Without_a_replica_all_providers_are_valid_except_streams(string provider)
+    public void Without_a_replica_all_providers_are_valid_except_streams_of_states(string provider)
     {
         using var host = Build(silo => Add[provider](silo.UseRemoteRaftReplication(), "money"));
         if (provider != "Stream provider 'p'")
@@ -78,7 +78,7 @@ public sealed class ProviderGroupValidatorTests
         }
 
         var message = Assert.Throws<OrleansConfigurationException>(() => Validate(host)).Message;
-        Assert.StartsWith($"{provider} needs a replica on its own silo, and this silo uses its groups remotely (UseRemoteRaftReplication). Remove the provider from this silo and use", message, StringComparison.Ordinal);
+        Assert.StartsWith($"{provider} needs a replica on its own silo, and this silo uses its groups remotely (UseRemoteRaftReplication). Set RaftStreamOptions.StateChanges to false", message, StringComparison.Ordinal);
     }
 
     private static void Validate(IHost host) =>

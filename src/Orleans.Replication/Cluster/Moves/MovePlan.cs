@@ -131,7 +131,7 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
             var kind = DataNames.KindOf(entry.Name);
             if (kind == DataNames.Streams && (entry.Places.Contains(from) || entry.Places.Contains(to)))
                 throw Refuse(
-                    $"'{entry.Name}' publishes the changes of the states in '{entry.Places[0]}', and cannot follow. Remove it first.");
+                    $"'{entry.Name}' has its events or its state changes in '{entry.Places[0]}', and cannot follow. Remove it first.");
             var places = kind switch
             {
                 DataNames.States => [.. entry.Places, .. entry.Left, .. entry.Move is { IsActive: true } other ? [other.To] : (string[])[]],

@@ -102,8 +102,10 @@ internal sealed partial class SameSettings(IServiceProvider services, TimeProvid
         var streams = services.GetRequiredService<IOptionsMonitor<RaftStreamOptions>>();
         foreach (var named in services.GetServices<IConfigureOptions<RaftStreamOptions>>().OfType<ConfigureNamedOptions<RaftStreamOptions>>())
         {
-            if (named.Name is { Length: > 0 } provider)
-                yield return ($"Streaming:{provider}:{nameof(RaftStreamOptions.Queues)}", streams.Get(provider).Queues);
+            if (named.Name is not { Length: > 0 } provider)
+                continue;
+            yield return ($"Streaming:{provider}:{nameof(RaftStreamOptions.Queues)}", streams.Get(provider).Queues);
+            yield return ($"Streaming:{provider}:{nameof(RaftStreamOptions.StateChanges)}", streams.Get(provider).StateChanges != false);
         }
     }
 

@@ -7,16 +7,21 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
+using Orleans.Serialization;
 using Orleans.Streams;
 
 namespace Orleans.Replication.Providers.Streams;
 
-/// <summary>The queues of a provider of state streams on this silo, each with its cache. On a client, the adapter exists but is not used.</summary>
+/// <summary>Publishes the events of a provider, and creates its queues on this silo. A client has no queues.</summary>
 internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper mapper, RaftStreamOptions options, IServiceProvider services) : IQueueAdapter, IQueueAdapterCache
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(200);
 
-    private readonly ConcurrentDictionary<QueueId, HistoryCache> _caches = [];
+    private readonly ConcurrentDictionary<QueueId, StreamQueue> _queues = [];
+    private readonly Serializer _serializer = services.GetRequiredService<Serializer>();
+
+    /// <summary>Null on a client.</summary>
+    private readonly EventLogs? _logs = services.GetKeyedService<EventLogs>(name);
     private readonly ILogger _logger = services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RaftStreamAdapter);
 
     /// <inheritdoc/>
@@ -26,7 +31,7 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
     public bool IsRewindable => true;
 
     /// <inheritdoc/>
-    public StreamProviderDirection Direction => StreamProviderDirection.ReadOnly;
+    public StreamProviderDirection Direction => StreamProviderDirection.ReadWrite;
 
     private RaftGroup Group => services.GetRequiredService<IReplicationHost>().GetGroup(options.Group);
 
@@ -35,15 +40,15 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
     /// </summary>
     public async Task BeginAsync(CancellationToken cancellationToken)
     {
-        if (services.GetService<IReplicationHost>() is null)
+        if (_logs is not { HasStates: true })
             return;
         var states = DataNames.Of(DataNames.States, options.Group);
         if (CatalogTable.ReadLocal(services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default)).Find(states) is { } entry
             && (entry.Places[0] != options.Group || entry.Move is { IsActive: true }))
         {
             throw new ReplicationConfigurationException(
-                $"Stream provider '{name}' would publish nothing, because '{states}' has left the group '{options.Group}', or is being moved. "
-                + $"Remove the provider, or run: orleans-replication move {states} --to {options.Group} --at ADDRESS");
+                $"Stream provider '{name}' would publish no state changes, because '{states}' has left the group '{options.Group}', or is being moved. "
+                + $"Set its StateChanges to false, or run: orleans-replication move {states} --to {options.Group} --at ADDRESS");
         }
 
         while (true)
@@ -62,30 +67,46 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
     }
 
     /// <inheritdoc/>
-    /// <exception cref="NotSupportedException">Always thrown, because only changes of states are published.</exception>
-    public Task QueueMessageBatchAsync<T>(StreamId streamId, IEnumerable<T> events, StreamSequenceToken? token, Dictionary<string, object>? requestContext) => throw new NotSupportedException(
-        $"Stream {streamId} of provider '{name}' contains the changes of a replicated state. To publish an event, change the state.");
+    /// <remarks>Ignores the token: the log gives each event its own.</remarks>
+    public Task QueueMessageBatchAsync<T>(
+        StreamId streamId, IEnumerable<T> events, StreamSequenceToken? token, Dictionary<string, object>? requestContext)
+    {
+        ArgumentNullException.ThrowIfNull(events);
+        var item = EventBatch.Encode(streamId, events, requestContext, _serializer);
+        return _logs?.PublishAsync(streamId, item)
+            ?? services.GetRequiredService<IGrainFactory>().GetGrain<IStreamPublisherGrain>(name).PublishAsync(streamId, item);
+    }
 
     /// <inheritdoc/>
-    public IQueueCache CreateQueueCache(QueueId queueId) => _caches[queueId] = new HistoryCache(Group, services);
+    public IQueueCache CreateQueueCache(QueueId queueId)
+    {
+        var logs = _logs!;
+        var several = services.GetRequiredService<IOptionsMonitor<StreamPullingAgentOptions>>().Get(name).BatchContainerBatchSize > 1;
+        return _queues[queueId] = new StreamQueue(
+            queueId,
+            logs,
+            log => new(name, log, options.CheckpointInterval, _serializer, logs.Time, _logger) { TakesSeveral = several },
+            logs.HasStates ? CreateHistory(queueId, logs.Time) : null,
+            _logger);
+    }
 
     /// <inheritdoc/>
-    /// <remarks>The cache exists, because an agent creates its cache before its receiver.</remarks>
-    public IQueueAdapterReceiver CreateReceiver(QueueId queueId) => new HistoryReceiver(
-        name,
-        queueId,
-        mapper,
-        Group,
-        _caches[queueId],
-        options,
-        services.GetService<TimeProvider>() ?? TimeProvider.System,
-        services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.HistoryReceiver));
+    /// <remarks>An agent creates its cache before its receiver.</remarks>
+    public IQueueAdapterReceiver CreateReceiver(QueueId queueId) =>
+        _queues.TryRemove(queueId, out var queue) ? queue : throw new InvalidOperationException($"Queue {queueId} has no cache.");
+
+    private (HistoryCache, HistoryReceiver) CreateHistory(QueueId queueId, TimeProvider time)
+    {
+        var cache = new HistoryCache(Group, services);
+        var logger = services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.HistoryReceiver);
+        return (cache, new(name, queueId, mapper, Group, cache, options, time, logger));
+    }
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "The streams of provider '{Provider}' cannot start yet, because group '{Group}' is unavailable. Retrying.")]
     private partial void LogWaiting(Exception error, string provider, string group);
 }
 
-/// <summary>Creates a provider of state streams, on a silo or a client.</summary>
+/// <summary>Creates a stream provider, on a silo or a client.</summary>
 internal sealed class RaftStreamAdapterFactory : IQueueAdapterFactory
 {
     private readonly HashRingBasedStreamQueueMapper _mapper;

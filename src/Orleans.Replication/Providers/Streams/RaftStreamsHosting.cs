@@ -14,11 +14,13 @@ namespace Orleans.Hosting;
 public static partial class RaftReplicationExtensions
 {
     private const string StreamsNeedReplica =
-        "Remove the provider from this silo and use IReplicationGroup.WatchAsync instead, or give the silo a replica. Every silo with the provider needs a replica, because Orleans' default balancer divides the queues among all silos of the cluster.";
+        "Set RaftStreamOptions.StateChanges to false on all silos, and watch states with IReplicationGroup.WatchAsync. Or give the silo a "
+        + "replica. Streams of state changes need one on every silo, because Orleans' default balancer divides the queues among all silos.";
 
     /// <summary>
-    /// Publishes the changes of each replicated state of a group as an Orleans stream, for grains and clients (<see cref="GetStream{TState}"/>). Requires <c>AddRaftReplication()</c>. Each change of a state is one event. Other events cannot be
-    /// published. Every subscriber receives every change at least once, in the order of the versions, even when silos leave or fail.
+    /// Adds a persistent stream provider. Publishing returns when a majority has the event, and needs cluster version 3. The changes of
+    /// each replicated state of the group are a stream too (<see cref="GetStream{TState}"/>). Every subscriber receives every event at
+    /// least once, in order, even when silos leave or fail. Requires <c>AddRaftReplication()</c> or <c>UseRemoteRaftReplication()</c>.
     /// </summary>
     /// <remarks>
     /// Each replica keeps only the latest changes since its start. A subscriber that needs older changes receives the current state instead (<see cref="StateChangeKind.Compacted"/>), and
@@ -37,8 +39,13 @@ public static partial class RaftReplicationExtensions
 
         RaftStreamAdapterFactory.AddOptions(builder.Services, name, configureOptions);
         ProviderClaim.Add<RaftStreamOptions>(builder.Services, DataNames.Streams, name, options => options.Group);
+        builder.Services.AddKeyedSingleton<EventLogs>(name, (services, _) => new EventLogs(name, services));
         builder.Services.AddTransient<IConfigurationValidator>(services =>
-            new ProviderGroupValidator($"Stream provider '{name}'", services.GetRequiredService<IOptionsMonitor<RaftStreamOptions>>().Get(name).Group, services, StreamsNeedReplica));
+        {
+            var group = services.GetRequiredService<IOptionsMonitor<RaftStreamOptions>>().Get(name).Group;
+            var hasStates = EventLogs.HasStateChanges(name, services);
+            return new ProviderGroupValidator($"Stream provider '{name}'", group, services, hasStates ? StreamsNeedReplica : null, !hasStates);
+        });
         return builder.AddPersistentStreams(name, RaftStreamAdapterFactory.Create, configureStream ?? (_ => { }));
     }
 
@@ -56,7 +63,7 @@ public static partial class RaftReplicationExtensions
         return builder;
     }
 
-    /// <summary>Lets the client subscribe to the streams of the changes of replicated states, from the provider that has the same name on the silos.</summary>
+    /// <summary>Lets the client publish and subscribe, with the provider that has the same name on the silos.</summary>
     /// <param name="builder">The client.</param>
     /// <param name="name">The provider's name, the same as on the silos.</param>
     /// <param name="configureOptions">Configures the options, with the same values as on the silos; null for the defaults.</param>

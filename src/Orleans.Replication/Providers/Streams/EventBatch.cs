@@ -1,0 +1,105 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Providers.Streams.Common;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Runtime;
+using Orleans.Serialization;
+using Orleans.Streams;
+
+namespace Orleans.Replication.Providers.Streams;
+
+/// <summary>
+/// The events of one call of a producer: one item of a log, and one call of a subscriber. Only the subscriber deserializes
+/// the events, so a silo need not know their types.
+/// </summary>
+/// <remarks><code>format | namespace | key | request context, or nothing | events, or nothing</code></remarks>
+[GenerateSerializer, Immutable, SerializationCallbacks(typeof(OnDeserializedCallbacks))]
+[Alias("Orleans.Replication.EventBatch")]
+internal sealed class EventBatch : IBatchContainer, IOnDeserialized
+{
+    /// <summary>The event index in the token of a whole batch. Orleans returns that token to continue after the batch.</summary>
+    public const int End = int.MaxValue;
+
+    private const int OverheadBytes = 128;
+
+    [Id(0)]
+    private readonly StreamId _streamId;
+
+    [Id(1)]
+    private readonly long _offset;
+
+    [Id(2)]
+    private readonly byte[] _context;
+
+    [Id(3)]
+    private readonly byte[] _events;
+
+    [Id(4)]
+    private readonly int _skipped;
+
+    [NonSerialized]
+    private Serializer _serializer;
+
+    private EventBatch(StreamId streamId, long offset, byte[] context, byte[] events, int skipped, Serializer serializer) =>
+        (_streamId, _offset, _context, _events, _skipped, _serializer) = (streamId, offset, context, events, skipped, serializer);
+
+    /// <inheritdoc/>
+    public StreamId StreamId => _streamId;
+
+    /// <inheritdoc/>
+    public StreamSequenceToken SequenceToken => new EventSequenceTokenV2(_offset, End);
+
+    public long Offset => _offset;
+
+    public bool IsEmpty => _events.Length == 0;
+
+    /// <summary>The approximate size in memory.</summary>
+    public int Bytes => OverheadBytes + _context.Length + _events.Length;
+
+    public static byte[] Encode<T>(StreamId stream, IEnumerable<T> events, Dictionary<string, object>? context, Serializer serializer)
+    {
+        var all = events.Cast<object?>().ToList();
+        return FieldWriter.Record().Bytes(stream.Namespace.Span).Bytes(stream.Key.Span)
+            .Bytes(context is { Count: > 0 } ? serializer.SerializeToArray(context) : [])
+            .Bytes(all.Count > 0 ? serializer.SerializeToArray(all) : [])
+            .ToArray();
+    }
+
+    /// <exception cref="Tables.UnreadableStateException">The item is malformed.</exception>
+    /// <exception cref="ArgumentException">The item has no valid stream id.</exception>
+    public static EventBatch Decode(long offset, ReadOnlyMemory<byte> item, Serializer serializer)
+    {
+        var reader = FieldReader.Record(item);
+        var stream = StreamId.Create(reader.Bytes().Span, reader.Bytes().Span);
+        return new(stream, offset, reader.Bytes().ToArray(), reader.Bytes().ToArray(), 0, serializer);
+    }
+
+    /// <summary>Returns a batch without events.</summary>
+    public static EventBatch Empty(StreamId stream, long offset, Serializer serializer) => new(stream, offset, [], [], 0, serializer);
+
+    /// <summary>Returns this batch without the events before an index.</summary>
+    public EventBatch From(int index) => new(_streamId, _offset, _context, _events, index, _serializer);
+
+    /// <inheritdoc/>
+    /// <remarks>Leaves out the events of other types, as Orleans' own providers do.</remarks>
+    public IEnumerable<Tuple<T, StreamSequenceToken>> GetEvents<T>()
+    {
+        var events = IsEmpty ? [] : _serializer.Deserialize<List<object?>>(_events)!;
+        for (var index = _skipped; index < events.Count; index++)
+        {
+            if (events[index] is T || (events[index] is null && default(T) is null))
+                yield return new((T)events[index]!, new EventSequenceTokenV2(_offset, index));
+        }
+    }
+
+    /// <inheritdoc/>
+    public bool ImportRequestContext()
+    {
+        if (_context.Length == 0)
+            return false;
+        RequestContextExtensions.Import(_serializer.Deserialize<Dictionary<string, object>>(_context));
+        return true;
+    }
+
+    void IOnDeserialized.OnDeserialized(DeserializationContext context) =>
+        _serializer = context.ServiceProvider.GetRequiredService<Serializer>();
+}

@@ -1,0 +1,99 @@
+using System.Diagnostics.CodeAnalysis;
+using Orleans.Replication.Groups.Collections;
+
+namespace Orleans.Replication.Providers.Streams;
+
+/// <summary>Appends the events of this silo to one log. Events that arrive during a command share the next one. Thread-safe.</summary>
+internal sealed class EventWriter(OffsetLog log, LogRules rules)
+{
+    private const int CommandBytes = 256 << 10;
+    private const int MaxWaitingBytes = 32 << 20;
+
+    /// <summary>What an item costs besides its value, in memory and in a command.</summary>
+    private const int OverheadBytes = 128;
+
+    private readonly Lock _lock = new();
+    private readonly Queue<Waiting> _waiting = [];
+    private long _waitingBytes;
+    private bool _isWriting;
+
+    /// <summary>Waits until a majority has the item.</summary>
+    /// <exception cref="ReplicationBusyException">Too many events wait. Nothing was written.</exception>
+    public Task AppendAsync(byte[] item)
+    {
+        var waiting = new Waiting(item);
+        lock (_lock)
+        {
+            if (_waitingBytes >= MaxWaitingBytes)
+            {
+                return Task.FromException(new ReplicationBusyException(
+                    $"{_waiting.Count} events wait for their queue on this silo. Nothing was published. Retry after a pause."));
+            }
+
+            _waiting.Enqueue(waiting);
+            _waitingBytes += waiting.Bytes;
+            if (_isWriting)
+                return waiting.Task;
+            _isWriting = true;
+        }
+
+        // The producers own this loop: each failure goes to them, and it ends with the last one.
+        _ = WriteAllAsync();
+        return waiting.Task;
+    }
+
+    private async Task WriteAllAsync()
+    {
+        while (Take() is { Count: > 0 } batch)
+            await WriteAsync(batch).ConfigureAwait(false);
+    }
+
+    private List<Waiting> Take()
+    {
+        var batch = new List<Waiting>();
+        lock (_lock)
+        {
+            for (var bytes = 0L; _waiting.TryPeek(out var next) && (bytes == 0 || bytes + next.Bytes <= CommandBytes); bytes += next.Bytes)
+            {
+                batch.Add(_waiting.Dequeue());
+                _waitingBytes -= next.Bytes;
+            }
+
+            _isWriting = batch.Count > 0;
+        }
+
+        return batch;
+    }
+
+    [SuppressMessage("Design", "CA1031", Justification = "The producers receive the exception.")]
+    private async Task WriteAsync(List<Waiting> batch)
+    {
+        try
+        {
+            await log.AppendAsync(batch.ConvertAll(waiting => waiting.Item), rules, CancellationToken.None).ConfigureAwait(false);
+            batch.ForEach(waiting => waiting.SetResult());
+        }
+        catch (Exception error) when (batch.Count > 1 && error is ArgumentException or OperationRejectedException)
+        {
+            // Nothing was written. The events may be too large only together.
+            await WriteAsync(batch[..(batch.Count / 2)]).ConfigureAwait(false);
+            await WriteAsync(batch[(batch.Count / 2)..]).ConfigureAwait(false);
+        }
+        catch (Exception error)
+        {
+            var reported = error is CollectionFullException ? Full() : error;
+            batch.ForEach(waiting => waiting.SetException(reported));
+        }
+    }
+
+    private CollectionFullException Full() => new(
+        $"The queue of this stream is full: its undelivered events leave no room within MaxQueueBytes ({rules.MaxBytes}). Nothing was "
+        + "published. Retry after a pause. Look for a slow or failing subscriber, or raise RaftStreamOptions.MaxQueueBytes.");
+
+    private sealed class Waiting(byte[] item) : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
+    {
+        public ReadOnlyMemory<byte> Item => item;
+
+        public long Bytes => item.Length + OverheadBytes;
+    }
+}

@@ -1,0 +1,192 @@
+using System.Collections.Concurrent;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
+using Orleans.Hosting;
+using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Tests.Silos;
+using Orleans.Runtime;
+using Orleans.Streams;
+
+namespace Orleans.Replication.Tests.Providers.Streams;
+
+/// <summary>Events that an application publishes, on one silo.</summary>
+public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClassFixture<PublishedStreamTests.Silo>
+{
+    private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
+
+    private readonly string _key = Guid.NewGuid().ToString("N");
+
+    private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
+
+    [Theory]
+    [InlineData("events", "orders")]
+    [InlineData("sharded", "orders/europe")]
+    [InlineData("several", "orders")]
+    public async Task Events_and_batches_arrive_in_order_with_their_request_context(string provider, string space)
+    {
+        var stream = Stream<string?>(provider, space);
+        var seen = new ConcurrentQueue<(string?, object?)>();
+        await stream.SubscribeAsync((text, _) => Add(seen, (text, RequestContext.Get("tenant"))));
+        await stream.OnNextAsync("a");
+        RequestContext.Set("tenant", 7);
+        await stream.OnNextBatchAsync(["b", null]);
+        RequestContext.Clear();
+        await stream.OnNextAsync("c");
+        await UntilAsync("all have arrived", () => seen.Count == 4);
+        Assert.Equal(new (string?, object?)[] { ("a", null), ("b", 7), (null, 7), ("c", null) }, seen);
+    }
+
+    [Fact]
+    public async Task A_subscriber_rewinds_to_an_event_within_a_batch_or_to_the_oldest()
+    {
+        var stream = Stream<int>("events");
+        var (tokens, rewound, all) = (new ConcurrentQueue<StreamSequenceToken>(), new ConcurrentQueue<int>(), new ConcurrentQueue<int>());
+        await stream.SubscribeAsync((_, token) => Add(tokens, token!));
+        await stream.OnNextBatchAsync([0, 1, 2]);
+        await UntilAsync("the batch has arrived", () => tokens.Count == 3);
+        await stream.OnNextAsync(3);
+        await UntilAsync("the event has arrived", () => tokens.Count == 4);
+
+        await stream.SubscribeAsync((number, _) => Add(rewound, number), tokens.ElementAt(1));
+        await stream.SubscribeAsync(new Observer(all), StreamSubscriptionStartPosition.EarliestAvailable);
+        await stream.OnNextAsync(4);
+        await UntilAsync("both have the last event", () => rewound.Contains(4) && all.Contains(4));
+        Assert.Equal([1, 2, 3, 4], rewound);
+        Assert.Equal([0, 1, 2, 3, 4], all);
+    }
+
+    [Fact]
+    public async Task A_queue_of_undelivered_events_refuses_more_until_they_are_delivered()
+    {
+        var (stream, open, seen) = (Stream<byte[]>("small"), new TaskCompletionSource(), new ConcurrentQueue<int>());
+        await stream.SubscribeAsync(async (bytes, _) =>
+        {
+            await open.Task;
+            seen.Enqueue(bytes[0]);
+        });
+        var count = 0;
+        await Wait.UntilAsync("the queue is full", async () => !await TryPublishAsync());
+        await Assert.ThrowsAsync<OperationRejectedException>(() => stream.OnNextAsync(new byte[5000]));
+
+        open.SetResult();
+        await Wait.UntilAsync("the queue has room", TryPublishAsync);
+        await UntilAsync("all have arrived", () => seen.Count >= count);
+        Assert.Equal(Enumerable.Range(0, count), seen);
+
+        async Task<bool> TryPublishAsync()
+        {
+            try
+            {
+                await stream.OnNextAsync([(byte)count, .. new byte[1000]]);
+                return ++count > 0;
+            }
+            catch (CollectionFullException)
+            {
+                return false;
+            }
+        }
+    }
+
+    [Fact]
+    public async Task A_stuck_subscriber_later_gets_more_than_its_buffer_holds()
+    {
+        const int Count = 40;
+        var (stream, open) = (Stream<byte[]>("events"), new TaskCompletionSource());
+        var (slow, fast) = (new ConcurrentQueue<int>(), new ConcurrentQueue<int>());
+        await stream.SubscribeAsync((bytes, _) => Add(fast, bytes[0]));
+        await stream.SubscribeAsync(async (bytes, _) =>
+        {
+            await open.Task;
+            slow.Enqueue(bytes[0]);
+        });
+        for (var i = 0; i < Count; i++)
+            await stream.OnNextAsync([(byte)i, .. new byte[100_000]]);
+
+        open.SetResult();
+        await UntilAsync("both have all", () => slow.Count >= Count && fast.Count >= Count);
+        Assert.Equal(Enumerable.Range(0, Count), slow);
+        Assert.Equal(Enumerable.Range(0, Count), fast);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task The_checkpoint_passes_an_event_only_after_its_delivery(bool takesSeveral)
+    {
+        var (log, reader, stream) = await CreateReaderAsync(takesSeveral, events: 3);
+        using var cursor = reader.Open(stream, null);
+        Assert.True(cursor.MoveNext() && cursor.MoveNext());
+
+        // The agent has taken two batches. Unless it takes several at once, it has delivered the first.
+        for (var round = 0; round < 4; round++)
+            await reader.ReadAsync([], Cancelled);
+        Assert.Equal(takesSeveral ? 0 : 1, cursor.Undelivered);
+        Assert.InRange(await CheckpointAsync(), 0, cursor.Undelivered);
+
+        Assert.True(cursor.MoveNext());
+        await Wait.UntilAsync("the checkpoint is before the third", async () => await CheckpointAsync() == 2);
+        Assert.False(cursor.MoveNext());
+        await Wait.UntilAsync("the checkpoint is at the end", async () => await CheckpointAsync() == 3);
+
+        async Task<long> CheckpointAsync()
+        {
+            await reader.ReadAsync([], Cancelled);
+            return (await log.ReadAsync(0, 0, 1, ReadConsistency.Linearizable, Cancelled)).Consumed;
+        }
+    }
+
+    [Fact]
+    public async Task A_token_that_the_log_has_lost_in_a_restore_hides_no_new_event()
+    {
+        var (_, reader, stream) = await CreateReaderAsync(takesSeveral: false, events: 1);
+        using var cursor = reader.Open(stream, new Orleans.Providers.Streams.Common.EventSequenceTokenV2(1000));
+        Assert.True(cursor.MoveNext());
+        Assert.Equal(0, cursor.GetCurrent(out _)!.GetEvents<int>().Single().Item1);
+    }
+
+    [Fact]
+    public Task The_namespaces_of_states_are_reserved() =>
+        Assert.ThrowsAsync<InvalidOperationException>(() => Stream<int>("events", "stock/stock").OnNextAsync(1));
+
+    private static Task Add<T>(ConcurrentQueue<T> seen, T item)
+    {
+        seen.Enqueue(item);
+        return Task.CompletedTask;
+    }
+
+    private static Task UntilAsync(string what, Func<bool> condition) => Wait.UntilAsync(what, () => Task.FromResult(condition()));
+
+    private IAsyncStream<T> Stream<T>(string provider, string space = "orders") =>
+        silo.Services(0).GetRequiredService<IClusterClient>().GetStreamProvider(provider).GetStream<T>(space, _key);
+
+    /// <summary>Returns a reader that has read the events of a log without an agent.</summary>
+    private async Task<(Replication.Groups.Collections.OffsetLog, EventReader, StreamId)> CreateReaderAsync(bool takesSeveral, int events)
+    {
+        var (log, stream) = (new EventLogs(_key, silo.Services(0)).Open(0), StreamId.Create("orders", _key));
+        var serializer = silo.Services(0).GetRequiredService<Serialization.Serializer>();
+        for (var i = 0; i < events; i++)
+            await log.AppendAsync([EventBatch.Encode<int>(stream, [i], null, serializer)], null, Cancelled);
+        var logger = Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance;
+        var reader = new EventReader(_key, log, TimeSpan.Zero, serializer, TimeProvider.System, logger) { TakesSeveral = takesSeveral };
+        await reader.ReadAsync([], Cancelled);
+        return (log, reader, stream);
+    }
+
+    public sealed class Silo() : TestSilos(1, silo => silo
+        .AddRaftReplication(options => options.Shards["orders"] = new() { Count = 2, Replicas = 1 })
+        .AddRaftGrainStorage("PubSubStore")
+        .AddRaftStreams("events", options => options.CheckpointInterval = Interval)
+        .AddRaftStreams("sharded", options => options.Group = "orders")
+        .AddRaftStreams("small", options => (options.MaxQueueBytes, options.CheckpointInterval) = (4096, Interval))
+        .AddRaftStreams("several")
+        .Services.Configure<StreamPullingAgentOptions>("several", options => options.BatchContainerBatchSize = 8));
+
+    private sealed class Observer(ConcurrentQueue<int> seen) : IAsyncObserver<int>
+    {
+        public Task OnNextAsync(int item, StreamSequenceToken? token = null) => Add(seen, item);
+
+        public Task OnCompletedAsync() => Task.CompletedTask;
+
+        public Task OnErrorAsync(Exception ex) => Add(seen, -1);
+    }
+}
