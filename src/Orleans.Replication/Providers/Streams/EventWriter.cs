@@ -45,7 +45,12 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
     private async Task WriteAllAsync()
     {
         while (Take() is { Count: > 0 } batch)
+        {
             await WriteAsync(batch).ConfigureAwait(false);
+
+            // Lets the producers of this batch add their next events first. Otherwise each would wait for two commands.
+            await Task.Yield();
+        }
     }
 
     private List<Waiting> Take()
