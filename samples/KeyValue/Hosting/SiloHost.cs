@@ -2,6 +2,7 @@ using System.Net;
 using KeyValue.Http;
 using Microsoft.AspNetCore.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using OpenTelemetry.Metrics;
 using Orleans.Configuration;
 
 namespace KeyValue.Hosting;
@@ -30,8 +31,14 @@ internal static class SiloHost
         builder.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
         builder.Services.AddSingleton(settings);
         builder.UseOrleans(silo => Configure(silo, settings));
+        var hasMetrics = builder.Configuration.GetValue<bool>("KEYVALUE_METRICS");
+        if (hasMetrics)
+            builder.Services.AddOpenTelemetry().WithMetrics(metrics => metrics.AddMeter("Orleans.Replication*").AddPrometheusExporter());
 
         var app = builder.Build();
+        if (hasMetrics)
+            app.MapPrometheusScrapingEndpoint();
+        app.MapReplicationDashboard();
         app.MapStatus();
         app.MapHealthChecks("/health/live", Checks("live"));
         app.MapHealthChecks("/health/ready", Checks("ready"));

@@ -9,6 +9,11 @@ internal sealed class Libp2pMetrics : IDisposable
 {
     internal const string MeterName = "Orleans.Replication.Libp2p";
 
+    private static readonly InstrumentAdvice<double> Seconds = new()
+    {
+        HistogramBucketBoundaries = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30],
+    };
+
     private readonly Meter _meter;
     private readonly UpDownCounter<int> _connections;
     private readonly Histogram<double> _handshakeSeconds;
@@ -24,13 +29,13 @@ internal sealed class Libp2pMetrics : IDisposable
     {
         _meter = factory?.Create(MeterName) ?? new Meter(MeterName);
         _connections = _meter.CreateUpDownCounter<int>("libp2p.connections", "{connection}", "Secured connections.");
-        _handshakeSeconds = _meter.CreateHistogram<double>("libp2p.handshake.duration", "s", "Time to secure a connection.");
+        _handshakeSeconds = _meter.CreateHistogram<double>("libp2p.handshake.duration", "s", "Time to secure a connection.", advice: Seconds);
         _handshakeFailures = _meter.CreateCounter<int>("libp2p.handshake.failures", "{connection}", "Connections that could not be secured.");
         _dials = _meter.CreateCounter<int>("libp2p.dials", "{dial}", "Dials to peers, by outcome.");
         _streams = _meter.CreateCounter<long>("libp2p.streams", "{stream}", "Streams opened.");
         _resets = _meter.CreateCounter<long>("libp2p.stream.resets", "{stream}", "Streams reset.");
         _refusals = _meter.CreateCounter<long>("libp2p.refusals", "{refusal}", "Connections and streams refused.");
-        _roundTripSeconds = _meter.CreateHistogram<double>("libp2p.round_trip", "s", "Time from a ping to its answer.");
+        _roundTripSeconds = _meter.CreateHistogram<double>("libp2p.round_trip", "s", "Time from a ping to its answer.", advice: Seconds);
         _relayedConnections = _meter.CreateUpDownCounter<int>("libp2p.relay.connections", "{connection}", "Connections between other peers that this host relays.");
         _meter.CreateObservableCounter("libp2p.bytes", ReadTransferred, "By", "Bytes sent and received by the sockets.");
         Yamux = new YamuxObserver { RoundTripMeasured = RoundTripMeasured, StreamReset = StreamReset };

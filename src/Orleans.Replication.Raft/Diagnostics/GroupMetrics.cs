@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Diagnostics.Metrics;
 
 namespace Orleans.Replication.Raft.Diagnostics;
@@ -7,6 +8,8 @@ internal sealed class GroupMetrics(RaftGroupOptions options, string member)
 {
     private readonly KeyValuePair<string, object?> _group = options.Set is { } set ? new("set", set) : new("group", options.Name);
     private readonly KeyValuePair<string, object?> _member = new("member", member);
+
+    public WriteStages Stages { get; } = new();
 
     public void LeaderChanged() => Instruments.LeaderChanges.Add(1, _group, _member);
 
@@ -30,7 +33,16 @@ internal sealed class GroupMetrics(RaftGroupOptions options, string member)
         Instruments.BatchBytes.Record(bytes, _group, _member);
     }
 
-    public void RoundEnded(long began) => Record(Instruments.RoundDuration, began);
+    /// <summary>Records an entry of the leader, from the timestamps at which its commands began to run, and at which it was appended.</summary>
+    public void RoundEnded(long gathered, long appended)
+    {
+        Record(Instruments.RoundDuration, appended);
+        Span<double> seconds = stackalloc double[WriteStages.Names.Count];
+        if (!Stages.TryEnd(gathered, appended, Stopwatch.GetTimestamp(), seconds) || !Instruments.StageDuration.Enabled)
+            return;
+        for (var i = 0; i < seconds.Length; i++)
+            Instruments.StageDuration.Record(seconds[i], _group, _member, new("stage", WriteStages.Names[i]));
+    }
 
     public void Flushed(long began) => Record(Instruments.FlushDuration, began);
 

@@ -19,22 +19,28 @@ internal static class Instruments
     public static readonly Counter<long> Proposals = Meter.CreateCounter<long>(
         "orleans.replication.raft.proposals", "{proposal}", "Proposals of this member by outcome: ok, version_mismatch, rejected, unavailable, busy, unknown, cancelled.");
 
-    public static readonly Histogram<double> ProposalDuration = Meter.CreateHistogram<double>(
-        "orleans.replication.raft.proposal.duration", "s", "Time from the proposal to its result, by outcome.");
+    public static readonly Histogram<double> ProposalDuration = CreateDuration(
+        "orleans.replication.raft.proposal.duration", "Time from the proposal to its result, by outcome.");
 
     public static readonly Histogram<long> BatchCommands = Meter.CreateHistogram<long>(
-        "orleans.replication.raft.batch.commands", "{command}", "Number of commands in one log entry of the leader.");
+        "orleans.replication.raft.batch.commands", "{command}", "Number of commands in one log entry of the leader.",
+        advice: new() { HistogramBucketBoundaries = [1, 2, 4, 8, 16, 32, 64, 128, 256, 1024, 4096, 16384] });
 
-    public static readonly Histogram<long> BatchBytes = Meter.CreateHistogram<long>("orleans.replication.raft.batch.size", "By", "Size of one log entry of the leader.");
+    public static readonly Histogram<long> BatchBytes = Meter.CreateHistogram<long>(
+        "orleans.replication.raft.batch.size", "By", "Size of one log entry of the leader.",
+        advice: new() { HistogramBucketBoundaries = [64, 256, 1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, 4 << 20, 16 << 20] });
 
-    public static readonly Histogram<double> RoundDuration = Meter.CreateHistogram<double>(
-        "orleans.replication.raft.round.duration", "s", "Time from the leader's append of an entry until a majority had the entry on disk and the leader had applied it.");
+    public static readonly Histogram<double> RoundDuration = CreateDuration(
+        "orleans.replication.raft.round.duration", "Time from the leader's append of an entry until a majority had the entry on disk and the leader had applied it.");
 
-    public static readonly Histogram<double> FlushDuration = Meter.CreateHistogram<double>(
-        "orleans.replication.raft.flush.duration", "s", "Time until log entries were on disk: for an append on a follower, or for a commit on the leader.");
+    public static readonly Histogram<double> FlushDuration = CreateDuration(
+        "orleans.replication.raft.flush.duration", "Time until log entries were on disk: for an append on a follower, or for a commit on the leader.");
 
-    public static readonly Histogram<double> SnapshotDuration = Meter.CreateHistogram<double>(
-        "orleans.replication.raft.snapshot.duration", "s", "Time to take a snapshot of this replica's state; tag ok.");
+    public static readonly Histogram<double> StageDuration = CreateDuration(
+        "orleans.replication.raft.stage.duration", "Time of one log entry on the leader; tag stage: queue, operation, flush, network, apply.");
+
+    public static readonly Histogram<double> SnapshotDuration = CreateDuration(
+        "orleans.replication.raft.snapshot.duration", "Time to take a snapshot of this replica's state; tag ok.");
 
     public static readonly Counter<long> SnapshotTransferSize = Meter.CreateCounter<long>(
         "orleans.replication.raft.snapshot.transfer.size", "By", "Bytes of snapshots that were sent or received, counted after each part; tags peer and direction: sent, received.");
@@ -44,6 +50,12 @@ internal static class Instruments
 
     /// <summary>Returns the seconds since a timestamp of <see cref="Stopwatch"/>.</summary>
     public static double Since(long timestamp) => Stopwatch.GetElapsedTime(timestamp).TotalSeconds;
+
+    private static Histogram<double> CreateDuration(string name, string description) => Meter.CreateHistogram<double>(
+        name, "s", description, advice: new()
+        {
+            HistogramBucketBoundaries = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 120],
+        });
 }
 
 /// <summary>

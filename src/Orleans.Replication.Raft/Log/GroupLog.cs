@@ -280,6 +280,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     /// <param name="term">The term of this leader.</param>
     public async Task CommitAsync(long term)
     {
+        LogRecord record;
         Task own;
         EntryId entry;
         lock (_log.Gate)
@@ -287,13 +288,15 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
             if (!IsLeading(term) || FindCommit(term) is not (> 0 and var index))
                 return;
             _committing = index;
-            (entry, own) = (new(index, term), _records.Find(index)!.Flushed);
+            record = _records.Find(index)!;
+            (entry, own) = (new(index, term), record.Flushed);
         }
 
         // The state must never be ahead of the log on disk. And a leader counts its own copy only when it is there (SAFETY 2).
         var began = Stopwatch.GetTimestamp();
         await AcknowledgeAsync(own, CancellationToken.None).ConfigureAwait(false);
         options.Flushed?.Invoke(began);
+        options.Committing?.Invoke(record.FlushedAt);
         LearnCommit(entry);
     }
 

@@ -53,4 +53,7 @@ internal sealed record GroupLogOptions(NodeLog Log, GroupRecords Records, IState
 
     /// <summary>Called after a wait for the disk, with the timestamp of the start of the wait.</summary>
     public Action<long>? Flushed { get; init; }
+
+    /// <summary>Called when the leader commits an entry, with the timestamp at which its own copy was on disk.</summary>
+    public Action<long>? Committing { get; init; }
 }

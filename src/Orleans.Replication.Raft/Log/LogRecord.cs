@@ -76,6 +76,9 @@ internal sealed class LogRecord
     /// <summary>Completes when the record is on disk.</summary>
     public Task Flushed { get; set; } = Task.CompletedTask;
 
+    /// <summary>The timestamp at which the record was last flushed; 0 before that.</summary>
+    public long FlushedAt { get; set; }
+
     /// <summary>True if the record is not part of the group's log any more.</summary>
     public bool IsDropped { get; set; }
 

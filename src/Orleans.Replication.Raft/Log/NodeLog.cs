@@ -286,11 +286,12 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
         segment.File.Flush();
         segment.End += _used;
         _segments[^1].NoteFlushed(segment.End);
+        var now = Stopwatch.GetTimestamp();
         lock (Gate)
         {
             foreach (var (record, offset) in _batch)
             {
-                record.Flushed = Task.CompletedTask;
+                (record.Flushed, record.FlushedAt) = (Task.CompletedTask, now);
                 if (_groups.TryGetValue(record.Group, out var group))
                     group.Settle(record, segment, offset);
             }

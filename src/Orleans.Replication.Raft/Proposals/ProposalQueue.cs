@@ -79,6 +79,7 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     {
         if (!_space.TryTake(proposal.Encoded.Length))
             return false;
+        _metrics?.Stages.Queued(proposal);
         if (_waiting.Writer.TryWrite(proposal))
         {
             _common.OnQueued();

@@ -95,11 +95,12 @@ internal sealed class ProposalRounds(
                 var round = leads ? await common.JoinAsync(_isSlow).ConfigureAwait(false) : 0;
                 try
                 {
+                    var gathered = Stopwatch.GetTimestamp();
                     if (!TryGather(leads, taken, poisoned))
                         return;
                     (taken, poisoned) = ([], null);
                     if (_batch.Count > 0)
-                        await AppendAsync(cancellationToken).ConfigureAwait(false);
+                        await AppendAsync(gathered, cancellationToken).ConfigureAwait(false);
                 }
                 finally
                 {
@@ -273,6 +274,7 @@ internal sealed class ProposalRounds(
     private bool TryTake(IProposal proposal, long resultAt)
     {
         queue.Waiting.Free(proposal.Encoded.Length);
+        metrics?.Stages.Taken(proposal);
         return proposal.TryTake(resultAt);
     }
 
@@ -326,7 +328,7 @@ internal sealed class ProposalRounds(
 
     /// <summary>Appends the entry to the log. Waits until the entry is applied, or until this member is not the leader any more.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask AppendAsync(CancellationToken cancellationToken)
+    private async ValueTask AppendAsync(long gathered, CancellationToken cancellationToken)
     {
         queue.BeginEntry();
         var (began, appendedAt) = (Stopwatch.GetTimestamp(), time.GetTimestamp());
@@ -355,7 +357,7 @@ internal sealed class ProposalRounds(
             if (!await TryWaitForApplyAsync(index, _leadership, cancellationToken).ConfigureAwait(false))
                 _evaluator = null;
             _appendTicks = time.GetTimestamp() - appendedAt;
-            metrics?.RoundEnded(began);
+            metrics?.RoundEnded(gathered, began);
         }
         finally
         {

@@ -377,6 +377,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             StateIndex = State.Position.Index,
             FirstTerm = _folder.Members.FirstTerm,
             Flushed = Metrics.Flushed,
+            Committing = Metrics.Stages.Committing,
             Begun = _folder.IsLogBegun ? null : _folder.BeginLog,
             VoteBegun = _folder.Members.VoteBegun ? null : _folder.BeginVote,
             MaxBytesPerRead = Options.MaxBatchBytes,

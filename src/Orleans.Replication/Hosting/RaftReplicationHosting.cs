@@ -163,6 +163,7 @@ public static partial class RaftReplicationExtensions
         SameSettings.AddTo(services);
         services.AddSingleton<ProvenPeers>();
         services.AddSingleton<ClusterCompaction>();
+        services.AddSingleton<ISiloOverview, LocalOverview>();
         services.AddSingleton<ReplicationManager>();
         services.AddSingleton<IReplicationManager>(provider => provider.GetRequiredService<ReplicationManager>());
         services.AddSingleton<RpcService, AdminService>();

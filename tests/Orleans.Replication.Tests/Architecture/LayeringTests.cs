@@ -18,6 +18,7 @@ public sealed class LayeringTests
     [InlineData("Orleans.Replication", "Orleans.Replication.Abstractions,Orleans.Replication.Libp2p,Orleans.Replication.Raft")]
     [InlineData("Orleans.Replication.AdoNet", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Redis", "Orleans.Replication")]
+    [InlineData("Orleans.Replication.Dashboard", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Cli", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Journaling", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Recipes", "Orleans.Replication,Orleans.Replication.Abstractions")]

@@ -27,7 +27,7 @@ internal sealed partial class AdminService(
     ISiloTransport? transport = null,
     CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
     ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null, StoreMoves? stores = null,
-    MoveCommands? moves = null, BackupStatusReader? schedule = null)
+    MoveCommands? moves = null, BackupStatusReader? schedule = null, ISiloOverview? overview = null)
     : RpcService<AdminRequest, AdminResponse>
 {
     private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
@@ -64,6 +64,8 @@ internal sealed partial class AdminService(
 
         if (request.KindCase == AdminRequest.KindOneofCase.Folders && incarnations is not null)
             return new AdminResponse { Folders = incarnations.DescribeFolders() };
+        if (request.Overview is not null && overview is not null)
+            return new AdminResponse { Overview = await overview.DescribeAsync(cancellationToken).ConfigureAwait(false) };
         if (request.Data is not null && data is not null)
             return new AdminResponse { Data = await data.AnswerAsync(call, request.Data, cancellationToken).ConfigureAwait(false) };
         if (request.Move is not { Action: MoveAction.Show })

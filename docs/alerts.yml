@@ -1,0 +1,98 @@
+# Alerts for Prometheus. Add this file to rule_files. See operations.md.
+groups:
+  - name: orleans-replication
+    rules:
+      - alert: ReplicationNoLeader
+        expr: orleans_replication_raft_leader_known == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader of {{ $labels.group }}{{ $labels.set }}."
+          description: "Start the missing silos. If only one silo reports this, check its network."
+
+      - alert: ReplicationReplicaOutOfService
+        expr: orleans_replication_raft_fault > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A replica of {{ $labels.group }}{{ $labels.set }} on {{ $labels.instance }} is out of service."
+          description: "Read the silo's log, and search docs/alarms.md for the message."
+
+      - alert: ReplicationDataDiffers
+        expr: orleans_replication_raft_divergence > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The silos have different data in {{ $labels.group }}{{ $labels.set }}."
+          description: "Keep all data folders, and decide which one is right. A restart does not help."
+
+      - alert: ReplicationDiskNearlyFull
+        expr: orleans_replication_raft_disk_alarm > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "A disk of {{ $labels.group }}{{ $labels.set }} is nearly full, or {{ $labels.instance }} cannot take a snapshot."
+          description: "Delete data, or enlarge the volume. Do not restart the silo."
+
+      - alert: ReplicationDiskHangs
+        expr: orleans_replication_disk_stalled > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A flush on {{ $labels.instance }} hangs."
+          description: "Check the volume and the kernel's log. Stop the silo, so that its grains move."
+
+      - alert: ReplicationNoProgress
+        expr: orleans_replication_progress_stalled > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "Writes of {{ $labels.instance }} wait, and none is committed."
+          description: "If all silos report this, restore the majority. Otherwise, check this silo's network and disk."
+
+      - alert: ReplicationForeignData
+        expr: orleans_replication_identity_alarms > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has a folder that the cluster does not use, or has met a cluster with the same name."
+          description: "Delete nothing. Read the silo's log, and search docs/alarms.md for the message."
+
+      - alert: ReplicationSlowDisk
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(orleans_replication_raft_flush_duration_seconds_bucket[2m]))) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The p99 of flushes on {{ $labels.instance }} is {{ $value | humanizeDuration }}."
+          description: "Check what else uses the disk, or use a disk with faster flushes."
+
+      # One election counts twice: the leader is lost, and a new one is found. Shards change leaders on purpose.
+      - alert: ReplicationFrequentElections
+        expr: increase(orleans_replication_raft_leader_changes_total{group!=""}[1h]) > 20
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.group }} often changes its leader, as seen by {{ $labels.instance }}."
+          description: "Look for pauses, overload and lost packets, or set longer time-outs (docs/operations.md)."
+
+      - alert: ReplicationSiloFallsBehind
+        expr: orleans_replication_raft_peer_lag > 1000 and deriv(orleans_replication_raft_peer_lag[5m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.peer }} is {{ $value }} log entries behind in {{ $labels.group }}{{ $labels.set }}."
+          description: "Start the silo, or check its disk and its network."
+
+      - alert: ReplicationWritesRefused
+        expr: sum by (job, instance) (rate(orleans_replication_raft_proposals_total{outcome="busy"}[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Writes of {{ $labels.instance }} are refused because of overload."
+          description: "Write less at once. The dashboard shows which stage of a write is slow."
+
+      # For a daily schedule. Without scheduled backups, the metric does not exist.
+      - alert: ReplicationBackupIsOld
+        expr: min by (job) (orleans_replication_backup_age_seconds) > 26 * 3600
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The last good backup is {{ $value | humanizeDuration }} old."
+          description: "Check that the silos can write to the target, and that it has space."

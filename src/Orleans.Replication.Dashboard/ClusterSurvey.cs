@@ -1,0 +1,120 @@
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.BackupSchedule;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Raft;
+using Hello = Orleans.Replication.Network.Rpc.Hello;
+
+namespace Orleans.Replication.Dashboard;
+
+/// <summary>Asks all silos at once, with a short time limit, and joins their answers. Needs no majority. Calls must not overlap.</summary>
+internal sealed class ClusterSurvey(
+    IReplicationHost host, ISiloOverview local, ISiloTransport transport, ShardBalancer balancer, BackupStatusReader backups,
+    UsageCache usage, IOptions<ClusterOptions> cluster, TimeProvider time)
+{
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);
+
+    /// <summary>The last known names, for silos that do not answer.</summary>
+    private Dictionary<string, string> _names = [];
+
+    public async Task<ClusterView> GatherAsync()
+    {
+        var view = new ClusterView(cluster.Value.ClusterId, time.GetUtcNow());
+        try
+        {
+            return await GatherAsync(view).ConfigureAwait(false);
+        }
+        catch (ReplicationUnavailableException)
+        {
+            return view with { Alarms = [Alarm.Of("serving", true, "This silo is starting, and has not opened its replicas. Its log has the reason.", [])] };
+        }
+    }
+
+    private async Task<ClusterView> GatherAsync(ClusterView view)
+    {
+        var main = host.GetGroup(ReplicationGroups.Default);
+        var status = main.GetStatus();
+        using var limit = new CancellationTokenSource(MaxWait, time);
+        var placing = DescribeShardsAsync(limit.Token);
+        var ids = status.Members.Select(member => member.Id).Union([host.PeerId]);
+        var answers = await Task.WhenAll(ids.Select(id => AskAsync(id, limit.Token))).ConfigureAwait(false);
+        var (shards, shardsProblem) = await placing.ConfigureAwait(false);
+        _names = answers.ToDictionary(
+            answer => answer.Id,
+            answer => answer.Overview?.Name is { Length: > 0 } name ? name : _names.GetValueOrDefault(answer.Id, $"…{answer.Id[^6..]}"));
+
+        var findings = new Findings(answers, shards);
+        var groups = findings.Groups(status.Leader).ToList();
+        return view with
+        {
+            Self = host.PeerId,
+            Version = status.ClusterVersion,
+            Silos = [.. answers.Select(answer => findings.Silo(answer, _names[answer.Id], AddressOf(answer.Id), IsVoter(answer.Id)))
+                .OrderBy(silo => silo.Name, StringComparer.Ordinal)],
+            Groups = groups,
+            Shards = [.. findings.Shards()],
+            Writes = [.. findings.Writes()],
+            Alarms = [.. findings.Alarms(groups, shardsProblem).OrderByDescending(alarm => alarm.IsFailure)],
+            Moves = [.. ReadMoves(main)],
+            Usage = usage.Read(canMeasure: status.Leader is not null),
+            Backup = ReadBackup(),
+        };
+
+        bool IsVoter(string id) => status.Members.Any(member => member.Id == id && member.Role == RaftMemberRole.Voter);
+    }
+
+    private string? AddressOf(string id) => host.GetAddresses(id) is [var address, ..] ? address.Split("/p2p/")[0] : null;
+
+    private static IEnumerable<MoveView> ReadMoves(RaftGroup main) =>
+        from entry in CatalogTable.ReadLocal(main).Entries
+        where entry.Move is { IsActive: true }
+        select new MoveView(entry.Name, entry.Move.From, entry.Move.To, entry.Move.Phase.ToString().ToLowerInvariant());
+
+    private BackupView? ReadBackup() => backups.Read() is not { } status ? null : new(
+        status.Last?.Name, status.Last?.Location, TimeSpan.FromTicks(status.AgeTicks).TotalSeconds, status.Last?.Bytes ?? 0, status.Kept,
+        status.Running is not null, status.NextTicks == 0 ? null : new DateTimeOffset(status.NextTicks, TimeSpan.Zero));
+
+    private async Task<(IReadOnlyList<ShardStatus> Shards, string? Problem)> DescribeShardsAsync(CancellationToken limit)
+    {
+        try
+        {
+            return ((await balancer.DescribeAsync(limit).WaitAsync(limit).ConfigureAwait(false)).Shards, null);
+        }
+        catch (Exception error) when (error is OperationCanceledException or RaftException or ReplicationException)
+        {
+            return ([], $"The map of shards cannot be read: {error.Message}");
+        }
+    }
+
+    private async Task<SiloAnswer> AskAsync(string id, CancellationToken limit)
+    {
+        try
+        {
+            // This silo may wait for its own disk, so it has the same limit.
+            var response = await Task.Run(() => RequestAsync(id, limit), limit).WaitAsync(limit).ConfigureAwait(false);
+            return new(id, response.Overview, response.Failure?.Kind == FailureKind.Invalid, response.Failure?.Message);
+        }
+        catch (OperationCanceledException)
+        {
+            return new(id, null, false, $"No answer within {MaxWait.TotalSeconds} s.");
+        }
+        catch (Exception error)
+        {
+            return new(id, null, false, error.Message);
+        }
+    }
+
+    private async Task<AdminResponse> RequestAsync(string id, CancellationToken limit)
+    {
+        if (id == host.PeerId)
+            return new() { Overview = await local.DescribeAsync(limit).ConfigureAwait(false) };
+        var exchange = await transport.OpenAsync<AdminResponse>(id, limit).ConfigureAwait(false);
+        await using var closing = exchange.ConfigureAwait(false);
+        var request = new AdminRequest { Overview = new() };
+        return await exchange.AskAsync((string?)null, new Hello { Version = Hello.CurrentVersion }, request, limit).ConfigureAwait(false);
+    }
+}

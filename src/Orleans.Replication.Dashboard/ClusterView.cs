@@ -1,0 +1,47 @@
+namespace Orleans.Replication.Dashboard;
+
+/// <summary>Everything that the page shows. Silos are named by their peer ids.</summary>
+internal sealed record ClusterView(string Cluster, DateTimeOffset Time)
+{
+    /// <summary>The silo that serves the page; empty while it starts.</summary>
+    public string Self { get; init; } = "";
+
+    public int Version { get; init; }
+
+    public IReadOnlyList<SiloView> Silos { get; init; } = [];
+
+    public IReadOnlyList<GroupView> Groups { get; init; } = [];
+
+    public IReadOnlyList<ShardView> Shards { get; init; } = [];
+
+    public IReadOnlyList<MoveView> Moves { get; init; } = [];
+
+    public IReadOnlyList<WriteView> Writes { get; init; } = [];
+
+    public IReadOnlyList<Alarm> Alarms { get; init; } = [];
+
+    public UsageView? Usage { get; init; }
+
+    /// <summary>Null without scheduled backups.</summary>
+    public BackupView? Backup { get; init; }
+}
+
+/// <summary>A member of the group <c>default</c>. The numbers are null if it has not answered.</summary>
+internal sealed record SiloView(
+    string Id, string Name, string? Address, bool IsVoter, string State, int? Replicas, int? Leads, long? Lag, long? FreeBytes);
+
+internal sealed record GroupView(string Name, string? Leader, long Term, long Committed, long Lag);
+
+/// <summary>A shard, and the role of each of its silos: leader, follower, arriving, leaving or silent.</summary>
+internal sealed record ShardView(string Name, string State, Dictionary<string, string> Replicas);
+
+internal sealed record MoveView(string Name, string From, string To, string Phase);
+
+/// <summary>The average seconds of each stage of a write, for a group or a shard set.</summary>
+internal sealed record WriteView(string Name, IReadOnlyList<double> Seconds);
+
+internal sealed record UsageView(DateTimeOffset? Time, string? Problem, IReadOnlyList<UsageLine> Rows, long Bytes);
+
+internal sealed record UsageLine(string GrainType, string Provider, long Entries, long Bytes);
+
+internal sealed record BackupView(string? Name, string? Location, double AgeSeconds, long Bytes, int Kept, bool IsRunning, DateTimeOffset? Next);
