@@ -4,6 +4,7 @@ using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Hosting;
@@ -44,10 +45,12 @@ public sealed class WebServerFirstTests : IDisposable
         await app.Services.GetRequiredService<IServer>().StopAsync(CancellationToken.None);
     }
 
-    [Fact]
-    public async Task Other_hosted_services_still_start_after_the_silo_and_stop_after_the_web_server()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Other_hosted_services_still_start_after_the_silo_and_stop_after_the_web_server(bool otherContainer)
     {
-        var (app, url) = Build([], services => services.AddHostedService<Probe>());
+        var (app, url) = Build([], services => services.AddHostedService<Probe>(), otherContainer);
         await using (app)
         {
             var probe = app.Services.GetServices<IHostedService>().OfType<Probe>().Single();
@@ -77,7 +80,7 @@ public sealed class WebServerFirstTests : IDisposable
         }
     }
 
-    private (WebApplication App, Uri Url) Build(string[] peers, Action<IServiceCollection>? configure = null)
+    private (WebApplication App, Uri Url) Build(string[] peers, Action<IServiceCollection>? configure = null, bool otherContainer = false)
     {
         var ports = FreePorts.Take(3);
         var url = new Uri($"http://127.0.0.1:{ports[2]}");
@@ -100,6 +103,9 @@ public sealed class WebServerFirstTests : IDisposable
         builder.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
         builder.Host.StartWebServerFirst();
 
+        if (otherContainer)
+            builder.Host.UseServiceProviderFactory(new CopyingContainer());
+
         var app = builder.Build();
         app.MapHealthChecks("/live", new() { Predicate = check => check.Tags.Contains("live") });
         app.MapHealthChecks("/ready", new() { Predicate = check => check.Tags.Contains("ready") });
@@ -110,6 +116,15 @@ public sealed class WebServerFirstTests : IDisposable
                 System.Text.Encoding.UTF8.GetBytes(string.Join('\n', report.Entries.Values.Select(entry => entry.Description)))).AsTask(),
         });
         return (app, url);
+    }
+
+    /// <summary>Like Autofac, it copies the registrations into a builder of its own type.</summary>
+    private sealed class CopyingContainer : IServiceProviderFactory<ServiceDescriptor[]>
+    {
+        public ServiceDescriptor[] CreateBuilder(IServiceCollection services) => [.. services];
+
+        public IServiceProvider CreateServiceProvider(ServiceDescriptor[] containerBuilder) =>
+            new ServiceCollection().Add(containerBuilder).BuildServiceProvider();
     }
 
     /// <summary>A hosted service that calls a grain when it starts, and looks for the web server when it starts and when it stops.</summary>
