@@ -26,6 +26,7 @@ public sealed class IdentityFileTests : IDisposable
     [UnsupportedOSPlatform("windows")]
     public void Only_the_owner_can_access_the_file_and_no_other_file_remains()
     {
+        Assert.SkipWhen(OperatingSystem.IsWindows(), "Windows has no file modes.");
         PeerIdentity.LoadOrCreate(Key).Dispose();
 
         Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(Key));
@@ -69,6 +70,7 @@ public sealed class IdentityFileTests : IDisposable
     [UnsupportedOSPlatform("windows")]
     public void A_file_that_all_users_can_access_is_refused_and_not_changed(UnixFileMode others)
     {
+        Assert.SkipWhen(OperatingSystem.IsWindows(), "Windows has no file modes.");
         PeerIdentity.LoadOrCreate(Key).Dispose();
         var bytes = File.ReadAllBytes(Key);
         File.SetUnixFileMode(Key, UnixFileMode.UserRead | UnixFileMode.UserWrite | others);
@@ -84,6 +86,7 @@ public sealed class IdentityFileTests : IDisposable
     [UnsupportedOSPlatform("windows")]
     public void The_access_of_the_files_group_is_removed()
     {
+        Assert.SkipWhen(OperatingSystem.IsWindows(), "Windows has no file modes.");
         using var first = PeerIdentity.LoadOrCreate(Key);
         const UnixFileMode OwnerOnly = UnixFileMode.UserRead | UnixFileMode.UserWrite;
         File.SetUnixFileMode(Key, OwnerOnly | UnixFileMode.GroupRead | UnixFileMode.GroupWrite);
@@ -101,6 +104,7 @@ public sealed class IdentityFileTests : IDisposable
     [UnsupportedOSPlatform("windows")]
     public void A_key_is_used_on_a_mount_that_shows_one_mode_for_all_files(string chmod)
     {
+        Assert.SkipWhen(OperatingSystem.IsWindows(), "Windows has no file modes.");
         Assert.SkipUnless(File.Exists("/usr/bin/bindfs"), "This test needs the package bindfs.");
         var (real, mount) = (Directory.CreateDirectory(Path.Combine(_folder, "real")), Directory.CreateDirectory(Path.GetDirectoryName(Key)!));
         Assert.SkipUnless(Run("/usr/bin/bindfs", "--perms=0777", chmod, real.FullName, mount.FullName), "FUSE cannot be used here.");

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Orleans.Replication.Libp2p.Tests.Samples;
+using Orleans.Replication.Libp2p.Tests.Support;
 
 namespace Orleans.Replication.Libp2p.Tests.Interop;
 
@@ -16,6 +17,7 @@ public sealed class EchoSampleInteropTests(JsPeer js)
     public async Task The_dialling_sample_finds_no_errors_in_js(string security, bool early)
     {
         js.Require();
+        Tls13.Require(security == "tls");
         var address = await js.StartAsync($"{security}-early", security, early: true);
 
         var (exitCode, lines, errors) = await EchoProcess.DialAsync(address.ToString(), ["--security", security, .. Flags(early)]);
@@ -32,6 +34,7 @@ public sealed class EchoSampleInteropTests(JsPeer js)
     public async Task Js_finds_no_errors_in_the_listening_sample(string security, bool early)
     {
         js.Require();
+        Tls13.Require(security == "tls");
         await js.StartAsync($"{security}-early", security, early: true);
         var (listener, address) = await EchoProcess.ListenAsync(Flags(early));
         await using var _ = listener;

@@ -20,6 +20,7 @@ public sealed class EchoSampleTests
     public async Task The_dialler_finds_no_errors_in_the_listener(
         string listenerSecurity, string listenerMuxer, string diallerSecurity, string diallerMuxer, string security, bool early)
     {
+        Tls13.Require(security == "/tls/1.0.0");
         var (listener, address) = await EchoProcess.ListenAsync(["--security", listenerSecurity, .. Optional(listenerMuxer)]);
         await using var _ = listener;
 

@@ -19,6 +19,8 @@ public sealed class TlsConnectionTests : IDisposable
     private readonly PeerIdentity _bob = PeerIdentity.Generate();
     private readonly DuplexPair _pair = new();
 
+    public TlsConnectionTests() => Tls13.Require();
+
     public void Dispose()
     {
         _alice.Dispose();

@@ -13,6 +13,7 @@ internal static class TestHost
         // Identify is asked for by the tests that are about it; others count streams.
         var options = new Libp2pOptions { IdentifyOnConnect = false };
         configure?.Invoke(options);
+        Tls13.Require(options.Security is [SecurityProtocol.Tls, ..]);
         if (options.ListenAddresses.Count == 0)
             options.ListenAddresses.Add(Multiaddr.Parse("/ip4/127.0.0.1/tcp/0"));
         var host = new Libp2pHost(options, time: time);
