@@ -5,7 +5,7 @@
 #   docker compose exec silo1 orleans-replication status
 
 x-silo: &silo
-  image: shop
+  # No 'image': builds that run at the same time must not write one tag. The three images share their layers.
   build:
     context: ../..
     dockerfile: samples/Containers/Dockerfile

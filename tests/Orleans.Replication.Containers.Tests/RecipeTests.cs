@@ -107,6 +107,7 @@ public sealed partial class RecipeTests
             var options = Options(silo.Value.GetProperty("environment").EnumerateObject().ToDictionary(variable => variable.Name, variable => variable.Value.GetString()!));
             Assert.Equal(silos.Select(other => $"{other.Name}:4001"), options.Discovery);
             Assert.Equal(silos.Count, options.Voters);
+            Assert.False(silo.Value.TryGetProperty("image", out _), "Several services would build the same tag.");
             Assert.Equal($"{silo.Name}:{options.DataDirectory}", silo.Value.GetProperty("volumes").EnumerateArray().Single().GetString());
             Assert.EndsWith(":8080", silo.Value.GetProperty("ports").EnumerateArray().Single().GetString(), StringComparison.Ordinal);
         }
