@@ -33,3 +33,46 @@ jobs:
       - run: .ci/run
       - if: github.event_name == 'schedule'
         run: build/test.sh --all --no-build
+
+  # Network namespaces, mounts and containers need root. The job above skips these tests.
+  drills-as-root:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    env:
+      CI: true
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-dotnet@v4
+        with:
+          global-json-file: global.json
+      - run: |
+          sudo apt-get update -qq
+          sudo apt-get install -y -qq iproute2 nftables procps util-linux curl bindfs
+          sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - run: sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" CI=true build/test.sh "$SCOPE"
+        env:
+          SCOPE: ${{ github.event_name == 'schedule' && '--all' || '--long' }}
+
+  other-systems:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-latest, macos-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    env:
+      CI: true
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-dotnet@v4
+        with:
+          global-json-file: global.json
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - run: build/test.sh
+        shell: bash
