@@ -38,7 +38,7 @@ internal sealed class BackupDeposit(string path, string data)
             RequireStopped();
             DurableFile.WriteText(_files.Unfinished, string.Empty);
             var aside = MoveAside(present);
-            File.Move(copy, _files.Backup, overwrite: true);
+            Renames.MoveFile(copy, _files.Backup, overwrite: true);
             DurableFile.SyncFolder(data);
             _files.Delete(_files.Unfinished);
             return new(_files.Backup, backup.Groups, backup.Manifest is null, aside);
@@ -76,7 +76,7 @@ internal sealed class BackupDeposit(string path, string data)
         var aside = Path.Combine(data, $"before-{time}");
         PrivateFile.CreateFolder(aside);
         foreach (var name in names)
-            Directory.Move(Path.Combine(data, name), Path.Combine(aside, name));
+            Renames.Move(Path.Combine(data, name), Path.Combine(aside, name));
         DurableFile.SyncFolder(aside);
         return aside;
     }

@@ -126,11 +126,11 @@ internal static class QuarantineUndo
             if (StoredPath.Exists(folder.Members))
                 throw Refusal($"An older release has opened '{folder.Path}' after an interrupted undo.");
             foreach (var path in Directory.GetDirectories(quarantine))
-                Directory.Move(path, Path.Combine(folder.Path, Path.GetFileName(path)));
+                Renames.Move(path, Path.Combine(folder.Path, Path.GetFileName(path)));
             foreach (var path in Directory.GetFiles(quarantine).Where(path => Path.GetFileName(path) is not (MembersName or Quarantine.ReasonName)))
-                File.Move(path, Path.Combine(folder.Path, Path.GetFileName(path)), overwrite: true);
+                Renames.MoveFile(path, Path.Combine(folder.Path, Path.GetFileName(path)), overwrite: true);
             DurableFile.SyncFolder(folder.Path);
-            File.Move(members, folder.Members);
+            Renames.MoveFile(members, folder.Members);
             DurableFile.SyncFolder(folder.Path);
         }
 

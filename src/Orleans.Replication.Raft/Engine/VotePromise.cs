@@ -218,14 +218,16 @@ internal sealed class VotePromise
 }
 
 /// <summary>
-/// The clock for leases. On Linux, <see cref="TimeProvider.System"/> stops while the machine is suspended. After that, a leader could rely on a lease that has expired. This clock
-/// (<c>CLOCK_BOOTTIME</c>) continues during that time. But if a virtual machine is paused or moved, and its host hides this, no clock can detect it. Do not use reads by lease on
+/// The clock for leases. On Linux and macOS, <see cref="TimeProvider.System"/> stops while the machine is suspended. After that, a leader could rely on a lease that has expired. This clock
+/// continues during that time. But if a virtual machine is paused or moved, and its host hides this, no clock can detect it. Do not use reads by lease on
 /// such machines.
 /// </summary>
 internal sealed class LeaseClock : TimeProvider
 {
-    private const int BootTime = 7;
     private const long NanosecondsPerSecond = 1_000_000_000;
+
+    /// <summary><c>CLOCK_MONOTONIC_RAW</c> of macOS, or <c>CLOCK_BOOTTIME</c> of Linux. Both count the time of a sleep.</summary>
+    private static readonly int ClockId = OperatingSystem.IsMacOS() ? 4 : 7;
 
     private LeaseClock()
     {
@@ -235,12 +237,14 @@ internal sealed class LeaseClock : TimeProvider
 
     /// <summary>Returns the clock for leases, if <paramref name="time"/> is the clock for everything else. Only the system clock is replaced.</summary>
     public static TimeProvider Of(TimeProvider time) =>
-        ReferenceEquals(time, System) && OperatingSystem.IsLinux() && clock_gettime(BootTime, out _) == 0 ? new LeaseClock() : time;
+        ReferenceEquals(time, System) && (OperatingSystem.IsLinux() || OperatingSystem.IsMacOS()) && clock_gettime(ClockId, out _) == 0
+            ? new LeaseClock()
+            : time;
 
     /// <exception cref="InvalidOperationException">The clock cannot be read any more.</exception>
-    public override long GetTimestamp() => clock_gettime(BootTime, out var now) == 0
+    public override long GetTimestamp() => clock_gettime(ClockId, out var now) == 0
         ? (now.Seconds * NanosecondsPerSecond) + now.Nanoseconds
-        : throw new InvalidOperationException("CLOCK_BOOTTIME cannot be read.");
+        : throw new InvalidOperationException("The clock for leases cannot be read.");
 
     [DllImport("libc", EntryPoint = "clock_gettime")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]

@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Text;
 using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Storage;
 using RocksDbSharp;
 
 namespace Orleans.Replication.Raft.Format1;
@@ -40,7 +41,7 @@ internal static class Format1State
                 return null;
             var old = Directory.CreateDirectory(Path.Combine(folder, "format-1-" + Guid.NewGuid().ToString("N"))).FullName;
             foreach (var file in Directory.GetFiles(folder))
-                File.Move(file, Path.Combine(old, Path.GetFileName(file)));
+                Renames.MoveFile(file, Path.Combine(old, Path.GetFileName(file)));
             Convert(old, position, folder, cancellationToken);
             Directory.Delete(old, recursive: true);
             return null;

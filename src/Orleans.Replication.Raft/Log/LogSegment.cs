@@ -150,7 +150,7 @@ internal sealed class LogDisk(string folder) : ILogDisk
 
     public void Rename(long from, long to)
     {
-        File.Move(PathOf(from), PathOf(to), overwrite: true);
+        Renames.MoveFile(PathOf(from), PathOf(to), overwrite: true);
         DurableFile.SyncFolder(folder);
     }
 

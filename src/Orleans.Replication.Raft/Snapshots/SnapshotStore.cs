@@ -111,7 +111,7 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
                 return false;
             current.GiveUp();
             var unfinished = BeginUnfinished();
-            Directory.Move(current.Folder, unfinished);
+            Renames.Move(current.Folder, unfinished);
             Directory.Delete(unfinished, recursive: true);
             return true;
         }

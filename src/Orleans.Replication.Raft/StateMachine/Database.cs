@@ -211,9 +211,10 @@ internal sealed class Database
         Flush();
         try
         {
+            using var path = new DatabasePath(file);
             using (var writer = new SstFileWriter(new EnvOptions(), new ColumnFamilyOptions()))
             {
-                writer.Open(file);
+                Native.Instance.rocksdb_sstfilewriter_open(writer.Handle, path.Handle);
                 foreach (var (key, value) in changes)
                 {
                     if (value is null)
@@ -227,7 +228,7 @@ internal sealed class Database
 
             // RocksDB copies the file. Moving it would need a hard link.
             var options = new IngestExternalFileOptions();
-            _rocks.IngestExternalFiles([file], options);
+            Native.Instance.rocksdb_ingest_external_file(_rocks.Handle, new[] { path.Handle }, (nuint)1, options.Handle);
             GC.KeepAlive(options);
         }
         catch (RocksDbException e)
@@ -292,7 +293,8 @@ internal sealed class Database
         {
             using var checkpoint = _rocks.Checkpoint();
             using var work = DiskWork.Begin(folder, UnwrittenBytes + FileBytes, isOfDatabase: true); // RocksDB may copy all files.
-            checkpoint.Save(folder);
+            using var path = new DatabasePath(folder);
+            Native.Instance.rocksdb_checkpoint_create(checkpoint.Handle, path.Handle, log_size_for_flush: 0);
         }
         catch (RocksDbException e)
         {

@@ -20,7 +20,7 @@ internal static class DurableFile
             DiskWork.Flush(file);
         }
 
-        File.Move(temporary, path, overwrite: true);
+        Renames.MoveFile(temporary, path, overwrite: true);
         SyncFolder(Path.GetDirectoryName(path)!);
     }
 
@@ -46,7 +46,7 @@ internal static class DurableFile
     public static void RenameFolder(string source, string target)
     {
         SyncFolder(source);
-        Directory.Move(source, target);
+        Renames.Move(source, target);
         SyncFolder(Path.GetDirectoryName(target)!);
     }
 
@@ -65,7 +65,7 @@ internal static class DurableFile
         DiskWork.Flush(file);
     }
 
-    /// <summary>Flushes the names in a folder. Does nothing on Windows, which has no such function and does not need it.</summary>
+    /// <summary>Flushes the names in a folder. Does nothing on Windows, which has no such function: see <see cref="Renames"/>.</summary>
     public static void SyncFolder(string path)
     {
         Platform.Current.BeforeDiskAccess(DiskAccess.Flush);
@@ -76,7 +76,7 @@ internal static class DurableFile
     /// <summary>Gives a flushed file a name that does not exist yet. If the name cannot be flushed, deletes the file.</summary>
     public static void Publish(string source, string target)
     {
-        File.Move(source, target, overwrite: false);
+        Renames.MoveFile(source, target, overwrite: false);
         try
         {
             SyncFolder(Path.GetDirectoryName(Path.GetFullPath(target))!);
@@ -136,10 +136,14 @@ internal static partial class PrivateFile
             return;
         foreach (var folder in Directory.EnumerateDirectories(path))
         {
-            if (!TryNarrow(folder, out var reason))
+            if (!BelongsToFileSystem(Path.GetFileName(folder)) && !TryNarrow(folder, out var reason))
                 LogOpenToOthers(logger, folder, reason);
         }
     }
+
+    /// <summary>True for the folders that ext4, NetApp, Btrfs tools, ZFS and macOS keep in the root of a volume.</summary>
+    private static bool BelongsToFileSystem(string name) =>
+        name is "lost+found" or ".snapshot" or ".snapshots" or ".zfs" or ".fseventsd" or ".Spotlight-V100" or ".Trashes";
 
     private static bool TryNarrow(string folder, out string reason)
     {

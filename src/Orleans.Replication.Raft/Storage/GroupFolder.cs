@@ -369,6 +369,7 @@ internal sealed class GroupFolder : IDisposable
     /// <exception cref="RaftStorageException">The folder is in use.</exception>
     public static FileStream TakeLock(string folder)
     {
+        FolderCase.RequireExact(folder);
         var path = System.IO.Path.Combine(folder, "lock");
         try
         {
@@ -461,7 +462,7 @@ internal static class Quarantine
         PrivateFile.CreateFolder(target);
         DurableFile.WriteText(Path.Combine(target, ReasonName), reason);
         foreach (var path in paths)
-            Directory.Move(path, Path.Combine(target, Path.GetFileName(path)));
+            Renames.Move(path, Path.Combine(target, Path.GetFileName(path)));
         DurableFile.SyncFolder(target);
         DurableFile.SyncFolder(folder);
         return target;

@@ -33,7 +33,7 @@ public sealed class LeaseAlgebraTests
     public void The_lease_clock_advances_and_counts_seconds()
     {
         var clock = LeaseClock.Of(TimeProvider.System);
-        Assert.Equal(OperatingSystem.IsLinux(), clock is LeaseClock);
+        Assert.Equal(OperatingSystem.IsLinux() || OperatingSystem.IsMacOS(), clock is LeaseClock);
         var (before, other) = (clock.GetTimestamp(), TimeProvider.System.GetTimestamp());
         while (TimeProvider.System.GetElapsedTime(other) < TimeSpan.FromMilliseconds(20))
             Assert.True(clock.GetElapsedTime(before) >= TimeSpan.Zero);
