@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 
 namespace Orleans.Replication.Raft.Runtime;
 
@@ -24,7 +25,11 @@ internal static class ExtractedRocksDb
         if (folders.FirstOrDefault(folder => folder.Length > 0 && HasLibrary(folder)) is not { } extracted)
             return;
 
-        // RocksDbSharp reads the value as a URI, and ignores a plain path with a space or a backslash.
+        // Windows finds a loaded library by its file name, and needs no replacement.
+        if (OperatingSystem.IsWindows() && NativeLibrary.TryLoad(Path.Combine(extracted, "rocksdb.dll"), out _))
+            return;
+
+        // RocksDbSharp reads the value as a URI, and ignores a plain path with a space.
         var before = AppContext.GetData(BaseDirectory);
         AppContext.SetData(BaseDirectory, new Uri(Path.GetFullPath(extracted + Path.DirectorySeparatorChar)).AbsoluteUri);
         try
