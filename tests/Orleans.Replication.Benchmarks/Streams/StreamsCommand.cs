@@ -18,15 +18,15 @@ public interface ISubscriberGrain : IGrainWithStringKey;
 [ImplicitStreamSubscription(StreamsCommand.Namespace)]
 public sealed class SubscriberGrain : Grain, ISubscriberGrain, IStreamSubscriptionObserver
 {
-    private static long s_received;
+    private static long _received;
 
     /// <summary>The events that all subscribers in this process have received.</summary>
-    public static long Received => Interlocked.Read(ref s_received);
+    public static long Received => Interlocked.Read(ref _received);
 
     /// <inheritdoc/>
     public Task OnSubscribed(IStreamSubscriptionHandleFactory handleFactory) => handleFactory.Create<byte[]>().ResumeAsync((_, _) =>
     {
-        Interlocked.Increment(ref s_received);
+        Interlocked.Increment(ref _received);
         return Task.CompletedTask;
     });
 }
