@@ -25,6 +25,7 @@ const plural = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"
 const clock = time => new Date(time).toLocaleTimeString();
 const millis = seconds => `${(seconds * 1000).toFixed(seconds < 0.01 ? 2 : seconds < 0.1 ? 1 : 0)} ms`;
 const nameOf = (view, id) => view.silos.find(silo => silo.id === id)?.name ?? id;
+const withNames = (view, text) => view.silos.reduce((result, silo) => result.replaceAll(silo.id, () => silo.name), text);
 
 function bytes(value) {
   if (value == null) return "–";
@@ -70,7 +71,7 @@ const sections = {
   alarms: view => view.alarms.length > 0 && view.alarms.map(alarm => el("article", `card alarm ${alarm.isFailure ? "bad" : "warn"}`,
     el("div", "heading", el("h3", "", alarm.title, alarm.silos.length > 0 && `: ${alarm.silos.map(id => nameOf(view, id)).join(", ")}`),
       quiet(alarm.manual)),
-    quiet(alarm.text),
+    titled(el("p", "quiet message", withNames(view, alarm.text)), alarm.text),
     el("p", "", el("b", "", "What to do: "), alarm.advice))),
 
   silos: view => view.silos.length > 0 && [
