@@ -6,6 +6,9 @@ namespace Orleans.Replication.Cli;
 /// <summary><c>import</c>: checks a file of JSON Lines, raises the versions of the target, and then writes the entries.</summary>
 internal sealed class ImportCommand : WritingCommand
 {
+    /// <summary>A larger import deactivates no grains, because each one needs a call.</summary>
+    private const int MaxDeactivated = 1000;
+
     private readonly Argument<string> _path = DataFiles.PathArgument(
         "An export or hand-written lines, or - for the standard input.");
     private readonly Option<bool> _keep = new("--keep-existing")
@@ -52,6 +55,12 @@ internal sealed class ImportCommand : WritingCommand
             }
         }).ConfigureAwait(false);
         NoteUntyped(arguments, check.Untyped);
+        if (check.Doubtful is { Count: > 0 } doubtful)
+        {
+            Note(arguments, $"Entries that do not fit their grain class: {doubtful.Count:N0}. "
+                + $"The first starts in line {doubtful.FirstLine}: {doubtful.First}");
+        }
+
         if (arguments.GetValue(_check))
         {
             report.Write(
@@ -60,13 +69,19 @@ internal sealed class ImportCommand : WritingCommand
             return ExitCodes.Done;
         }
 
-        var write = new ImportRun(client, Input, new(request) { Writes = true }, fromLine);
+        var deactivates = check.Entries <= MaxDeactivated;
+        var write = new ImportRun(client, Input, new(request) { Writes = true, Deactivates = deactivates }, fromLine);
         await WriteAsync(client, write, check, request.Overwrites ? _overwrite : _keep, cancellationToken).ConfigureAwait(false);
         var skipped = write.Existing.Count;
+        var mayBeActive = write.Entries > skipped && (!deactivates || write.MayBeActive);
         report.Write(
-            new { write.Entries, Existing = skipped, Written = write.Entries - skipped },
+            new { write.Entries, Existing = skipped, Written = write.Entries - skipped, MayBeActive = mayBeActive },
             people => people.Line($"Imported {write.Entries - skipped:N0} of {write.Entries:N0} entries."
-                + (keeps ? $" Kept {skipped:N0} that exist." : "")));
+                + (keeps ? $" Kept {skipped:N0} that exist." : "")
+                + (mayBeActive
+                    ? " A grain that is active may still have its former state, and then its next write fails. If the "
+                        + "application has used these grains, restart the silos, one at a time."
+                    : "")));
         if (skipped == 0 || keeps)
             return ExitCodes.Done;
         Note(arguments, "Entries that were not written, because the file has them twice or a grain has just written them: "

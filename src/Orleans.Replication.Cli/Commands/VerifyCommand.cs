@@ -6,7 +6,7 @@ namespace Orleans.Replication.Cli;
 /// <summary><c>verify</c>: checks the checksums of a backup, or of the data folder of a stopped silo.</summary>
 internal sealed class VerifyCommand : OperatorCommand
 {
-    private readonly Argument<string> _path = new("PATH") { Description = "A backup, the folder with the backup of a shard set, or the data folder of a stopped silo." };
+    private readonly Argument<string> _path = new("PATH") { Description = "A backup, a folder with backups or with the backup of a shard set, or the data folder of a stopped silo." };
     private readonly Option<string?> _group = new("--group") { Description = "The group to verify in a data folder. Default: all groups.", HelpName = "NAME" };
     private readonly Option<DirectoryInfo?> _scratch = new("--scratch") { Description = "The folder to unpack a backup into during the verification. Default: the system's temporary folder.", HelpName = "DIR" };
 
@@ -22,7 +22,7 @@ internal sealed class VerifyCommand : OperatorCommand
     {
         var path = arguments.GetRequiredValue(_path);
         var scratch = arguments.GetValue(_scratch)?.FullName;
-        var found = SetBackup.IsIn(path) ? await SetBackup.VerifyAsync(path, scratch, cancellationToken).ConfigureAwait(false)
+        var found = SetBackup.IsIn(path) ? await VerifyBackupsAsync(path, scratch, cancellationToken).ConfigureAwait(false)
             : Directory.Exists(path) ? GroupsIn(path, arguments.GetValue(_group)).Select(group => (What: $"group '{group}'", Result: RaftGroupFolder.Verify(path, group, cancellationToken))).ToList()
             : [("backup", await RaftBackup.VerifyAsync(path, scratch, cancellationToken).ConfigureAwait(false))];
         report.Write(
@@ -52,6 +52,24 @@ internal sealed class VerifyCommand : OperatorCommand
                     people.Line(BackupScope.OfGroup(single.Group));
             });
         return found.TrueForAll(item => item.Result.IsWhole) ? ExitCodes.Done : ExitCodes.Damaged;
+    }
+
+    /// <summary>Verifies the backup of a set, or else each backup in a folder, such as that of a schedule.</summary>
+    private static async Task<List<(string What, RaftVerification Result)>> VerifyBackupsAsync(
+        string folder, string? scratch, CancellationToken cancellationToken)
+    {
+        if (SetBackup.IsDescribedIn(folder))
+            return await SetBackup.VerifyAsync(folder, scratch, cancellationToken).ConfigureAwait(false);
+
+        // A schedule may delete old backups meanwhile.
+        var found = new List<(string What, RaftVerification Result)>();
+        foreach (var file in Directory.GetFiles(folder, "*.backup").Order(StringComparer.Ordinal).Where(File.Exists))
+            found.Add((Path.GetFileName(file), await RaftBackup.VerifyAsync(file, scratch, cancellationToken).ConfigureAwait(false)));
+
+        // Shards without the description of their set cannot be restored as a set.
+        if (found.Exists(file => SetBackup.IsShard(file.What, file.Result)))
+            found.InsertRange(0, await SetBackup.VerifyAsync(folder, scratch, cancellationToken).ConfigureAwait(false));
+        return found;
     }
 
     private static List<string> GroupsIn(string dataDirectory, string? named)

@@ -24,12 +24,13 @@ internal static class DataFiles
     public static Option<string?> VerbatimOption(string name, string helpName, string description) =>
         new(name) { Description = description, HelpName = helpName, CustomParser = result => result.Tokens[^1].Value };
 
+    /// <summary>Returns the full path, or <see cref="Standard"/>.</summary>
     /// <exception cref="ArgumentException">The text is not a path.</exception>
     public static string Resolve(string text)
     {
         try
         {
-            return text == Standard ? text : TypedPath.Resolve(text);
+            return text == Standard ? text : Path.GetFullPath(TypedPath.Resolve(text));
         }
         catch (FormatException error)
         {

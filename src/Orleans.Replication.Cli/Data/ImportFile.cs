@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using System.Text;
 using Google.Protobuf;
 using Orleans.Replication.Data;
+using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Cli;
@@ -107,16 +108,19 @@ internal sealed class ImportFile(FileStream file) : IAsyncDisposable
     /// <summary>Windows PowerShell writes UTF-16 when it redirects the output of a program.</summary>
     private async Task<Stream> OpenTextAsync(CancellationToken cancellationToken)
     {
-        var start = new byte[2];
+        var start = new byte[BackupFormat.Magic.Length];
         file.Position = 0;
         await file.ReadAtLeastAsync(start, start.Length, throwOnEndOfStream: false, cancellationToken).ConfigureAwait(false);
         file.Position = 0;
         return start switch
         {
-            [0xFF, 0xFE] => Encoding.CreateTranscodingStream(file, Encoding.Unicode, Encoding.UTF8, leaveOpen: true),
-            [0xFE, 0xFF] => Encoding.CreateTranscodingStream(file, Encoding.BigEndianUnicode, Encoding.UTF8, leaveOpen: true),
-            [0x1F, 0x8B] => throw new ArgumentException(
+            [0xFF, 0xFE, ..] => Encoding.CreateTranscodingStream(file, Encoding.Unicode, Encoding.UTF8, leaveOpen: true),
+            [0xFE, 0xFF, ..] => Encoding.CreateTranscodingStream(file, Encoding.BigEndianUnicode, Encoding.UTF8, leaveOpen: true),
+            [0x1F, 0x8B, ..] => throw new ArgumentException(
                 "The input is compressed. Unpack it: gunzip -c FILE | orleans-replication import -"),
+            _ when BackupFormat.Magic.SequenceEqual(start) => throw new ArgumentException(
+                "The input is a backup, not an export. To import its entries: orleans-replication export - --from BACKUP | "
+                + "orleans-replication import -. To bring back the whole cluster, use 'restore'."),
             _ => file,
         };
     }

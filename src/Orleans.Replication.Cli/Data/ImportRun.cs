@@ -23,6 +23,11 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
 
     public CountedEntries Untyped { get; } = new();
 
+    public CountedEntries Doubtful { get; } = new();
+
+    /// <summary>True if a grain could not be deactivated.</summary>
+    public bool MayBeActive { get; private set; }
+
     public HashSet<string> Groups { get; } = [];
 
     /// <summary>The answer to the last batch.</summary>
@@ -94,6 +99,8 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
             (batch.ResumeLine, Entries + batch.Entries, template.Writes && Last.Import.SkipsRest);
         Add(Existing, Last.Import.Existing);
         Add(Untyped, Last.Import.Untyped);
+        Add(Doubtful, Last.Import.Doubtful);
+        MayBeActive |= Last.MayBeActive;
         Groups.UnionWith(Last.Import.Groups);
     }
 }

@@ -34,6 +34,8 @@ internal abstract class ReadingCommand : DataCommand
     {
         if (arguments.GetValue(_from) is not { } file)
             return await base.RunAsync(arguments, report, cancellationToken).ConfigureAwait(false);
+        if (Directory.Exists(file.FullName))
+            throw new ArgumentException($"--from is the folder '{file.FullName}'. Name one backup file.");
         var archive = await BackupArchive.OpenAsync(file.FullName, cancellationToken).ConfigureAwait(false);
         using var backup = new BackupData(archive, DataFiles.TemporaryName(arguments.GetValue(Scratch)?.FullName));
         if (!backup.IsWhole)

@@ -26,9 +26,16 @@ internal sealed record SetBackup(int Version, string Set, int Count, int Replica
 
     public static string FileOf(string folder, string group) => Path.Combine(folder, PathNames.RequireGroup(group) + ".backup");
 
-    /// <summary>True if a path is a folder with the backup of a set, or with a part of it.</summary>
+    /// <summary>True if a path is a folder with backups: of a set, of a part of it, or unrelated ones.</summary>
     public static bool IsIn(string path) =>
         Directory.Exists(path) && !Directory.Exists(GroupFolder.GroupsIn(path)) && (File.Exists(Path.Combine(path, FileName)) || Directory.EnumerateFiles(path, "*.backup").Any());
+
+    public static bool IsDescribedIn(string folder) => File.Exists(Path.Combine(folder, FileName));
+
+    /// <summary>True for the backup of a shard, with the name that it has in the backup of its set.</summary>
+    public static bool IsShard(string fileName, RaftVerification content) =>
+        content is { Cluster: null, Backup.Group: { } group } && fileName == group + ".backup"
+        && group.Split('.') is [_, .., var number] && number.All(char.IsAsciiDigit);
 
     public static string ChecksumOf(string file)
     {

@@ -18,6 +18,8 @@ internal sealed partial class DataRequests(
     StateListing listing, DataRoutes routes, TimeProvider time, ILoggerFactory loggers, IServiceProvider services)
     : IDataRequests
 {
+    private const int MaxDeactivating = 32;
+
     /// <summary>The clocks of two silos that work together differ by less.</summary>
     private static readonly TimeSpan ClockMargin = TimeSpan.FromMinutes(1);
 
@@ -82,10 +84,14 @@ internal sealed partial class DataRequests(
         var entries = await new LineDecoder(reader.Map, request, writer.MaxBytes, services).DecodeAsync(cancellationToken)
             .ConfigureAwait(false);
         await AnnounceMovedRowsAsync(entries, request.Writes, cancellationToken).ConfigureAwait(false);
-        var reply = new DataReply
+        var import = new EntryImport(request, reader, writer);
+        var reply = new DataReply { Import = await import.RunAsync(entries, cancellationToken).ConfigureAwait(false) };
+        if (request is { Writes: true, Deactivates: true })
         {
-            Import = await new EntryImport(request, reader, writer).RunAsync(entries, cancellationToken).ConfigureAwait(false),
-        };
+            var written = entries.Where(entry => entry.Head is not null).ExceptBy(import.Existing.Select(entry => entry.Line), entry => entry.Line);
+            await DeactivateAsync(written.Select(entry => entry.Id), reply, cancellationToken).ConfigureAwait(false);
+        }
+
         if (request is { Writes: true, HasEtag: true } && entries is [{ Head: not null } put])
             await ChangedAsync(peer, "replaced", put.Id, reply, cancellationToken).ConfigureAwait(false);
         return reply;
@@ -171,20 +177,30 @@ internal sealed partial class DataRequests(
         return reply;
     }
 
-    /// <summary>
-    /// Deactivates the grain, because it has a copy of the former value. Without that, its next write would fail.
-    /// </summary>
-    private async Task ChangedAsync(
+    private Task ChangedAsync(
         string peer, string change, EntryId entry, DataReply reply, CancellationToken cancellationToken)
     {
         LogChanged(peer, change, entry);
         reply.Changed = entry.ToString();
-        if (RecordLayout.Of(entry.Provider)!.CatalogKind is DataNames.States or DataNames.Reminders)
-            return;
+        return DeactivateAsync([entry], reply, cancellationToken);
+    }
+
+    /// <summary>
+    /// Deactivates the grains, because they have copies of the former values. Without that, their next writes would fail.
+    /// </summary>
+    private Task DeactivateAsync(IEnumerable<EntryId> entries, DataReply reply, CancellationToken cancellationToken) =>
+        Parallel.ForEachAsync(
+            entries.Where(entry => RecordLayout.Of(entry.Provider)!.CatalogKind is not (DataNames.States or DataNames.Reminders)
+                && entry.Grain.Type != MovedRow.Type).Select(entry => entry.Grain).Distinct(),
+            new ParallelOptions { MaxDegreeOfParallelism = MaxDeactivating, CancellationToken = cancellationToken },
+            (grain, stop) => DeactivateGrainAsync(grain, reply, stop));
+
+    private async ValueTask DeactivateGrainAsync(GrainId id, DataReply reply, CancellationToken cancellationToken)
+    {
         try
         {
             var grains = services.GetRequiredService<IGrainFactory>();
-            var grain = grains.GetGrain(entry.Grain);
+            var grain = grains.GetGrain(id);
             if (await grains.GetGrain<IManagementGrain>(0).GetActivationAddress(grain, cancellationToken).AsTask()
                 .WaitAsync(DeactivationTimeout, time, cancellationToken).ConfigureAwait(false) is not null)
             {
@@ -195,7 +211,7 @@ internal sealed partial class DataRequests(
         catch (Exception error) when (error is not OutOfMemoryException)
         {
             // For example, no silo has the grain class, or the grain is busy.
-            LogNotDeactivated(error, entry.Grain);
+            LogNotDeactivated(error, id);
             reply.MayBeActive = true;
         }
     }

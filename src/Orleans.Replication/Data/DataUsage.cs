@@ -78,6 +78,13 @@ internal sealed class DataUsage(StateListing listing, IReplicationHost host, IOp
             return row;
         }
 
+        // A move from another store keeps notes under a service id with a zero.
+        if (layout.CatalogKind == DataNames.Reminders && name.StartsWith($"{map.Service}\0", StringComparison.Ordinal))
+        {
+            row.Provider = DataNames.Of(DataNames.MoveIn, DataNames.Reminders);
+            return row;
+        }
+
         // The keys of reminders have the service id in place of a provider, and those of replicated states have none.
         var provider = map.Providers.FirstOrDefault(provider => provider.Layout == layout && provider.Place == place && layout.CatalogKind switch
         {

@@ -23,6 +23,9 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
 
     private readonly ConcurrentBag<DecodedEntry> _existing = [];
 
+    /// <summary>The entries that exist, or were not written for that reason.</summary>
+    public IEnumerable<DecodedEntry> Existing => _existing;
+
     public static RpcException Conflict(EntryId entry, long found, long expected) => new(
         FailureKind.Rejected,
         found == 0
@@ -46,6 +49,8 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
             Groups = { entries.Select(entry => entry.Place.Group).Distinct() },
             SkipsRest = _existing.Any(entry => entry.Head is null),
         };
+        if (entries.FindAll(entry => entry.Doubt is not null) is [var first, ..] doubtful)
+            reply.Doubtful = new() { Count = doubtful.Count, FirstLine = first.Line, First = first.Doubt };
         if (request.HasEtag && entries is [var only]
             && (request.Writes ? only.Head is not null || reply.SkipsRest : only.PartsBefore == 0))
         {

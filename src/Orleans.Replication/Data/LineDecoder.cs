@@ -14,6 +14,9 @@ internal sealed record DecodedEntry(long Line, EntryId Id, EntryPlace Place, Val
 
     /// <summary>Null if the entry continues in the next batch.</summary>
     public ReadOnlyMemory<byte>? Head { get; set; }
+
+    /// <summary>What the grain would miss of an exported entry; null if nothing.</summary>
+    public string? Doubt { get; set; }
 }
 
 /// <summary>
@@ -25,6 +28,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
 
     /// <summary>Most lines have the same provider, grain type and name as the line before them.</summary>
     private (EntryId Asked, DataProvider Provider, string Name, ValueFormat Format)? _last;
+
+    private readonly Dictionary<Runtime.GrainType, GrainKeys> _keys = [];
 
     private bool AsksGrains => !request.Writes && !request.Unchecked;
 
@@ -45,6 +50,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
                     entries.Add(open = Begin(line, number, entries.Count == 0 ? request.PartsBefore : 0));
                 var (layout, head) = (open.Place.Layout, open.Place.Head);
                 var value = await EncodeAsync(open, line, cancellationToken).ConfigureAwait(false);
+                if (AsksGrains && line.Part is null && KeysOf(line.Id.Grain.Type).FindProblem(line.Id.Grain) is { } problem)
+                    Doubt(open, line, problem);
                 var record = new LoadedRecord(line.Part is null ? head : layout.PartKey(head, line.Part), value);
                 bytes = layout.IgnoresLooseParts ? record.Bytes + head.Length : bytes + record.Bytes;
                 if (bytes > maxBytes)
@@ -62,6 +69,19 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
         }
 
         return entries;
+    }
+
+    private GrainKeys KeysOf(Runtime.GrainType type) => _keys.TryGetValue(type, out var known) ? known
+        : _keys[type] = services.GetRequiredService<IDeclaredStates>().KeysOf(type);
+
+    /// <summary>
+    /// Refuses what is probably a typing error. An export is only warned of: its data may be older than the grain class.
+    /// </summary>
+    private void Doubt(DecodedEntry entry, RecordLine line, string problem)
+    {
+        if (request.HasEtag || (line.Part is null && line.ETag == 0))
+            throw new FormatException($"{problem} To store it nevertheless, add --unchecked.");
+        entry.Doubt ??= problem;
     }
 
     private DecodedEntry Begin(RecordLine line, long number, long partsBefore)
@@ -141,8 +161,11 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
         var value = line.Bytes ?? entry.Format.FromJson(line.Json);
         var frame = line.Frame is { } own ? own.Span : layout.Frame;
         var record = Valid(layout, line, (byte[])[.. frame, .. value.Span], frame.Length);
-        if (AsksGrains)
-            await CheckAsync(entry.Format, line, value, cancellationToken).ConfigureAwait(false);
+        if (!AsksGrains)
+            return record;
+        await CheckAsync(entry.Format, line, value, cancellationToken).ConfigureAwait(false);
+        if (await entry.Format.FindIgnoredAsync(value, cancellationToken).ConfigureAwait(false) is { } member)
+            Doubt(entry, line, $"The grain would ignore '{member}', because its type reads no such member.");
         return record;
     }
 

@@ -11,6 +11,8 @@ internal interface IDeclaredStates
 {
     bool HasClass(GrainType grainType);
 
+    GrainKeys KeysOf(GrainType grainType);
+
     /// <summary>Returns the type of the parameter or base class that declares a state; null if this silo knows none.</summary>
     Type? FindDeclaration(GrainType grainType, string place, string stateName);
 }

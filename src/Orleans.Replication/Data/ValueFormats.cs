@@ -61,6 +61,9 @@ internal class ValueFormat(bool? isJson)
         ? default
         : throw new FormatException("The provider stores JSON, but the bytes are something else.");
 
+    /// <summary>Returns the path of a member of a readable value that the grain would skip; null if none is known.</summary>
+    public virtual ValueTask<string?> FindIgnoredAsync(ReadOnlyMemory<byte> stored, CancellationToken cancellationToken) => default;
+
     /// <summary>False if stored bytes have JSON, and it differs.</summary>
     public bool Agrees(ReadOnlyMemory<byte> stored, ReadOnlyMemory<byte> json)
     {
@@ -92,6 +95,7 @@ internal class ValueFormat(bool? isJson)
 internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? isJson, IServiceProvider services) : ValueFormat(isJson)
 {
     private readonly RenamedTypes? _renamed = services.GetService<RenamedTypes>();
+    private readonly IgnoredMembers _ignored = new();
 
     public override bool KnowsType => true;
 
@@ -149,15 +153,41 @@ internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? i
     {
         try
         {
-            Nesting.Check(serializer, stored.Span, "The value");
-            _ = _renamed is null
-                ? serializer.Deserialize<T>(new BinaryData(stored))
-                : await _renamed.ReadAsync<T>(serializer, stored, cancellationToken: cancellationToken).ConfigureAwait(false);
+            await ReadAsync(stored, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException or ReplicationUnavailableException))
         {
             throw new FormatException($"The grain could not read the value as {typeof(T)}: {error.Message}", error);
         }
+    }
+
+    /// <remarks>For other formats, <see cref="FromJson"/> has refused unknown members.</remarks>
+    public override async ValueTask<string?> FindIgnoredAsync(ReadOnlyMemory<byte> stored, CancellationToken cancellationToken)
+    {
+        return IsJson == true && await RewriteAsync(stored).ConfigureAwait(false) is { IsEmpty: false } kept
+            ? await _ignored.FindAsync(stored, kept, probed => RewriteAsync(probed)).ConfigureAwait(false)
+            : null;
+
+        async ValueTask<ReadOnlyMemory<byte>> RewriteAsync(ReadOnlyMemory<byte> json)
+        {
+            try
+            {
+                var value = await ReadAsync(json, cancellationToken).ConfigureAwait(false);
+                return Nesting.Serialize(serializer, value, "The value").ToMemory();
+            }
+            catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
+            {
+                return default;
+            }
+        }
+    }
+
+    private async ValueTask<T?> ReadAsync(ReadOnlyMemory<byte> stored, CancellationToken cancellationToken)
+    {
+        Nesting.Check(serializer, stored.Span, "The value");
+        return _renamed is null
+            ? serializer.Deserialize<T>(new BinaryData(stored))
+            : await _renamed.ReadAsync<T>(serializer, stored, cancellationToken: cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Stops at a property that returns a new object of its own type, before the stack overflows.</summary>

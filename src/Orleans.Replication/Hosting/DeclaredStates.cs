@@ -22,6 +22,8 @@ internal sealed class DeclaredStates(
 
     public bool HasClass(GrainType grainType) => FindClass(grainType) is not null;
 
+    public GrainKeys KeysOf(GrainType grainType) => new(FindClass(grainType));
+
     public Type? FindDeclaration(GrainType grainType, string place, string stateName) =>
         FindClass(grainType) is { } found ? _claims.FindDeclaration(found, place, stateName) : null;
 

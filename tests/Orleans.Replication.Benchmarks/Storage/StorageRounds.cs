@@ -51,7 +51,8 @@ internal sealed class StorageRounds(StoragePlan plan, IReadOnlyList<StorageCompa
             await system.FillAsync(cancellationToken);
 
             // Processes that another operation has warmed up need less time.
-            var time = system.ProcessIds.Count(warm.Add) > 0 ? plan.WarmUpTime : plan.WarmUpTime / 4;
+            var time = warm.IsSupersetOf(system.ProcessIds) ? plan.WarmUpTime / 4 : plan.WarmUpTime;
+            warm.UnionWith(system.ProcessIds);
             await system.RunAsync(Math.Min(64, most), time, cancellationToken);
         }
 

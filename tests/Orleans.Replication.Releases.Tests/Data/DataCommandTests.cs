@@ -25,6 +25,13 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
         { """{"grain":"page/bad2","name":"text"}""", "neither 'value' nor 'base64'" },
         { """{"grain":"page/bad2","name":"text","value":[1]}""", "could not read" },
         { """{"grain":"page/bad2","name":"copy","value":{"Txet":"a"}}""", "Txet" },
+        { """{"grain":"page/bad2","name":"text","value":{"Txet":"a"}}""", "ignore 'Txet'" },
+        { """{"grain":"order/2A","name":"order","value":{"Count":0,"Notes":[{},{"Txet":null}]}}""", "ignore 'Notes.Txet'" },
+        { """{"grain":"order/2b","name":"order","value":{}}""", "No call reaches" },
+        { """{"grain":"order/42x","name":"order","value":{}}""", "No call reaches" },
+        { """{"grain":"order/02A","name":"order","value":{}}""", "No call reaches" },
+        { """{"grain":"order/2A+a","name":"order","value":{}}""", "No call reaches" },
+        { """{"grain":"ticket/0f8fad5b-d9cb-469f-a165-70867728950e+a","name":"text","value":{}}""", "without hyphens" },
         { """{"grain":"page/bad2","name":"copy","base64":"IA=="}""", "not a record" },
         { """{"grain":"page/bad2","name":"text","value":{"Text":"a"},"base64":"e30="}""", "differ" },
         { """{"grain":"page/bad2","name":"text","etag":"9000000000000000000","value":{}}""", "whole number" },
@@ -186,11 +193,71 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
         await DataSilo.PipeAsync(old, ["state", "put", "--etag", etag, .. _sharded.At]);
         var exported = _sharded.NewPath();
         await Tool.SucceedAsync("export", exported, "--type", "page", "--prefix", "back", "--from", backup);
-        await _sharded.SucceedAsync("import", exported, "--overwrite", "--unchecked");
+        await _sharded.SucceedAsync("import", exported, "--overwrite");
 
         Assert.Equal("kept+ from kept,+", (await grain.Read()).Value);
-        Assert.EndsWith("|kept|4", await page.Read(), StringComparison.Ordinal);
+        Assert.Equal("kept|kept|4", await page.Read());
+        await page.Write("next");
         Assert.Contains("events/back\t", await Tool.SucceedAsync("state", "list", "--from", backup, "--provider", "journals"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Keys_and_members_that_a_grain_has_are_accepted_and_others_need_a_reason()
+    {
+        var (order, ticket) = (_plain.Grains.GetGrain<IOrderGrain>(-42), _plain.Grains.GetGrain<ITicketGrain>(Guid.NewGuid(), "a+b"));
+        Assert.Equal(0, await order.CountNotes());
+        await _plain.SucceedAsync("import", _plain.Save(
+            $$"""{"grain":"{{order.GetGrainId()}}","name":"order","value":{"Count":0,"Due":"00:00:00","notes":[{"Text":null}]} }""",
+            $$"""{"grain":"{{ticket.GetGrainId()}}","name":"text","value":{"Text":"a"} }""",
+            """{"grain":"order/0","name":"order","value":{}}"""));
+        Assert.Equal((1, "a"), (await order.CountNotes(), await ticket.Read()));
+
+        var exported = _plain.Save("""{"grain":"order/7","name":"order","etag":"5","value":{"Former":1}}""");
+        await _plain.FailAsync(2, "'Former'", "state", "put", exported, "--etag", "none");
+        Assert.Contains("'Former'", await _plain.SucceedAsync("import", exported), StringComparison.Ordinal);
+        await _plain.SucceedAsync("state", "put", _plain.Save("""{"grain":"order/x","name":"order","value":{"A":1}}"""), "--unchecked");
+    }
+
+    [Fact]
+    public async Task A_large_import_says_that_grains_stay_active()
+    {
+        var file = _sharded.Save(Enumerable.Range(0, 1001).Select(key => $$"""{"grain":"order/{{key:X}}","name":"order","value":{} }"""));
+
+        Assert.Contains("\"mayBeActive\": true", await _sharded.SucceedAsync("import", file, "--json"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Export_takes_a_bare_file_name()
+    {
+        var name = $"{Guid.NewGuid():N}.jsonl";
+
+        await _plain.SucceedAsync("export", name, "--prefix", "bare");
+
+        var lines = await File.ReadAllLinesAsync(name);
+        File.Delete(name);
+        Assert.Equal(2, lines.Length);
+    }
+
+    [Fact]
+    public async Task A_folder_of_backups_is_verified_and_a_backup_is_not_taken_for_an_export()
+    {
+        var folder = Directory.CreateDirectory(_sharded.NewPath()).FullName;
+        var backup = Path.Combine(folder, "night.1.backup");
+        await _sharded.SucceedAsync("backup", backup);
+
+        Assert.Contains("intact: night.1.backup", await Tool.SucceedAsync("verify", folder), StringComparison.Ordinal);
+        await _sharded.FailAsync(2, "--from BACKUP", "import", backup);
+        await _sharded.FailAsync(2, "one backup file", "state", "list", "--from", folder);
+
+        await File.WriteAllBytesAsync(Path.Combine(folder, "cut.backup"), (await File.ReadAllBytesAsync(backup))[..^10]);
+        var (exitCode, text) = await Tool.RunAsync("verify", folder);
+        Assert.True(exitCode == 3 && text.Contains("DAMAGED: cut.backup", StringComparison.Ordinal), text);
+
+        var set = _sharded.NewPath();
+        await _sharded.SucceedAsync("backup", set, "--set", "set");
+        File.Delete(Path.Combine(set, "set.json"));
+        (exitCode, text) = await Tool.RunAsync("verify", set);
+        Assert.True(exitCode == 3 && text.Contains("DAMAGED: set.json", StringComparison.Ordinal), text);
     }
 
     [Theory]

@@ -218,6 +218,38 @@ public sealed class CarefulGrain([PersistentState("text", "plain")] IPersistentS
     }
 }
 
+public interface IOrderGrain : IGrainWithIntegerKey
+{
+    Task<int> CountNotes();
+}
+
+[GrainType("order")]
+public sealed class OrderGrain([PersistentState("order", "plain")] IPersistentState<OrderState> stored) : Grain, IOrderGrain
+{
+    public Task<int> CountNotes() => Task.FromResult(stored.State.Notes.Length);
+}
+
+[GenerateSerializer, Alias("order-state")]
+public sealed class OrderState
+{
+    [Id(0)] public int Count { get; set; }
+
+    [Id(1)] public TimeSpan Due { get; set; }
+
+    [Id(2)] public Note[] Notes { get; set; } = [];
+}
+
+public interface ITicketGrain : IGrainWithGuidCompoundKey
+{
+    Task<string> Read();
+}
+
+[GrainType("ticket")]
+public sealed class TicketGrain([PersistentState("text", "plain")] IPersistentState<Note> stored) : Grain, ITicketGrain
+{
+    public Task<string> Read() => Task.FromResult(stored.State.Text);
+}
+
 /// <summary>A state that has no JSON: its property never ends.</summary>
 [GenerateSerializer, Alias("odd")]
 public sealed class Odd(int hidden)

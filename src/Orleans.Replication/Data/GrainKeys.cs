@@ -1,0 +1,37 @@
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Data;
+
+/// <summary>The forms of keys that the interfaces of a grain class have. Orleans compares keys byte by byte.</summary>
+internal sealed class GrainKeys(Type? grainClass)
+{
+    private readonly bool _text = Has<IGrainWithStringKey>(grainClass);
+    private readonly bool _integer = Has<IGrainWithIntegerKey>(grainClass);
+    private readonly bool _integerAndText = Has<IGrainWithIntegerCompoundKey>(grainClass);
+    private readonly bool _guid = Has<IGrainWithGuidKey>(grainClass);
+    private readonly bool _guidAndText = Has<IGrainWithGuidCompoundKey>(grainClass);
+
+    /// <returns>Null if <c>GetGrain</c> can lead to this id, or if the form is unknown.</returns>
+    public string? FindProblem(GrainId grain)
+    {
+        var (hasIntegers, hasGuids) = (_integer || _integerAndText, _guid || _guidAndText);
+        if (_text || !(hasIntegers || hasGuids))
+            return null;
+        var parts = grain.Key.ToString().Split('+', 2);
+        var (first, isCompound) = (parts[0], parts is [_, { Length: > 0 }]);
+        var isInteger = first.Length is > 0 and <= 16 && first.All(char.IsAsciiHexDigitUpper) && first is not ['0', _, ..];
+        var isGuid = first.Length == 32 && first.All(char.IsAsciiHexDigitLower);
+        if (parts.Length == 1
+            ? (isInteger && _integer) || (isGuid && _guid)
+            : isCompound && ((isInteger && _integerAndText) || (isGuid && _guidAndText)))
+            return null;
+
+        var form = hasIntegers
+            ? "an integer in upper-case hexadecimal without leading zeros (42 is 2A)"
+            : "a Guid as 32 lower-case digits without hyphens";
+        var rest = (hasIntegers ? _integerAndText : _guidAndText) ? ", then a plus sign and a text" : "";
+        return $"No call reaches {grain}, because the key of this grain is {form}{rest}.";
+    }
+
+    private static bool Has<T>(Type? grainClass) => typeof(T).IsAssignableFrom(grainClass);
+}
