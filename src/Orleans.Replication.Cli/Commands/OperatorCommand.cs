@@ -35,6 +35,11 @@ internal abstract class OperatorCommand : System.CommandLine.Command
             await errors.WriteLineAsync(error.Message).ConfigureAwait(false);
             return ExitCodes.WrongArguments;
         }
+        catch (OperationCanceledException) when (cancellationToken.IsCancellationRequested)
+        {
+            await errors.WriteLineAsync("Interrupted. A change that a silo has received may still have an effect.").ConfigureAwait(false);
+            return ExitCodes.NotDone;
+        }
         catch (Exception error) when (error is RaftException or IOException or UnauthorizedAccessException)
         {
             await errors.WriteLineAsync(error.Message).ConfigureAwait(false);

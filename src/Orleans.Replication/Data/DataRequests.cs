@@ -88,7 +88,8 @@ internal sealed partial class DataRequests(
         var reply = new DataReply { Import = await import.RunAsync(entries, cancellationToken).ConfigureAwait(false) };
         if (request is { Writes: true, Deactivates: true })
         {
-            var written = entries.Where(entry => entry.Head is not null).ExceptBy(import.Existing.Select(entry => entry.Line), entry => entry.Line);
+            var written = entries.Where(entry => entry.Head is not null)
+                .ExceptBy(import.Existing.Select(entry => entry.Line), entry => entry.Line);
             await DeactivateAsync(written.Select(entry => entry.Id), reply, cancellationToken).ConfigureAwait(false);
         }
 

@@ -78,8 +78,8 @@ internal sealed class DataUsage(StateListing listing, IReplicationHost host, IOp
             return row;
         }
 
-        // A move from another store keeps notes under a service id with a zero.
-        if (layout.CatalogKind == DataNames.Reminders && name.StartsWith($"{map.Service}\0", StringComparison.Ordinal))
+        // A move in keeps a receipt for each reminder, under a service id with a zero.
+        if (layout.CatalogKind == DataNames.Reminders && name.Contains('\0', StringComparison.Ordinal))
         {
             row.Provider = DataNames.Of(DataNames.MoveIn, DataNames.Reminders);
             return row;

@@ -100,7 +100,7 @@ internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? i
     public override bool KnowsType => true;
 
     /// <summary>Orleans' settings know grain references and ids. The changes keep each member, and refuse unknown ones.</summary>
-    private Nsj.JsonSerializer Converter => field ??= Nsj.JsonSerializer.Create(
+    private Nsj.JsonSerializerSettings Settings => field ??=
         new(services.GetRequiredService<IOptions<OrleansJsonSerializerOptions>>().Value.JsonSerializerSettings)
         {
             Formatting = Nsj.Formatting.None,
@@ -109,7 +109,10 @@ internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? i
             NullValueHandling = Nsj.NullValueHandling.Include,
             MissingMemberHandling = Nsj.MissingMemberHandling.Error,
             DateParseHandling = Nsj.DateParseHandling.None,
-        });
+        };
+
+    /// <summary>A new one for each value, so that its <c>$id</c> numbers start at 1.</summary>
+    private Nsj.JsonSerializer Converter => Nsj.JsonSerializer.Create(Settings);
 
     public override (ReadOnlyMemory<byte> Json, bool IsExact) ToJson(ReadOnlyMemory<byte> stored)
     {

@@ -227,6 +227,17 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
     }
 
     [Fact]
+    public async Task Equal_replicated_states_are_exported_as_equal_values()
+    {
+        await Task.WhenAll(_plain.Grains.GetGrain<IPageGrain>("same1").Write("a"), _plain.Grains.GetGrain<IPageGrain>("same2").Write("a"));
+
+        var values = (await _plain.LinesAsync("same")).Where(line => (string?)line["name"] == "copy")
+            .Select(line => line["value"]!.ToJsonString()).ToList();
+
+        Assert.Equal([values[0], values[0]], values);
+    }
+
+    [Fact]
     public async Task Export_takes_a_bare_file_name()
     {
         var name = $"{Guid.NewGuid():N}.jsonl";
