@@ -1,4 +1,5 @@
 using System.CommandLine;
+using Orleans.Replication.Cluster.Restores;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
@@ -70,6 +71,7 @@ internal sealed class RestoreCommand : OperatorCommand
             return ExitCodes.Done;
         }
 
+        StartLock.RequireFree(data);
         var options = new RaftRestoreOptions
         {
             DataDirectory = data,

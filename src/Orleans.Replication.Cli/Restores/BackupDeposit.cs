@@ -51,6 +51,7 @@ internal sealed class BackupDeposit(string path, string data)
 
     private void RequireStopped()
     {
+        StartLock.RequireFree(data);
         if (GroupFolder.Exists(data, ReplicationGroups.Default))
             GroupFolder.TakeLock(GroupFolder.PathOf(data, ReplicationGroups.Default)).Dispose();
     }
@@ -70,8 +71,13 @@ internal sealed class BackupDeposit(string path, string data)
 
     private string? MoveAside(List<string> names)
     {
-        if (names.Count == 0)
+        // A silo that has only waited for others leaves its id, and no data.
+        if (names is [] or ["new-disk"])
+        {
+            names.ForEach(name => File.Delete(Path.Combine(data, name)));
             return null;
+        }
+
         var time = TimeProvider.System.GetUtcNow().ToString("yyyyMMdd'T'HHmmssfff'Z'", CultureInfo.InvariantCulture);
         var aside = Path.Combine(data, $"before-{time}");
         PrivateFile.CreateFolder(aside);

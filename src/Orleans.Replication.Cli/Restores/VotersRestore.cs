@@ -27,7 +27,12 @@ internal sealed class VotersRestore(BackupArchive backup, RaftRestoreOptions opt
             return await RestoreAllAsync(manifest, cancellationToken).ConfigureAwait(false);
         var name = string.IsNullOrEmpty(group) ? backup.Groups[0] : group;
         var restore = new GroupRestore(backup.FilePath, options) { Unpack = (folder, stop) => backup.UnpackAsync(name, folder, stop) };
-        return [await restore.RunAsync(cancellationToken).ConfigureAwait(false)];
+        var restored = await restore.RunAsync(cancellationToken).ConfigureAwait(false);
+
+        // From cluster version 3, 'default' knows the other groups, and waits for them.
+        if (name == ReplicationGroups.Default && restored.Backup.FormatVersion <= MembersFile.FormatVersion)
+            PartialRestore.Mark(_data, restored.Incarnation);
+        return [restored];
     }
 
     private async Task<List<RaftRestoreResult>> RestoreAllAsync(ClusterBackupInfo manifest, CancellationToken cancellationToken)

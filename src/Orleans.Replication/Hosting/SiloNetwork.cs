@@ -50,6 +50,7 @@ internal sealed class SiloNetwork(
         if (!joins && !searches)
             RequireMembership(self, peers);
         discovery.Restores = restore.Open();
+        using var waiting = searches || discovery.Restores ? StartLock.Hold(options.Value.DataDirectory) : null;
 
         // Offer the protocols before peers can connect. Otherwise the transport would answer that it does not support them.
         _rpc = new RpcHost([.. services], replication, silos.MayConnect, transport, time, loggers.CreateLogger(LogCategories.RpcHost));

@@ -270,7 +270,7 @@ internal sealed partial class SiloDiscovery(
             if (silent.Count == 0 || (loggedAt is { } at && time.GetElapsedTime(at) < LoggingInterval))
                 continue;
             loggedAt = time.GetTimestamp();
-            LogWaiting($"This silo looks for a silo of its cluster, to join it. No answer from {string.Join(", ", silent)}.");
+            LogWaiting($"This silo looks for a silo of its cluster, to join it. {AbsentSilos.Describe(silent)}.");
         }
     }
 
@@ -344,11 +344,11 @@ internal sealed partial class SiloDiscovery(
             var request = new DiscoveryRequest { Offer = Offer, FoundAt = { EndPoints.Of(peer) } };
             var reply = await exchange.AskAsync(_secret, hello, request, cancellationToken).ConfigureAwait(false);
             if (reply.Failure is { } failure)
-                return $"{endPoint} ({failure.Message})";
+                return AbsentSilos.Unfit(endPoint, failure.Message);
             if (!_secret.IsProof(reply.Token, peer, transport.PeerId))
-                return $"{endPoint} (it does not know the {nameof(RaftReplicationOptions.ClusterSecret)})";
+                return AbsentSilos.Unfit(endPoint, $"it does not know the {nameof(RaftReplicationOptions.ClusterSecret)}");
             if (DiffersInBackup(reply.Offer ?? new Offer()))
-                return $"{endPoint} (only {(Restores ? "this" : "that")} silo has a backup to restore; give every silo the same one)";
+                return AbsentSilos.Unfit(endPoint, $"only {(Restores ? "this" : "that")} silo has a backup to restore; give every silo the same one before its start");
             Learn(peer, reply.Offer ?? new Offer());
             EndPoints.LearnOwn(peer, reply.FoundAt);
             if (reply.Offer?.Cluster is { } other)

@@ -58,6 +58,7 @@ internal sealed partial class FoundingRestore(
     {
         if (File.Exists(_files.Unfinished))
             throw new ReplicationConfigurationException("The command 'orleans-replication restore' was interrupted on this silo. Repeat it.");
+        PartialRestore.RequireAllGroups(options.Value);
         _progress = _files.ReadProgress();
         var path = File.Exists(_files.Backup) ? _files.Backup
             : string.IsNullOrWhiteSpace(options.Value.RestoreFrom) ? null

@@ -1,5 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Hosting;
+using Orleans.Replication.Cluster.Discovery;
+using Orleans.Replication.Cluster.Restores;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Providers.Storage;
@@ -111,6 +113,45 @@ public sealed class RestoreFromTests : IDisposable
         given = Backup;
         await cluster.StartAsync(2);
         Assert.Equal(2, await cluster.Grains(2).GetGrain<IVaultGrain>("1").GetAsync());
+    }
+
+    [Fact]
+    [Trait("Takes", "long")]
+    public async Task After_a_restore_of_only_default_the_first_start_founds_no_missing_group_unless_it_is_named()
+    {
+        await using (var original = await TestSilo.StartOneAsync(_folder.Sub("original")))
+            await original.Group.BackupAsync(Backup, Cancelled);
+        var data = _folder.Sub("new");
+        var peer = TestSilo.MakePeer(data, 1).Split('/')[^1];
+        var restored = await RaftBackup.RestoreAsync(Backup, new() { DataDirectory = data, Member = peer, Voters = [peer] }, Cancelled);
+        PartialRestore.Mark(data, restored.Incarnation);
+
+        var refused = await Assert.ThrowsAsync<ReplicationConfigurationException>(
+            () => TestSilo.StartOneAsync(data, options => options.Groups = ["ledger"]));
+        Assert.EndsWith("RestoreWithout=ledger", refused.Message, StringComparison.Ordinal);
+        await (await TestSilo.StartOneAsync(data, options => (options.Groups, options.RestoreWithout) = (["ledger"], ["ledger"]))).DisposeAsync();
+        await using var later = await TestSilo.StartOneAsync(data, options => options.Groups = ["ledger", "added"]);
+        await Wait.UntilAsync("all groups serve", () => Task.FromResult(later.Replication.Groups.Count(group => group.IsServing) == 3));
+    }
+
+    [Fact]
+    public void The_folder_of_a_waiting_silo_is_in_use()
+    {
+        var data = _folder.Sub("new");
+        StartLock.RequireFree(data);
+        using (StartLock.Hold(data))
+            Assert.Throws<RaftStorageException>(() => StartLock.RequireFree(data));
+        StartLock.RequireFree(data);
+        Assert.Empty(Directory.GetFiles(data));
+    }
+
+    [Fact]
+    public void A_silo_that_answers_without_the_backup_is_not_called_silent()
+    {
+        var unfit = AbsentSilos.Unfit(new(System.Net.IPAddress.Loopback, 1), "no backup");
+
+        Assert.StartsWith("127.0.0.1:1 answers", FoundersRules.Next("a", 1, null, [], [unfit]).Reason, StringComparison.Ordinal);
+        Assert.Equal($"No answer from b; {unfit}", AbsentSilos.Describe([unfit, "b"]));
     }
 
     private static IReplicatedState<int> State(TestSilo silo, string key) =>
