@@ -19,6 +19,10 @@ internal sealed class AdoNetStates : IOldStates, IDisposable
 
     private const long FirstWidth = 1 << 12;
 
+    /// <summary>The keys with which the drivers name a server, a database or a schema.</summary>
+    private static readonly string[] AddressKeys =
+        ["Host", "Server", "Data Source", "DataSource", "Address", "Addr", "Port", "Database", "Initial Catalog", "Search Path", "Filename"];
+
     private readonly DbDataSource _source;
     private readonly bool _ownsSource;
     private readonly char _marker;
@@ -31,12 +35,16 @@ internal sealed class AdoNetStates : IOldStates, IDisposable
             throw new OrleansConfigurationException("The move from the database needs either ConnectionString or DataSource.");
         (ServiceId, Serializer, _marker) = (serviceId, options.GrainStorageSerializer, Drivers.MarkerOf(options.Invariant));
         (_source, _ownsSource) = (options.DataSource ?? Drivers.Find(options.Invariant).CreateDataSource(options.ConnectionString!), options.DataSource is null);
+        var settings = new DbConnectionStringBuilder { ConnectionString = _source.ConnectionString };
+        Address = string.Join(';', AddressKeys.Where(settings.ContainsKey).Select(key => settings[key]));
         _keys = new(options.HashPicker ?? new StorageHasherPicker([new OrleansDefaultHasher()]), serviceId, provider);
     }
 
     public string KeyFormat => OldKeys.AdoNet;
 
     public string ServiceId { get; }
+
+    public string Address { get; }
 
     public IGrainStorageSerializer Serializer { get; }
 

@@ -32,6 +32,9 @@ internal sealed class RedisStates : IOldStates, IDisposable
         (_options, ServiceId, _prefix) = (options, serviceId, Encoding.UTF8.GetBytes($"{serviceId}/state/"));
         if (options.ConfigurationOptions is null && options.CreateMultiplexer == new RedisStorageOptions().CreateMultiplexer)
             throw new OrleansConfigurationException("The move from Redis has no address. Set ConfigurationOptions or CreateMultiplexer.");
+        Address = options.ConfigurationOptions is { } known
+            ? $"{string.Join(',', known.EndPoints.Select(EndPointCollection.ToString).Order(StringComparer.Ordinal))}/{known.ServiceName}/{known.DefaultDatabase ?? 0}"
+            : "";
         KeyFormat = options.GetStorageKey is not { } custom
             ? OldKeys.Redis
             : new[] { OldKeys.Redis, OldKeys.RedisByGrain }.FirstOrDefault(format => Fits(custom, format)) ?? throw new OrleansConfigurationException(
@@ -42,6 +45,8 @@ internal sealed class RedisStates : IOldStates, IDisposable
     public string KeyFormat { get; }
 
     public string ServiceId { get; }
+
+    public string Address { get; }
 
     public IGrainStorageSerializer Serializer => _options.GrainStorageSerializer;
 

@@ -116,7 +116,7 @@ internal sealed partial class DataRequests(
             if (row.Id.Name is not (OldKeys.Redis or OldKeys.RedisByGrain or OldKeys.AdoNet) || (mark.KeyFormat ?? row.Id.Name) != row.Id.Name)
                 throw new ArgumentException($"Line {row.Line} is a row of a former store whose kind does not fit '{mark.Name}' in this cluster.");
             if (writes)
-                await mark.AddAsync(row.Id.Name, prepare: null, cancellationToken).ConfigureAwait(false);
+                await mark.AddAsync(row.Id.Name, store: "", prepare: null, cancellationToken).ConfigureAwait(false);
         }
     }
 

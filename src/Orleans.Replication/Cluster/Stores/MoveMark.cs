@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Raft;
@@ -24,6 +26,9 @@ internal sealed class MoveMark(DataRoutes routes, string name)
     /// <summary>True once the cluster has all rows of the old store. It then never reads them through again.</summary>
     public bool IsCopied => Entry?.Places[0] == Copied;
 
+    /// <summary>The old store that <see cref="IsCopied"/> is about (<see cref="StoreOf"/>); empty if there is none.</summary>
+    public string Store => Entry?.Store ?? "";
+
     /// <summary>The format of the old store's keys; null for other moves.</summary>
     public string? KeyFormat => Entry?.Serializers.FirstOrDefault();
 
@@ -40,13 +45,20 @@ internal sealed class MoveMark(DataRoutes routes, string name)
     /// <inheritdoc cref="In"/>
     public static MoveMark Out(DataRoutes routes, string provider) => new(routes, DataNames.Of(DataNames.MoveOut, provider));
 
+    /// <summary>Identifies an old store, without showing its address.</summary>
+    public static string StoreOf(string? serviceId, string address) =>
+        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{serviceId}\n{address}")), 0, 8);
+
+    /// <summary>True if the cluster has all rows of this store.</summary>
+    public bool HasCopied(string store) => Entry is { } entry && entry.Places[0] == Copied && entry.Store == store;
+
     /// <summary>Waits until this silo's catalog can be trusted. Call it before the properties decide anything.</summary>
     public Task ConfirmAsync(bool isWrite, CancellationToken cancellationToken) =>
         routes.View.IsConfirmed ? Task.CompletedTask : routes.ConfirmAsync(isWrite, cancellationToken);
 
     /// <summary>Adds the entry, unless another silo has done so.</summary>
     /// <param name="prepare">Runs before the entry is added. Throws to prevent that. Null if there is nothing to copy.</param>
-    public async Task AddAsync(string? keyFormat, Func<Task>? prepare, CancellationToken cancellationToken)
+    public async Task AddAsync(string? keyFormat, string store, Func<Task>? prepare, CancellationToken cancellationToken)
     {
         while (!Exists)
         {
@@ -61,6 +73,7 @@ internal sealed class MoveMark(DataRoutes routes, string name)
             {
                 await (prepare?.Invoke() ?? Task.CompletedTask).ConfigureAwait(false);
                 var entry = new CatalogEntry { Name = name, Generation = 1, Places = { prepare is null ? Copied : Copying }, Added = catalog.Version };
+                entry.Store = store;
                 if (keyFormat is not null)
                     entry.Serializers.Add(keyFormat);
                 await PutAsync(catalog, entry, cancellationToken).ConfigureAwait(false);
@@ -70,15 +83,23 @@ internal sealed class MoveMark(DataRoutes routes, string name)
         }
     }
 
-    /// <summary>Sets <see cref="IsCopied"/>.</summary>
-    public async Task SetCopiedAsync(CancellationToken cancellationToken)
+    /// <summary>Sets <see cref="IsCopied"/>, unless the move has begun again with another store.</summary>
+    public Task SetCopiedAsync(string store, CancellationToken cancellationToken) =>
+        SetAsync(entry => entry.Store == store && entry.Places[0] != Copied, Copied, store, cancellationToken);
+
+    /// <summary>Begins the move again, with another store.</summary>
+    public Task ReopenAsync(string store, CancellationToken cancellationToken) =>
+        SetAsync(entry => entry.Store != store, Copying, store, cancellationToken);
+
+    private async Task SetAsync(Func<CatalogEntry, bool> isDue, string phase, string store, CancellationToken cancellationToken)
     {
-        while (Exists && !IsCopied)
+        while (Entry is { } known && isDue(known))
         {
             var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
-            if (catalog.Find(name)?.Clone() is { } entry && entry.Places[0] != Copied)
+            if (catalog.Find(name)?.Clone() is { } entry && isDue(entry))
             {
-                entry.Places[0] = Copied;
+                entry.Places[0] = phase;
+                entry.Store = store;
                 await PutAsync(catalog, entry, cancellationToken).ConfigureAwait(false);
             }
 

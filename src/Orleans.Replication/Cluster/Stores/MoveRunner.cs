@@ -68,6 +68,7 @@ internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogg
 
     private async Task RunDuePassAsync(CancellationToken stopping)
     {
+        await move.ReopenAsync(stopping).ConfigureAwait(false);
         var silos = move.Silos.All;
         var stored = await StoreMoveTable.ReadAsync(move.Routes, Name, stopping).ConfigureAwait(false);
         if (!IsDue(stored, silos, move.Options.CompareInterval, move.Time.GetUtcNow()))

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 
 namespace Orleans.Replication.Cluster.Stores;
 
@@ -19,6 +20,7 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
 
     private readonly Lock _lock = new();
     private Task _beginning = Task.CompletedTask;
+    private volatile bool _isChecked;
 
     public MoveMark Mark => mark;
 
@@ -36,6 +38,15 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
     /// <summary>Why no pass may run now; null if one may.</summary>
     public virtual string? Obstacle => null;
 
+    /// <summary>The old store in the setting of this silo (<see cref="MoveMark.StoreOf"/>); empty for a move out.</summary>
+    public virtual string Store => "";
+
+    /// <summary>True if the cluster has all rows of this silo's old store. Until then, this silo reads through.</summary>
+    public bool IsCopied => mark.HasCopied(Store);
+
+    /// <summary>True if the move has begun with another store, or with this one at another address.</summary>
+    public bool HasOtherStore => mark.Exists && mark.Store != Store;
+
     protected IServiceProvider Services => services;
 
     protected virtual string? KeyFormat => null;
@@ -44,7 +55,7 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
     /// <exception cref="ReplicationException">The move cannot begin.</exception>
     public Task BeginAsync(CancellationToken cancellationToken)
     {
-        if (mark.Exists)
+        if (mark.Exists && (_isChecked || !HasOtherStore))
             return Task.CompletedTask;
         lock (_lock)
         {
@@ -54,10 +65,27 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
         }
     }
 
+    /// <summary>
+    /// Begins the move again if this silo has another store. Only the runner does that, so silos with different settings do not
+    /// undo each other's work. For the same store at a new address, it costs two passes.
+    /// </summary>
+    /// <exception cref="ReplicationException">The move cannot begin again.</exception>
+    public async Task ReopenAsync(CancellationToken cancellationToken)
+    {
+        if (!HasOtherStore)
+            return;
+
+        // The store may be the target, whose changes must not come back.
+        if (mark.IsCopied && MoveMark.Out(Routes, DataNames.Split(mark.Name).Name) is { Exists: true, Name: var other })
+            throw new ReplicationConfigurationException(Refusal = $"'{mark.Name}' cannot begin with another store while '{other}' exists.");
+        await ResetAsync().ConfigureAwait(false);
+        await mark.ReopenAsync(Store, cancellationToken).ConfigureAwait(false);
+    }
+
     /// <summary>Copies or compares all rows.</summary>
     public abstract Task RunAsync(MovePass pass, CancellationToken cancellationToken);
 
-    /// <summary>Throws if the other store does not fit. Runs once for the cluster, before the move begins.</summary>
+    /// <summary>Throws if the other store does not fit. Runs before the move begins with it.</summary>
     protected virtual Task CheckStoreAsync() => Task.CompletedTask;
 
     /// <summary>Repeats an idempotent step during an election. Otherwise each one would restart a comparison of hours.</summary>
@@ -82,7 +110,9 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
     {
         try
         {
-            await mark.AddAsync(KeyFormat, PrepareAsync, CancellationToken.None).ConfigureAwait(false);
+            await mark.AddAsync(KeyFormat, Store, PrepareAsync, CancellationToken.None).ConfigureAwait(false);
+            if (HasOtherStore && !_isChecked)
+                await CheckAsync().ConfigureAwait(false);
             Refusal = null;
         }
         catch (Exception error)
@@ -94,6 +124,14 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
 
     private async Task PrepareAsync()
     {
+        await CheckAsync().ConfigureAwait(false);
+
+        // An operator may have given up an earlier move with this name.
+        await ResetAsync().ConfigureAwait(false);
+    }
+
+    private async Task CheckAsync()
+    {
         // Nothing may be read from the old store while an old silo can still change it.
         for (var began = Time.GetTimestamp(); mark.IsMoveIn && options.WaitForAllSilos && Silos.Obstacle is { } obstacle;)
         {
@@ -103,8 +141,11 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
         }
 
         await CheckStoreAsync().ConfigureAwait(false);
+        _isChecked = true;
+    }
 
-        // An operator may have given up an earlier move with this name.
+    private async Task ResetAsync()
+    {
         await StoreMoveTable.ChangeAsync(
             Routes,
             mark.Name,

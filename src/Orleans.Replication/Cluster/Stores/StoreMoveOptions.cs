@@ -39,4 +39,10 @@ public class MoveInOptions : StoreMoveOptions
 {
     /// <summary>The service id with which the old provider has stored the data. Default: that of this silo.</summary>
     public string? ServiceId { get; set; }
+
+    /// <summary>
+    /// Any text that stands for the old store. If it changes, the move begins again, and reads through until that store is copied.
+    /// Default: the address of the store. The move does not know that of a reminder table, or of a <c>CreateMultiplexer</c>.
+    /// </summary>
+    public string? StoreName { get; set; }
 }

@@ -14,6 +14,9 @@ namespace Orleans.Replication.Cluster.Stores;
 /// <summary>The moves from and to other stores: runs those of this silo, and reports on all. SAFETY 22.</summary>
 internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) : IStoreMoves, ILifecycleParticipant<ISiloLifecycle>, IDisposable
 {
+    private const string OtherStore = "This silo's setting has another store or address than the move had so far, so it reads through. "
+        + "The move begins again when all silos have that setting. If their addresses of one store differ, give them one StoreName.";
+
     private Meter? _meter;
 
     /// <summary>The marks of unfinished moves in whose setting this silo lacks. It fails the calls for data that is not copied.</summary>
@@ -81,6 +84,7 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
                 await routes.RefreshAsync(cancellationToken).ConfigureAwait(false);
             var obstacle = move is null
                 ? mark.IsCopied ? null : mark.IsMoveIn ? mark.MissingSetting : silos.Obstacle
+                : move.HasOtherStore ? move.Refusal ?? OtherStore
                 : mark.Exists ? move.Obstacle : move.Refusal;
             all.Add(MoveReport.Describe(mark, progress, silos, obstacle));
         }

@@ -17,6 +17,8 @@ internal sealed class FakeStates(string format) : IOldStates, IGrainStorage
 
     public string ServiceId => "test";
 
+    public string Address { get; init; } = "first";
+
     public IGrainStorageSerializer Serializer { get; set; } = null!;
 
     public bool IsDown { get; set; }

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Orleans.Replication.Data;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
@@ -234,6 +235,47 @@ public sealed class StoreMoveTests
         Assert.Equal(["one", "three"], await ReadAsync(target, A, C));
     }
 
+    [Fact]
+    [Trait("Takes", "long")]
+    public async Task A_second_store_is_read_through_and_a_new_address_of_the_same_store_stops_nothing()
+    {
+        await using var silos = await StartAsync(MoveIn(new(OldKeys.Redis), [A]));
+        await WaitAsync(silos, In, StoreMovePhase.Complete);
+        _setting = MoveIn(new(OldKeys.Redis) { Address = "renamed" }, [A]);
+        await silos.RestartAsync(0);
+        Assert.Equal(["old a", null], await ReadAsync(silos.Services(0).Storage(), A, D));
+        await WaitAsync(silos, In, StoreMovePhase.Complete);
+
+        _setting = MoveIn(new(OldKeys.Redis) { Address = "second", Hold = _scans.Task }, [B, C]);
+        await silos.RestartAsync(0);
+
+        Assert.Equal(["old a", "old b", null], await ReadAsync(silos.Services(0).Storage(), A, B, D));
+        Assert.NotEqual(StoreMovePhase.Complete, (await silos.Services(0).StatusAsync(In)).Phase);
+        _scans.SetResult();
+        await WaitAsync(silos, In, StoreMovePhase.NeedsAttention);
+        await silos.Services(0).GetRequiredService<IStoreMoves>().CompareAsync(In, acceptConflicts: true);
+        await WaitAsync(silos, In, StoreMovePhase.Complete);
+        Assert.Equal(["old a", "old b", "old c"], await ReadAsync(silos.Services(0).Storage(), A, B, C));
+    }
+
+    [Fact]
+    [Trait("Takes", "long")]
+    public async Task Providers_that_share_a_store_keep_no_copy_of_each_others_states()
+    {
+        var (old, note) = (new FakeStates(OldKeys.Redis), Id("n", "textnote"));
+        await _reminders.UpsertRow(Reminder(A));
+        await using var silos = await StartAsync(MoveIn(old, [note]) + MoveIn(old, [note], "second") + MoveRemindersIn
+            + (silo => silo.AddRaftGrainStorage("second")));
+        foreach (var move in (string[])[In, "move-in/storage/second", RemindersIn])
+            await WaitAsync(silos, move, StoreMovePhase.Complete);
+
+        var usage = await silos.Services(0).GetRequiredService<DataUsage>().MeasureAsync(TestContext.Current.CancellationToken);
+
+        Assert.Equal("old n", await silos.Services(0).Storage().ReadNoteAsync(note));
+        Assert.DoesNotContain(usage.Rows, row => row.Provider == "storage/second" || row.IsUnused);
+        Assert.Contains(usage.Rows, row => row.Provider == RemindersIn);
+    }
+
     private static StateId Id(string key, string type = "one") => new(GrainId.Create(type, key), "note");
 
     private static ReminderEntry Reminder(StateId state, int hours = 1) =>
@@ -244,7 +286,7 @@ public sealed class StoreMoveTests
     private static async Task<List<string?>> ReadAsync(IGrainStorage storage, params StateId[] states) =>
         [.. await Task.WhenAll(states.Select(storage.ReadNoteAsync))];
 
-    private static Action<ISiloBuilder> MoveIn(FakeStates old, StateId[] rows) => silo => StatesMoveIn.Add(silo.Services, Notes.Provider, null, (services, _) =>
+    private static Action<ISiloBuilder> MoveIn(FakeStates old, StateId[] rows, string name = Notes.Provider) => silo => StatesMoveIn.Add(silo.Services, name, null, (services, _) =>
     {
         old.Serializer = new JsonGrainStorageSerializer(services.GetRequiredService<OrleansJsonSerializer>());
         foreach (var row in rows)

@@ -39,7 +39,7 @@ internal sealed class ReminderMoves
         await _inMark.ConfirmAsync(isWrite, cancellationToken).ConfigureAwait(false);
         if (isWrite && _out is not null)
             await _out.BeginAsync(cancellationToken).ConfigureAwait(false);
-        if (_inMark.IsCopied)
+        if (_in?.IsCopied ?? _inMark.IsCopied)
             return;
         if (_in is not null)
             await _in.ReadThroughAsync(read, cancellationToken).ConfigureAwait(false);

@@ -29,19 +29,21 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     private readonly RaftReminderTable _receipts = ReminderMoves.TableOf(services, ReceiptsOf(services));
     private readonly string _receiptService = ReceiptsOf(services);
 
+    public override string Store { get; } = MoveMark.StoreOf(options.ServiceId, options.StoreName ?? "");
+
     /// <summary>Copies some reminders now.</summary>
     /// <exception cref="ReplicationException">They are not known to be copied.</exception>
     public async Task ReadThroughAsync(Func<IReminderTable, Task<ReminderTableData>> read, CancellationToken cancellationToken)
     {
         await BeginAsync(cancellationToken).ConfigureAwait(false);
-        for (var began = Time.GetTimestamp(); !_mayLoad && !Mark.IsCopied;)
+        for (var began = Time.GetTimestamp(); !_mayLoad && !IsCopied;)
         {
             if (Time.GetElapsedTime(began) >= RemoteWait)
                 throw new ReplicationUnavailableException("This silo has no replica, so it has to wait until all reminders are copied.");
             await Task.Delay(RemoteWait / 100, Time, cancellationToken).ConfigureAwait(false);
         }
 
-        if (!Mark.IsCopied)
+        if (!IsCopied)
             await CopyAsync(await ReadOldAsync(read, cancellationToken).ConfigureAwait(false), new MovePass(), cancellationToken).ConfigureAwait(false);
     }
 
@@ -65,7 +67,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
             await pass.AdvanceAsync(rows.Count, (slice + 1).ToString(CultureInfo.InvariantCulture), cancellationToken).ConfigureAwait(false);
         }
 
-        await Mark.SetCopiedAsync(cancellationToken).ConfigureAwait(false);
+        await Mark.SetCopiedAsync(Store, cancellationToken).ConfigureAwait(false);
     }
 
     public void Dispose() => old.Dispose();

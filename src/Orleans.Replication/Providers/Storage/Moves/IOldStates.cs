@@ -11,6 +11,9 @@ internal interface IOldStates
 
     string ServiceId { get; }
 
+    /// <summary>The servers and the database, without a user or a password; empty if they are unknown.</summary>
+    string Address { get; }
+
     /// <summary>The serializer with which the old provider has written the rows.</summary>
     IGrainStorageSerializer Serializer { get; }
 

@@ -33,6 +33,8 @@ internal sealed class StateMoves
     /// <summary>True if the provider has or had a move. Valid after a call of the group has returned, or after <see cref="ConfirmAsync"/>.</summary>
     public bool Exist => _in is not null || _out is not null || _inMark.Exists || _outMark.Exists;
 
+    private bool IsCopied => _in?.IsCopied ?? _inMark.IsCopied;
+
     public static string NameOf(string direction, string name) => DataNames.Of(direction, DataNames.Of(DataNames.Storage, name));
 
     public static MovedRows RowsOf(IServiceProvider services, string name)
@@ -63,7 +65,7 @@ internal sealed class StateMoves
         }
 
         // This order matters: a row that is missing after the copy is complete does not exist.
-        var (format, isCopied) = (_inMark.KeyFormat, _inMark.IsCopied);
+        var (format, isCopied) = (_inMark.KeyFormat, IsCopied);
         if (format is null)
             return false;
         var key = OldKeys.Of(format, state);
@@ -88,7 +90,7 @@ internal sealed class StateMoves
     /// <summary>
     /// True if a clear must leave a record. Otherwise a late copy would bring the state back, or the target would keep it.
     /// </summary>
-    public async Task<bool> NeedsTombstoneAsync(StateId state, CancellationToken cancellationToken) => _outMark.Exists || (_inMark.IsCopied
+    public async Task<bool> NeedsTombstoneAsync(StateId state, CancellationToken cancellationToken) => _outMark.Exists || (IsCopied
         ? await _rows.FindAsync(state, cancellationToken).ConfigureAwait(false) is not null
         : _in is not null || _inMark.Exists);
 

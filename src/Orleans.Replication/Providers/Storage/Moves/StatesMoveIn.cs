@@ -20,6 +20,7 @@ internal sealed class StatesMoveIn : StoreMove
     /// <summary>How many keys a comparison remembers. It asks the old store again for each other row.</summary>
     private const int MaxSeen = 2_000_000;
 
+    private readonly string _provider;
     private readonly IOldStates _old;
     private readonly StateMoveInOptions _options;
     private readonly MovedRows _rows;
@@ -30,7 +31,9 @@ internal sealed class StatesMoveIn : StoreMove
         : base(services, MoveMark.In(services.GetRequiredService<DataRoutes>(), DataNames.Of(DataNames.Storage, name)), options)
     {
         (_old, _options, _rows) = (old, options, StateMoves.RowsOf(services, name));
-        _out = MoveMark.Out(Routes, DataNames.Of(DataNames.Storage, name));
+        _provider = DataNames.Of(DataNames.Storage, name);
+        _out = MoveMark.Out(Routes, _provider);
+        Store = MoveMark.StoreOf(old.ServiceId, options.StoreName ?? old.Address);
         var types = services.GetRequiredService<GrainTypeResolver>();
         _mappings = [.. options.Mappings.Select(mapping => new StateMapping(types.GetGrainType(mapping.Class), mapping.Class, mapping.StateName))];
         var own = services.GetRequiredService<IOptionsMonitor<RaftGrainStorageOptions>>().Get(name).GrainStorageSerializer;
@@ -43,7 +46,13 @@ internal sealed class StatesMoveIn : StoreMove
         }
     }
 
+    public override string Store { get; }
+
     protected override string KeyFormat => _old.KeyFormat;
+
+    /// <summary>The moves of other providers from the same store. They find the same rows.</summary>
+    private IReadOnlyList<StatesMoveIn> Neighbors => field ??=
+        [.. Services.GetServices<StoreMove>().OfType<StatesMoveIn>().Where(other => other != this && other.Store == Store)];
 
     /// <summary>Adds the setting to a silo.</summary>
     /// <param name="name">The name of the storage provider.</param>
@@ -96,6 +105,8 @@ internal sealed class StatesMoveIn : StoreMove
         var (bytes, limit) = (0L, Options.MaxRowsPerSecond is > 0 and < BatchRows and var rate ? rate : BatchRows);
         await foreach (var row in _old.ScanAsync(pass.Cursor, cancellationToken).ConfigureAwait(false))
         {
+            if (IsOfNeighbor(row.Key))
+                continue;
             if (batch.Count >= limit || bytes >= BatchBytes)
             {
                 await CopyAsync(batch, row.Cursor, pass, cancellationToken).ConfigureAwait(false);
@@ -116,12 +127,14 @@ internal sealed class StatesMoveIn : StoreMove
             return;
         await ReviewAsync(seen, pass, cancellationToken).ConfigureAwait(false);
         if (pass.IsClean)
-            await Mark.SetCopiedAsync(cancellationToken).ConfigureAwait(false);
+            await Mark.SetCopiedAsync(Store, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>With a wrong database, service id or hasher, every grain would start empty.</summary>
     protected override async Task CheckStoreAsync()
     {
+        if (Mark.Exists)
+            RequireSameKeys();
         var (rows, problem) = (0, (string?)null);
         await foreach (var row in _old.ScanAsync("", CancellationToken.None).ConfigureAwait(false))
         {
@@ -141,7 +154,15 @@ internal sealed class StatesMoveIn : StoreMove
         }
     }
 
-    private StateId? Resolve(byte[] key) => OldKeys.Resolve(_old.KeyFormat, key, _mappings);
+    /// <summary>The row of a state that its grain keeps in another provider waits. As a state here, it would be a stale twin.</summary>
+    private StateId? Resolve(byte[] key) =>
+        OldKeys.Resolve(_old.KeyFormat, key, _mappings) is { } state && !IsElsewhere(state) ? state : null;
+
+    private bool IsElsewhere(StateId state) => Services.GetService<IStateDeclarations>()?.IsElsewhere(_provider, state) == true;
+
+    /// <summary>True if the grain of a row keeps it in another provider, whose move copies it.</summary>
+    private bool IsOfNeighbor(byte[] key) => Neighbors.Any(other =>
+        other.KeyFormat == KeyFormat && other.Resolve(key) is { } state && IsElsewhere(state));
 
     /// <exception cref="ReplicationConfigurationException">The move has begun with another kind of store.</exception>
     public void RequireSameKeys()

@@ -106,11 +106,12 @@ internal sealed class StatesMoveOut(IServiceProvider services, string name, stri
                     pass.AddChanged(() => OldRow.Describe(row.Key));
                 }
 
-                pass.Waiting += row.IsWaiting ? 1 : 0;
+                var isForeign = OldKeys.Resolve(state.Name, row.Key, []) is { } owner && Declared.IsElsewhere(_provider, owner);
+                pass.Waiting += row.IsWaiting && !isForeign ? 1 : 0;
                 continue;
             }
 
-            // Old providers that share a database have the same rows, so a move in has also copied those of the others.
+            // Old providers that share a database have the same rows, so a move in may have copied those of the others.
             var declared = Declared.TypeOf(_provider, state);
             var isUnused = declared is null && await _rows.IsUnchangedAsync(state, record, cancellationToken).ConfigureAwait(false);
             if (isUnused && Declared.IsElsewhere(_provider, state))
