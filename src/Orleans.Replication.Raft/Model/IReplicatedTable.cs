@@ -1,4 +1,5 @@
 using System.Buffers;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Raft;
 
@@ -103,17 +104,6 @@ public readonly ref struct CommandContext
 
     /// <summary>Lets the command change a second table too; null outside a group.</summary>
     internal IOtherTables? OtherTables { get; init; }
-}
-
-/// <summary>The other tables of a group, while a command runs.</summary>
-internal interface IOtherTables
-{
-    /// <summary>
-    /// Returns the records of a table that was introduced by cluster version 3 or later, and keeps no cache. Their changes are kept or
-    /// dropped with the others of the command. A command may open one table.
-    /// </summary>
-    /// <exception cref="InvalidOperationException">The group does not have the table yet.</exception>
-    IStateTransaction Open(string table);
 }
 
 /// <summary>The result of a command that a table has run.</summary>

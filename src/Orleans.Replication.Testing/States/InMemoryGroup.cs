@@ -6,6 +6,7 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Testing.States;
 

@@ -15,7 +15,6 @@ internal interface IStreamPublisherGrain : IGrainWithStringKey
 
 /// <inheritdoc cref="IStreamPublisherGrain"/>
 [StatelessWorker(1), Reentrant, GrainType("orleans-replication-stream-publisher")]
-[Alias("Orleans.Replication.StreamPublisherGrain")]
 internal sealed class StreamPublisherGrain : Grain, IStreamPublisherGrain
 {
     /// <inheritdoc/>
