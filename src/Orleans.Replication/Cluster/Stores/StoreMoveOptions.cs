@@ -42,7 +42,7 @@ public class MoveInOptions : StoreMoveOptions
 
     /// <summary>
     /// Any text that stands for the old store. If it changes, the move begins again, and reads through until that store is copied.
-    /// Default: the address of the store. The move does not know that of a reminder table, or of a <c>CreateMultiplexer</c>.
+    /// Default: the address of the store. A reminder table has none. A <c>CreateMultiplexer</c> has none either, and needs a name.
     /// </summary>
     public string? StoreName { get; set; }
 }

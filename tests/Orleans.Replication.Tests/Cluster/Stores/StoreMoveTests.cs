@@ -154,6 +154,7 @@ public sealed class StoreMoveTests
     [InlineData("keys", "GetStorageKey")]
     [InlineData("provider", "AddRaftGrainStorage")]
     [InlineData("target", "another storage provider")]
+    [InlineData("name", "StoreName")]
     public async Task A_setting_that_would_not_find_the_data_stops_the_start(string mistake, string advice)
     {
         using var folder = new TestFolder();
@@ -168,7 +169,7 @@ public sealed class StoreMoveTests
                     redis.GetStorageKey = mistake == "keys" ? (_, grain) => $"app:{grain}" : null;
                     if (mistake == "serializer")
                         redis.GrainStorageSerializer = new OrleansGrainStorageSerializer(null!);
-                });
+                }, move => move.StoreName = mistake == "name" ? null : "old");
                 if (mistake == "target")
                     silo.MoveStatesTo("Default", "missing");
             });

@@ -44,6 +44,14 @@ internal sealed class StatesMoveIn : StoreMove
                 + $"States are copied as bytes: set {nameof(RaftGrainStorageOptions)}.{nameof(RaftGrainStorageOptions.GrainStorageSerializer)} "
                 + "to the old serializer.");
         }
+
+        // A second store could not be told from the first one, and its states would read as empty.
+        if (options.StoreName is null && old.Address.Length == 0)
+        {
+            throw new OrleansConfigurationException(
+                $"The move into '{name}' cannot see the address of the old store. Set {nameof(MoveInOptions.StoreName)} to any text that "
+                + "stands for this store.");
+        }
     }
 
     public override string Store { get; }
