@@ -493,13 +493,26 @@ internal static class ManifestFile
             if (kind > LastKind)
                 return offset;
             if (length > header.Length - HeaderBytes)
-                return block.Length < BlockBytes ? -1 : offset;
+                return block.Length < BlockBytes && !HasFlippedLength(header, checksum, length) ? -1 : offset;
             if (checksum != Checksum(header.Slice(HeaderBytes - 1, length + 1)))
                 return offset;
             offset += HeaderBytes + length;
         }
 
         return -1;
+    }
+
+    /// <summary>True if a record that seems to be cut off is whole with one bit less in its length. A crash does not cause that.</summary>
+    private static bool HasFlippedLength(ReadOnlySpan<byte> record, uint checksum, int length)
+    {
+        for (var bit = 1; bit <= length; bit <<= 1)
+        {
+            var shorter = length & ~bit;
+            if (shorter <= record.Length - HeaderBytes && checksum == Checksum(record.Slice(HeaderBytes - 1, shorter + 1)))
+                return true;
+        }
+
+        return false;
     }
 
     /// <summary>Calculates a checksum in the masked form that RocksDB stores. The mask is needed because a CRC of data that contains CRCs is weak.</summary>
