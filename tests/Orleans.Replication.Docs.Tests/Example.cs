@@ -76,7 +76,7 @@ internal sealed record Example(string ProgramPage, string ProgramText)
         if (SiloAddress is null)
             return program;
         var root = program.GetRoot();
-        var address = root.DescendantTokens().Single(token => token.ValueText.StartsWith("/ip4/", StringComparison.Ordinal));
+        var address = root.DescendantTokens().Single(token => token.ValueText == "silos.example.org:4001");
         return program.WithRootAndOptions(root.ReplaceToken(address, SyntaxFactory.Literal(SiloAddress)), program.Options);
     }
 }

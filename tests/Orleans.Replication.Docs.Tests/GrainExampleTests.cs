@@ -1,6 +1,5 @@
 using System.Net;
 using System.Text.RegularExpressions;
-using Orleans.Replication.Libp2p;
 using Orleans.Replication.Testing.Silos;
 
 namespace Orleans.Replication.Docs.Tests;
@@ -31,11 +30,10 @@ public sealed partial class GrainExampleTests
 
         await CheckRequestsAsync(http);
 
-        using var identity = PeerIdentity.LoadOrCreate(shop.PathOf("data/identity.key"));
         using var client = new ExampleProcess(new("docs/clients.md", "GetState")
         {
             Types = [GettingStarted],
-            SiloAddress = $"{listen}/p2p/{identity.PeerId}",
+            SiloAddress = $"127.0.0.1:{ports[1]}",
         });
         Assert.Equal(["12"], await client.RunToEndAsync($"AccessToken={AccessToken}")); // The requests have left 7 apples.
     }

@@ -9,7 +9,7 @@ public sealed class StorageExampleTests
     {
         using var silo = new ExampleProcess(new("docs/storage.md", "AddRaftStreams")
         {
-            Types = ["docs/getting-started.md", "docs/storage.md", "docs/shards.md"],
+            Types = ["docs/getting-started.md", "docs/storage.md", "docs/streams.md", "docs/shards.md"],
             Checks = "StorageChecks",
         });
 

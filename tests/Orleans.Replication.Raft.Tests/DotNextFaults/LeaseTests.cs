@@ -14,7 +14,7 @@ public sealed class LeaseTests
         await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         var leader = await HangWithLeaseAsync(cluster);
         var follower = cluster.Followers.First();
-        var behindRound = follower.Group.ReadBarrierAsync().AsTask();
+        var behindRound = leader.Group.ReadBarrierAsync().AsTask();
 
         var read = leader.Group.ReadByLeaseAsync(leader, member => member.Read("key"));
         Assert.True(read.IsCompletedSuccessfully);

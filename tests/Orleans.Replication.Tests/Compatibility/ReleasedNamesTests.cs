@@ -30,7 +30,10 @@ public sealed class ReleasedNamesTests
             .ToList();
 
         Assert.NotEmpty(serialized);
-        Assert.All(serialized, type => Assert.True(type.IsDefined(typeof(AliasAttribute), inherit: false)));
+
+        // Orleans refuses an alias on a grain class. Its grain type is the name that is sent.
+        Assert.All(serialized, type => Assert.True(
+            type.IsDefined(type.IsAssignableTo(typeof(Grain)) ? typeof(GrainTypeAttribute) : typeof(AliasAttribute), inherit: false)));
     }
 
     [Fact]

@@ -8,7 +8,7 @@ namespace Orleans.Replication.Tests.Providers.States;
 public sealed class WrongGrainTests(OneSilo one) : IClassFixture<OneSilo>
 {
     [Theory]
-    [InlineData("WrongType", "but its type is Orleans.Replication.Tests.Grains.Basket. Change the type to IReplicatedState<TState>.")]
+    [InlineData("WrongType", "but its type is Orleans.Replication.Tests.Grains.Basket. Change the type to IReplicatedState<TState>,")]
     [InlineData("SameName", "and another parameter of the same constructor uses the same state. Give each state a different name.")]
     [InlineData("Nameless", "Specify a name for the state and for the group.")]
     [InlineData("UnknownGroup", "has no replication group 'elsewhere', only 'default'. Add the name to RaftReplicationOptions.Groups on every silo.")]
