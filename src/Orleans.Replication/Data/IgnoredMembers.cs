@@ -1,3 +1,4 @@
+using System.IO.Hashing;
 using System.Text.Json;
 
 namespace Orleans.Replication.Data;
@@ -11,15 +12,51 @@ internal sealed class IgnoredMembers
     /// <summary>The paths that a probe has shown to be read. Most lines of a file have the same members.</summary>
     private readonly HashSet<string> _read = [];
 
+    /// <summary>The shapes of the values without such a member. A look at the shape costs far less than the serializer.</summary>
+    private readonly HashSet<ulong> _cleanShapes = [];
+
     /// <summary>A member that is read either refuses this value, or keeps its text.</summary>
     private static ReadOnlySpan<byte> Probe => "[[\"orleans-replication-probe\"]]"u8;
 
     /// <param name="given">The value.</param>
-    /// <param name="kept">The value after the serializer has read and written it.</param>
-    /// <param name="rewrite">Reads and writes another value. Returns nothing if that fails.</param>
+    /// <param name="rewrite">Reads and writes a value. Returns nothing if that fails.</param>
     /// <returns>The path of the first such member; null if none was found.</returns>
-    public async ValueTask<string?> FindAsync(
-        ReadOnlyMemory<byte> given, ReadOnlyMemory<byte> kept, Func<byte[], ValueTask<ReadOnlyMemory<byte>>> rewrite)
+    public async ValueTask<string?> FindAsync(ReadOnlyMemory<byte> given, Func<ReadOnlyMemory<byte>, ValueTask<ReadOnlyMemory<byte>>> rewrite)
+    {
+        if (ShapeOf(given.Span) is not { } shape || _cleanShapes.Contains(shape))
+            return null;
+        var kept = await rewrite(given).ConfigureAwait(false);
+        var found = kept.IsEmpty ? null : await ProbeAsync(given, kept, rewrite).ConfigureAwait(false);
+        if (found is null)
+            _cleanShapes.Add(shape);
+        return found;
+    }
+
+    /// <summary>Returns a hash of the names, their depths and the types in a value; null if it is not strict JSON.</summary>
+    private static ulong? ShapeOf(ReadOnlySpan<byte> json)
+    {
+        var reader = new Utf8JsonReader(json, DataLine.Reading);
+        var shape = 0UL;
+        try
+        {
+            for (var isType = false; reader.Read();)
+            {
+                var isName = reader.TokenType == JsonTokenType.PropertyName;
+                if (isName || isType)
+                    shape = XxHash3.HashToUInt64(reader.ValueSpan, unchecked((long)shape + reader.CurrentDepth));
+                isType = isName && reader.ValueSpan.SequenceEqual("$type"u8);
+            }
+        }
+        catch (JsonException)
+        {
+            return null;
+        }
+
+        return shape;
+    }
+
+    private async ValueTask<string?> ProbeAsync(
+        ReadOnlyMemory<byte> given, ReadOnlyMemory<byte> kept, Func<ReadOnlyMemory<byte>, ValueTask<ReadOnlyMemory<byte>>> rewrite)
     {
         if (given.Span.SequenceEqual(kept.Span) || MembersOf(kept.Span) is not { } known || MembersOf(given.Span) is not { } all)
             return null;

@@ -167,9 +167,7 @@ internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? i
     /// <remarks>For other formats, <see cref="FromJson"/> has refused unknown members.</remarks>
     public override async ValueTask<string?> FindIgnoredAsync(ReadOnlyMemory<byte> stored, CancellationToken cancellationToken)
     {
-        return IsJson == true && await RewriteAsync(stored).ConfigureAwait(false) is { IsEmpty: false } kept
-            ? await _ignored.FindAsync(stored, kept, probed => RewriteAsync(probed)).ConfigureAwait(false)
-            : null;
+        return IsJson == true ? await _ignored.FindAsync(stored, RewriteAsync).ConfigureAwait(false) : null;
 
         async ValueTask<ReadOnlyMemory<byte>> RewriteAsync(ReadOnlyMemory<byte> json)
         {
