@@ -29,6 +29,9 @@ internal sealed class EntryApplier
 
     /// <summary>The size of the values that the current entry has built from differences, and that the batch keeps.</summary>
     private long _builtBytes;
+
+    /// <summary>The number of records that the current entry has cleared.</summary>
+    private int _clears;
     private VersionGaps _gaps = VersionGaps.None;
 
     public EntryApplier(RaftGroupOptions options, SettingsTable settings, VersionTable versions, StateStore store)
@@ -163,7 +166,7 @@ internal sealed class EntryApplier
     private StoredValue? Store(in EffectChange change, byte[] key, long version)
     {
         if (change is { PreviousVersion: > 0, Kind: not EffectFormat.Difference, Bytes.Length: <= MaxClearedBytes })
-            _store.NoteCleared(key, change.PreviousVersion);
+            NoteCleared(key, change.PreviousVersion);
 
         // A whole value can share memory with the former one. That saves nothing if the former one must be read from disk.
         var found = change.Kind == EffectFormat.Difference ? Find(key)
@@ -217,6 +220,17 @@ internal sealed class EntryApplier
 
     private StoredValue? Find(byte[] key) => _batch.TryGet(key, out var changed) ? changed : _deferred.Build(key) ?? _store.Get(key);
 
+    /// <summary>
+    /// Of many deletions in an entry, only a sample is read. Otherwise a follower would need as long as the leader, and could
+    /// not catch up during a bulk deletion.
+    /// </summary>
+    private void NoteCleared(byte[] key, long version)
+    {
+        const int Sample = 32;
+        if (++_clears <= Sample || _clears % Sample == 0)
+            _store.NoteCleared(key, version, _clears <= Sample ? 1 : Sample);
+    }
+
     private StoredValue? FindInMemory(byte[] key) => _batch.TryGet(key, out var value) || _store.TryGetFromMemory(key, out value) ? value : null;
 
     /// <summary>Stores the changes of an entry. Notifies the tables and the watches after the changes can be read.</summary>
@@ -244,7 +258,7 @@ internal sealed class EntryApplier
 
         _batch.Clear();
         _deferred.Clear();
-        _builtBytes = 0;
+        (_builtBytes, _clears) = (0, 0);
     }
 
     private void ReloadTables()

@@ -222,10 +222,11 @@ internal sealed class StateStore : IDisposable
     public long ClearedBytes => Interlocked.Read(ref _clearedBytes);
 
     /// <summary>Call this before a record is deleted or emptied. A record that has never reached a file costs no read.</summary>
-    public void NoteCleared(byte[] key, long version)
+    /// <param name="records">The number of records that this one stands for.</param>
+    public void NoteCleared(byte[] key, long version, int records)
     {
         if (version <= Volatile.Read(ref _flushedCommands) && Get(key) is { } stored && RecordFormat.VersionOf(stored) == version)
-            Interlocked.Add(ref _clearedBytes, key.Length + stored.Length);
+            Interlocked.Add(ref _clearedBytes, records * (key.Length + stored.Length));
     }
 
     /// <summary>Finds out which records are in the files by now.</summary>

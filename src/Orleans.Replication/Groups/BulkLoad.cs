@@ -19,6 +19,9 @@ internal sealed class BulkLoad(IGroupClient group, int maxCommandBytes, TimeProv
     /// <summary>Other writes wait for the commands before them, so these stay small.</summary>
     private const int MaxBatchBytes = 256 << 10;
 
+    /// <summary>The leader reads each record before it changes it, perhaps from disk. So many small changes are costly too.</summary>
+    private const int MaxBatchRecords = 512;
+
     private const int MaxRunning = 3;
 
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(50);
@@ -67,7 +70,7 @@ internal sealed class BulkLoad(IGroupClient group, int maxCommandBytes, TimeProv
     public async ValueTask AddAsync(string table, IReadOnlyList<LoadedRecord> records, long position, CancellationToken cancellationToken)
     {
         var bytes = records.Sum(record => (long)record.Bytes);
-        if (table != _table || _bytes + bytes > BatchBytes)
+        if (table != _table || _bytes + bytes > BatchBytes || _batch.Count >= MaxBatchRecords)
             await StartBatchAsync(cancellationToken).ConfigureAwait(false);
         _table = table;
         if (records is [{ Version: > 0, ExpectedVersion: null } large] && bytes > maxCommandBytes / 2)
