@@ -11,8 +11,9 @@ namespace Orleans.Replication.Tests.Silos;
 [AttributeUsage(AttributeTargets.Assembly)]
 internal sealed class TestTimeLimitAttribute : BeforeAfterTestAttribute
 {
-    // With this variable, the moves from other stores run at a large size.
-    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(Environment.GetEnvironmentVariable("MOVED_STATES") is null ? 8 : 120);
+    // With these variables, the moves from other stores and the backups run at a large size.
+    private static readonly TimeSpan Limit = TimeSpan.FromMinutes(
+        (Environment.GetEnvironmentVariable("MOVED_STATES") ?? Environment.GetEnvironmentVariable("REPLICATION_BACKUP_ROUNDS")) is null ? 8 : 120);
     private static readonly ConcurrentDictionary<IXunitTest, Timer> Timers = [];
 
     public override void Before(MethodInfo methodUnderTest, IXunitTest test)
