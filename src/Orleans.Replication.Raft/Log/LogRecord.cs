@@ -123,7 +123,9 @@ internal sealed class LogRecord
 
     private byte[] Encode(ReadOnlySpan<byte> payload)
     {
-        var bytes = new byte[Size];
+        var bytes = GC.AllocateUninitializedArray<byte>(Size);
+        bytes.AsSpan(0, HeaderBytes).Clear();
+        bytes.AsSpan(HeaderBytes + payload.Length).Clear();
         bytes[0] = (byte)Kind;
         BinaryPrimitives.WriteInt32LittleEndian(bytes.AsSpan(4), PayloadBytes);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(8), Group);

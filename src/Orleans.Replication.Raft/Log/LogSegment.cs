@@ -8,7 +8,7 @@ using Orleans.Replication.Raft.Storage;
 namespace Orleans.Replication.Raft.Log;
 
 /// <summary>
-/// A file of the log: a header, followed by batches. Each batch was written with one write and one flush.
+/// A file of the log: a header, followed by batches. Each batch was written with one flush.
 /// <code>
 /// header: "ORLOG" and format version (8 bytes), number i64, salt i64, length i64, XxHash3 of these
 ///         flushed length of the previous segment i64, XxHash3 of it
@@ -23,6 +23,10 @@ internal sealed class LogSegment(ILogFile file, long number, long salt)
     public const int BatchHeaderBytes = 24;
     private const int FlushedOffset = 40;
     private const int MaxBytes = 1 << 30;
+    private const int LargeBatchBytes = 256 << 10;
+
+    private XxHash3? _hash;
+    private int _batches;
 
     private static ReadOnlySpan<byte> Magic => "ORLOG\0\0\u0001"u8;
 
@@ -35,6 +39,9 @@ internal sealed class LogSegment(ILogFile file, long number, long salt)
 
     /// <summary>The number of bytes in this segment that the groups still need.</summary>
     public long LiveBytes { get; set; }
+
+    /// <summary>True if the batches that this process has written here are large on average.</summary>
+    public bool HasLargeBatches => _batches > 0 && End / _batches >= LargeBatchBytes;
 
     /// <summary>Writes the header of a new or reused file.</summary>
     public static LogSegment Format(ILogFile file, long number, long salt)
@@ -87,12 +94,48 @@ internal sealed class LogSegment(ILogFile file, long number, long salt)
             : HeaderBytes;
     }
 
-    /// <summary>Writes the header of a batch. The records must be in the buffer already, after the space for the header.</summary>
-    public void SealBatch(Span<byte> batch, int offset)
+    /// <summary>Appends a batch, and flushes it.</summary>
+    /// <param name="records">The encoded records.</param>
+    /// <param name="buffer">Joins small records into one write. Larger ones are written without a copy.</param>
+    public void WriteBatch(List<byte[]> records, Span<byte> buffer)
     {
-        BinaryPrimitives.WriteInt64LittleEndian(batch, batch.Length - BatchHeaderBytes);
-        BinaryPrimitives.WriteUInt64LittleEndian(batch[8..], XxHash3.HashToUInt64(batch[BatchHeaderBytes..], salt));
-        BinaryPrimitives.WriteUInt64LittleEndian(batch[16..], XxHash3.HashToUInt64(batch[..16], salt ^ offset));
+        var hash = _hash ??= new XxHash3(salt);
+        hash.Reset();
+        var length = 0;
+        foreach (var record in records)
+        {
+            hash.Append(record);
+            length += record.Length;
+        }
+
+        BinaryPrimitives.WriteInt64LittleEndian(buffer, length);
+        BinaryPrimitives.WriteUInt64LittleEndian(buffer[8..], hash.GetCurrentHashAsUInt64());
+        BinaryPrimitives.WriteUInt64LittleEndian(buffer[16..], XxHash3.HashToUInt64(buffer[..16], salt ^ End));
+        var (offset, used) = (End, BatchHeaderBytes);
+        foreach (var record in records)
+        {
+            if (used > 0 && used + record.Length > buffer.Length)
+            {
+                file.Write(buffer[..used], offset);
+                (offset, used) = (offset + used, 0);
+            }
+
+            if (record.Length > buffer.Length)
+            {
+                file.Write(record, offset);
+                offset += record.Length;
+            }
+            else
+            {
+                record.CopyTo(buffer[used..]);
+                used += record.Length;
+            }
+        }
+
+        if (used > 0)
+            file.Write(buffer[..used], offset);
+        file.Flush();
+        (End, _batches) = (offset + used, _batches + 1);
     }
 
     /// <summary>Checks whether a batch starts at an offset.</summary>
@@ -128,14 +171,15 @@ internal sealed class LogDisk(string folder) : ILogDisk
 
     public ILogFile Open(long number) => new LogFile(PathOf(number));
 
-    public ILogFile Create(long number, int bytes)
+    public ILogFile Create(long number, int bytes, bool writesZeros)
     {
-        PrivateFile.Create(PathOf(number)).Dispose();
+        using (var created = PrivateFile.Create(PathOf(number), reservedBytes: writesZeros ? 0 : bytes))
+            created.SetLength(writesZeros ? 0 : bytes);
         var file = Open(number);
         try
         {
             var zeros = new byte[Math.Min(bytes, 64 << 10)];
-            for (var offset = 0; offset < bytes; offset += zeros.Length)
+            for (var offset = 0; writesZeros && offset < bytes; offset += zeros.Length)
                 file.Write(zeros.AsSpan(0, Math.Min(zeros.Length, bytes - offset)), offset);
             file.Flush();
             DurableFile.SyncFolder(folder);

@@ -22,7 +22,7 @@ namespace Orleans.Replication.Raft.Log;
 internal sealed class NodeLog : IBatchWriter, IDisposable
 {
     private const int MaxCachedBytes = 32 << 20;
-    private const int MaxBufferBytes = 1 << 20;
+    private const int BufferBytes = 256 << 10;
     private const int MaxIdleSegments = 8;
     private const int MinSegments = 4;
 
@@ -32,8 +32,9 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
     private readonly Dictionary<long, GroupRecords> _groups;
     private readonly Queue<LogRecord> _cached = [];
     private readonly List<(LogRecord Record, int Offset)> _batch = [];
+    private readonly List<byte[]> _encoded = [];
+    private readonly byte[] _buffer = new byte[BufferBytes];
     private readonly IWriterThread? _writer;
-    private byte[] _buffer = new byte[64 << 10];
     private int _used = LogSegment.BatchHeaderBytes;
     private List<LogRecord> _waiting = [];
     private List<LogRecord> _writing = [];
@@ -267,10 +268,8 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
             UseNextSegment();
         }
 
-        if (_used + record.Size > _buffer.Length)
-            Array.Resize(ref _buffer, Math.Max(2 * _buffer.Length, _used + record.Size));
         var bytes = record.Bytes ?? record.ReadBack(record.Segment!, record.Offset) ?? record.EncodeAsDamaged();
-        bytes.CopyTo(_buffer, _used);
+        _encoded.Add(bytes);
         _batch.Add((record, Current.End + _used));
         _used += bytes.Length;
     }
@@ -280,11 +279,7 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
         if (_batch.Count == 0)
             return;
         var segment = Current;
-        var batch = _buffer.AsSpan(0, _used);
-        segment.SealBatch(batch, segment.End);
-        segment.File.Write(batch, segment.End);
-        segment.File.Flush();
-        segment.End += _used;
+        segment.WriteBatch(_encoded, _buffer);
         _segments[^1].NoteFlushed(segment.End);
         var now = Stopwatch.GetTimestamp();
         lock (Gate)
@@ -301,9 +296,8 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
         }
 
         _batch.Clear();
+        _encoded.Clear();
         _used = LogSegment.BatchHeaderBytes;
-        if (_buffer.Length > MaxBufferBytes)
-            _buffer = new byte[MaxBufferBytes];
     }
 
     private void UseNextSegment()
@@ -312,7 +306,8 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
         LogSegment next;
         if (_idleSegments == 0)
         {
-            next = Create(number);
+            // With large batches, the zeros would cost more than the slower flushes.
+            next = Create(number, writesZeros: !Current.HasLargeBatches);
         }
         else
         {
@@ -348,9 +343,9 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
         (_idleSegments, _idleSegmentsSoon) = (_idleSegments - 1, _idleSegmentsSoon - 1);
     }
 
-    private LogSegment Create(long number)
+    private LogSegment Create(long number, bool writesZeros = true)
     {
-        var file = _disk.Create(number, _segmentBytes);
+        var file = _disk.Create(number, _segmentBytes, writesZeros);
         try
         {
             return LogSegment.Format(file, number, NewSalt());

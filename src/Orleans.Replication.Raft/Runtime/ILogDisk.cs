@@ -8,8 +8,11 @@ internal interface ILogDisk
 
     ILogFile Open(long number);
 
-    /// <summary>Creates a file filled with zeros. When this returns, the file's content and name are on disk. So later writes do not change metadata.</summary>
-    ILogFile Create(long number, int bytes);
+    /// <summary>Creates a file filled with zeros. When this returns, the file's content and name are on disk.</summary>
+    /// <param name="writesZeros">
+    /// If true, later writes do not change metadata, so their flush is faster. If false, the space is only reserved.
+    /// </param>
+    ILogFile Create(long number, int bytes, bool writesZeros);
 
     /// <summary>Renames a file. When this returns, the new name is on disk.</summary>
     void Rename(long from, long to);

@@ -106,10 +106,11 @@ internal static partial class PrivateFile
     private const UnixFileMode OwnerBits = FolderMode700;
 
     /// <summary>Creates a file for writing. Deletes an existing file with this name first, because it would keep its mode.</summary>
-    public static FileStream Create(string path, int bufferBytes = 4096, FileOptions options = FileOptions.None)
+    public static FileStream Create(string path, int bufferBytes = 4096, FileOptions options = FileOptions.None, long reservedBytes = 0)
     {
         File.Delete(path);
         var settings = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write, Share = FileShare.None, BufferSize = bufferBytes, Options = options };
+        settings.PreallocationSize = reservedBytes;
         if (!OperatingSystem.IsWindows())
             settings.UnixCreateMode = FileMode600;
         return new FileStream(path, settings);

@@ -26,7 +26,7 @@ internal sealed class FaultyDisk(ILogDisk inner) : ILogDisk
 
     public ILogFile Open(long number) => new FaultyFile(this, inner.Open(number));
 
-    public ILogFile Create(long number, int bytes) => new FaultyFile(this, inner.Create(number, bytes));
+    public ILogFile Create(long number, int bytes, bool writesZeros) => new FaultyFile(this, inner.Create(number, bytes, writesZeros));
 
     public void Rename(long from, long to) => inner.Rename(from, to);
 

@@ -95,9 +95,66 @@ public sealed class NodeLogTests
         Assert.Equal(["1 1 1 1 1 1", "1 1 2"], found.Order(StringComparer.Ordinal));
     }
 
+    /// <summary>Such a batch needs several writes.</summary>
+    [Fact]
+    public void A_crash_during_a_large_batch_leaves_all_of_it_or_nothing()
+    {
+        int[] sizes = [100, 300_000, 300_001, 7, 200_000, 200_000, 100];
+        var found = new SortedSet<int>();
+        for (var steps = 1; steps <= 9; steps++)
+        {
+            var disk = new SimulatedDisk(new Random(steps));
+            using (var log = NodeLog.Open(disk, 2 << 20, hasWriter: false))
+            {
+                Append(log, 1, 1, 100);
+                log.WriteWaiting();
+                for (var i = 0; i < sizes.Length; i++)
+                    Append(log, 1, 2 + i, sizes[i]);
+                disk.StepsLeft = steps;
+                log.WriteWaiting();
+            }
+
+            disk.Restart();
+            var recovery = LogRecovery.Read(disk);
+            Assert.Null(recovery.Problem);
+            Assert.All(recovery.Groups[1].Entries, entry => Assert.NotNull(entry.ReadPayload()));
+            found.Add(recovery.Groups[1].Entries.Count);
+        }
+
+        Assert.Equal([1, 1 + sizes.Length], found);
+    }
+
+    [Fact]
+    public void Files_for_large_batches_are_only_reserved_and_are_read_again()
+    {
+        const int Entries = 12;
+        var folder = Directory.CreateTempSubdirectory().FullName;
+        try
+        {
+            using (var log = NodeLog.Open(new LogDisk(folder), 1 << 20, hasWriter: false))
+            {
+                for (var index = 1; index <= Entries; index++)
+                {
+                    Append(log, 1, index, 400_000);
+                    Assert.True(log.WriteWaiting());
+                }
+            }
+
+            var found = LogRecovery.Read(new LogDisk(folder));
+            found.Close();
+            Assert.Null(found.Problem);
+            Assert.NotNull(found.Spare);
+            Assert.Equal(Entries, found.Groups[1].Entries.Count(entry => !entry.IsDamaged));
+        }
+        finally
+        {
+            Directory.Delete(folder, recursive: true);
+        }
+    }
+
     private static LogRecord Append(NodeLog log, long group, long index, int bytes, long term = 1, LogRecordKind kind = LogRecordKind.Entry)
     {
-        var record = new LogRecord(kind, group, index, term, 0, new byte[bytes]);
+        var record = new LogRecord(kind, group, index, term, 0, Enumerable.Repeat((byte)index, bytes).ToArray());
         lock (log.Gate)
             log.Append(log.Find(group), record);
         return record;

@@ -17,7 +17,7 @@ internal sealed class SimulatedDisk(Random random) : ILogDisk
 
     public ILogFile Open(long number) => _files[number];
 
-    public ILogFile Create(long number, int bytes)
+    public ILogFile Create(long number, int bytes, bool writesZeros)
     {
         lock (_gate)
         {

@@ -78,11 +78,11 @@ internal sealed class LogFiles(Simulation sim, Disk disk)
 
         public ILogFile Open(long number) => new LogFile(owner, files.Open(number), owner.UnflushedOf(number), process);
 
-        public ILogFile Create(long number, int bytes)
+        public ILogFile Create(long number, int bytes, bool writesZeros)
         {
             owner.Disk.Access(needsSpace: true);
             owner._unflushed.Remove(number);
-            return new LogFile(owner, files.Create(number, bytes), owner.UnflushedOf(number), process);
+            return new LogFile(owner, files.Create(number, bytes, writesZeros), owner.UnflushedOf(number), process);
         }
 
         public void Rename(long from, long to)
