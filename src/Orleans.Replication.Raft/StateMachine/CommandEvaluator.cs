@@ -207,7 +207,7 @@ internal sealed class CommandEvaluator : IOtherTables
                     Index = _commands,
                     Timestamp = _time,
                     Seed = Seed.Of(_commands),
-                    ConfigurationIndex = AppliedConfiguration.IndexOf(_store.Get(StateKeys.Configuration)),
+                    ConfigurationIndex = _store.ConfigurationIndex,
                     Key = command.Key.Span,
                     Payload = command.Payload,
                     OtherTables = this,

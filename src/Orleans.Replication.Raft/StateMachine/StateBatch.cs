@@ -75,8 +75,8 @@ internal sealed class StateBatch
 /// <remarks>Any thread can read a key. All other methods are not thread-safe.</remarks>
 internal sealed class PendingChanges
 {
-    /// <summary>The maximum number of waiting entries. After a crash, these entries must be applied again.</summary>
-    public const int MaxEntries = 256;
+    /// <summary>The maximum number of waiting entries. Records that are in use stay in memory for that long.</summary>
+    public const int MaxEntries = 2048;
 
     /// <summary>The maximum size of the waiting changes in bytes. The last entry may exceed it.</summary>
     public const int MaxBytes = 2 << 20;
@@ -86,6 +86,7 @@ internal sealed class PendingChanges
 
     private readonly ConcurrentDictionary<byte[], StoredValue?> _values = new(ByteKeyComparer.Instance);
     private readonly ConcurrentDictionary<byte[], StoredValue?>.AlternateLookup<ReadOnlySpan<byte>> _bySpan;
+    private readonly PendingResults _results = new();
     private readonly HeapBudget.Share _share = HeapBudget.Buffers.Join();
     private int _entries;
     private long _bytes;
@@ -96,10 +97,16 @@ internal sealed class PendingChanges
     public bool Any => _entries > 0;
 
     /// <summary>True if the changes should be written now.</summary>
-    public bool IsFull => _entries >= MaxEntries || _bytes > Math.Min(MaxBytes, _share.Limit);
+    public bool IsFull => _entries >= MaxEntries || Bytes > Math.Min(MaxBytes, _share.Limit);
+
+    private long Bytes => _bytes + _results.Bytes + ((long)_results.Count * OverheadBytes);
+
+    /// <summary>Call this after the database was opened, and after each change of it that did not pass here.</summary>
+    public void Load(Database database) => _results.Load(database);
 
     /// <summary>Finds the new value of a key. Returns false if the key was not changed. A null value is a deletion.</summary>
-    public bool TryGet(ReadOnlySpan<byte> key, out StoredValue? value) => _bySpan.TryGetValue(key, out value);
+    public bool TryGet(ReadOnlySpan<byte> key, out StoredValue? value) =>
+        StateKeys.IsResult(key) ? _results.TryGet(key, out value) : _bySpan.TryGetValue(key, out value);
 
     /// <summary>Adds the changes of an entry.</summary>
     public void Add(Dictionary<byte[], StoredValue?> changes)
@@ -107,6 +114,12 @@ internal sealed class PendingChanges
         _entries++;
         foreach (var (key, value) in changes)
         {
+            if (StateKeys.IsResult(key))
+            {
+                _results.Set(key, value);
+                continue;
+            }
+
             if (_values.TryGetValue(key, out var before))
                 _bytes -= before?.Length ?? 0;
             else
@@ -115,21 +128,15 @@ internal sealed class PendingChanges
             _values[key] = value;
         }
 
-        _share.Set(_bytes);
+        _share.Set(Bytes);
     }
 
     /// <summary>Copies all changes into a batch of the database. The changes can still be read here until <see cref="Clear"/>.</summary>
-    public void CopyTo(WriteBatch batch, StoredResults results)
+    public void CopyTo(WriteBatch batch)
     {
         foreach (var (key, value) in _values)
-        {
-            if (!results.NeedsWrite(key, isDeletion: value is null))
-                continue;
-            if (value is null)
-                batch.Delete(key.AsSpan());
-            else
-                Put(batch, key, value.Bytes);
-        }
+            batch.Set(key, value);
+        _results.CopyTo(batch);
     }
 
     /// <summary>Removes all changes, because they are in the database, or because the database was replaced.</summary>
@@ -138,12 +145,24 @@ internal sealed class PendingChanges
         // Remove the keys one by one: the dictionary's own Clear method would also release its memory, which is needed again.
         foreach (var (key, _) in _values)
             _values.TryRemove(key, out _);
+        _results.Clear();
         (_entries, _bytes) = (0, 0);
         _share.Set(0);
     }
+}
 
-    private static void Put(WriteBatch batch, byte[] key, in ReadOnlySequence<byte> value)
+internal static class WriteBatchExtensions
+{
+    /// <summary>Adds a change. A null value is a deletion.</summary>
+    public static void Set(this WriteBatch batch, byte[] key, StoredValue? stored)
     {
+        if (stored is null)
+        {
+            batch.Delete(key.AsSpan());
+            return;
+        }
+
+        var value = stored.Bytes;
         if (value.IsSingleSegment)
         {
             batch.Put(key.AsSpan(), value.FirstSpan);

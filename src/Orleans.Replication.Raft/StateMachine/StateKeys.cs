@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.IO.Hashing;
 using System.Text;
 
 namespace Orleans.Replication.Raft.StateMachine;
@@ -125,6 +126,9 @@ internal static class StateKeys
 /// <summary>Compares keys by their bytes. Also allows a dictionary lookup with a span.</summary>
 internal sealed class ByteKeyComparer : IEqualityComparer<byte[]>, IComparer<byte[]>, IAlternateEqualityComparer<ReadOnlySpan<byte>, byte[]>
 {
+    /// <summary>Differs in each process, so that nobody can choose keys with equal hash codes.</summary>
+    private static readonly long Seed = HashCode.Combine(0);
+
     public static ByteKeyComparer Instance { get; } = new();
 
     public int Compare(byte[]? x, byte[]? y) => x.AsSpan().SequenceCompareTo(y);
@@ -135,12 +139,7 @@ internal sealed class ByteKeyComparer : IEqualityComparer<byte[]>, IComparer<byt
 
     public int GetHashCode(byte[] obj) => GetHashCode(obj.AsSpan());
 
-    public int GetHashCode(ReadOnlySpan<byte> alternate)
-    {
-        var hash = default(HashCode);
-        hash.AddBytes(alternate);
-        return hash.ToHashCode();
-    }
+    public int GetHashCode(ReadOnlySpan<byte> alternate) => (int)XxHash3.HashToUInt64(alternate, Seed);
 
     public byte[] Create(ReadOnlySpan<byte> alternate) => alternate.ToArray();
 }

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Globalization;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Storage;
 using RocksDbSharp;
@@ -28,7 +29,6 @@ internal sealed class StateStore : IDisposable
     private readonly WriteBatch _writes = new();
     private readonly PendingChanges _pending = new();
     private readonly LargeRecords _large = new();
-    private readonly StoredResults _results = new();
 
     // Held while changes are added, and while they are written to the database. So the database always gets complete entries.
     private readonly Lock _giving = new();
@@ -48,7 +48,7 @@ internal sealed class StateStore : IDisposable
         {
             Position = _database.Get(StateKeys.Position) is { } encoded ? AppliedPosition.Decode(encoded) : default;
             Digests.Load(_database, Position.Index);
-            _results.Load(_database);
+            Reload();
             _flushedCommands = Position.Commands;
         }
         catch
@@ -67,6 +67,9 @@ internal sealed class StateStore : IDisposable
 
     /// <summary>The last log entry that is part of the state. The data on disk may be older, but it is always consistent. Changed only by the thread that applies log entries.</summary>
     public AppliedPosition Position { get; private set; }
+
+    /// <summary>The log index of the last applied configuration; 0 if there is none.</summary>
+    public long ConfigurationIndex { get; private set; }
 
     /// <summary>The hashes of all changes.</summary>
     public DigestHistory Digests { get; } = new();
@@ -170,6 +173,8 @@ internal sealed class StateStore : IDisposable
             foreach (var point in _points)
                 point.Note(batch.Keys);
             _pending.Add(batch.Changes);
+            if (batch.TryGet(StateKeys.Configuration, out var configuration))
+                ConfigurationIndex = AppliedConfiguration.IndexOf(configuration);
             Position = position;
             if (_pending.IsFull)
                 Give();
@@ -195,7 +200,7 @@ internal sealed class StateStore : IDisposable
                 point.Note(keys);
             using (_large.Suspend())
                 _database.Import(Path.Combine(_folder, ImportName), keys.Select(key => (key, deferred.Build(key) ?? batch.Changes[key])));
-            _results.Load(_database);
+            Reload();
             Position = position;
         }
     }
@@ -340,7 +345,7 @@ internal sealed class StateStore : IDisposable
             _mayCompact = true;
             Position = position;
             Digests.Load(_database, position.Index);
-            _results.Load(_database);
+            Reload();
         }
 
         replaced.Discard();
@@ -405,6 +410,13 @@ internal sealed class StateStore : IDisposable
         }
     }
 
+    /// <summary>Reads what is kept in memory, after the database has got changes that were never pending.</summary>
+    private void Reload()
+    {
+        _pending.Load(_database);
+        ConfigurationIndex = AppliedConfiguration.IndexOf(_database.Get(StateKeys.Configuration));
+    }
+
     private void OnFailed(Exception exception)
     {
         HasFailed = true;
@@ -442,12 +454,11 @@ internal sealed class StateStore : IDisposable
         Span<byte> position = stackalloc byte[AppliedPosition.EncodedBytes];
         Position.Encode(position);
         _writes.Clear();
-        _pending.CopyTo(_writes, _results);
+        _pending.CopyTo(_writes);
         _writes.Put(StateKeys.Digest, Digests.Current.Encode());
         _writes.Put(StateKeys.Position, position);
         _database.Write(_writes);
         _large.Follow(_pending);
-        _results.Written(_pending);
         _pending.Clear();
     }
 

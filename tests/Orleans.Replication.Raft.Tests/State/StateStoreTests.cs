@@ -88,6 +88,27 @@ public sealed class StateStoreTests
             },
             iter: 40);
 
+    /// <summary>A scan writes the waiting changes, so results are deleted both before and after they reach the database.</summary>
+    [Fact]
+    public void Results_are_stored_until_their_deletion()
+    {
+        using var folder = new TemporaryState();
+        var (random, model) = (new Random(1), new SortedSet<ulong>());
+        for (var index = 1; index <= 600; index++)
+        {
+            var (sequence, isDeletion, batch) = ((ulong)random.Next(8), random.Next(2) == 0, new StateBatch());
+            batch.Set(StateKeys.Result(1, sequence), isDeletion ? null : new byte[StoredResult.HeaderBytes]);
+            _ = isDeletion ? model.Remove(sequence) : model.Add(sequence);
+            folder.State.Commit(batch, new AppliedPosition(index, 1, index, default));
+            if (index % 250 == 0)
+                folder.Reopen();
+            if (random.Next(10) == 0)
+                Assert.Equal(model, folder.State.Scan(StateKeys.Results.ToArray()).Select(row => StateKeys.SequenceOf(row.Key)));
+            for (var other = 0UL; other < 8; other++)
+                Assert.Equal(model.Contains(other), folder.State.Get(StateKeys.Result(1, other)) is not null);
+        }
+    }
+
     /// <summary>The waiting changes are written to the database during reads. No reader may get an older value than before.</summary>
     [Theory]
     [InlineData(0)]
