@@ -8,7 +8,7 @@ namespace Orleans.Replication.Cli;
 internal sealed class ImportRun(AdminClient client, ImportFile file, ImportRequest template, long fromLine)
 {
     /// <summary>More would only wait in the memory of the silo.</summary>
-    private const int MaxRunning = 3;
+    private const int MaxRunning = 6;
 
     private readonly Queue<(LineBatch Batch, Task<DataReply> Reply)> _running = [];
     private bool _skipsEntry;
