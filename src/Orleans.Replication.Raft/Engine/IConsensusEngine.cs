@@ -214,9 +214,30 @@ internal sealed class LeaderTenure(Func<(string? Leader, long Term)> readLeader)
     {
         lock (_gate)
         {
-            var before = _known;
-            if ((_known = readLeader()) != before || _known.Leader is null)
-                _ = Interlocked.Exchange(ref _present, new()).CancelAsync();
+            if (HasChanged() || _known.Leader is null)
+                Renew();
         }
     }
+
+    /// <summary>
+    /// Returns the leader with its own token. A new leader is visible before its event is raised. With <see cref="Token"/>,
+    /// that event could cancel a request to the new leader.
+    /// </summary>
+    public (string? Leader, CancellationToken Token) Read()
+    {
+        lock (_gate)
+        {
+            if (HasChanged())
+                Renew();
+            return (_known.Leader, _present.Token);
+        }
+    }
+
+    private bool HasChanged()
+    {
+        var before = _known;
+        return (_known = readLeader()) != before;
+    }
+
+    private void Renew() => _ = Interlocked.Exchange(ref _present, new()).CancelAsync();
 }

@@ -106,9 +106,7 @@ internal sealed class ProposalRouter(
             if (waiting.Commands > 1 && engine.Leader != localId)
                 await QueuedWork.RunFirstAsync().ConfigureAwait(false);
 
-            // Get this token before reading the leader. So if the leader changes, the token cancels the request to the old leader.
-            var present = tenure.Token;
-            var leader = engine.Leader;
+            var (leader, present) = tenure.Read();
             if (leader == localId && !engine.Leadership.IsCancellationRequested)
             {
                 EnqueueLocally();

@@ -95,7 +95,10 @@ internal sealed class PeerChannel(
                 Accept(opening, request, response);
             if (response is not null && (request.Raft is null ? response.Group is not null : response.Raft is not null))
                 return response;
-            cancellationToken.ThrowIfCancellationRequested();
+
+            // The election after a lost connection cancels the request. Its sender must still learn of the loss.
+            if (request.Group?.Propose is null || pending.Failure is not IOException)
+                cancellationToken.ThrowIfCancellationRequested();
 
             // The peer may have closed the channel, and an unused connection may have broken without notice. Neither means that the peer
             // is unavailable: a new leader that assumed this would step down at once. So try once more. A refused request had no effect,

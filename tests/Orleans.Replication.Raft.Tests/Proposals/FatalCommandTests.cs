@@ -12,14 +12,15 @@ public sealed class FatalCommandTests
         using var end = new ManualResetEventSlim();
         using var errors = new RecordedErrors();
         var tables = new List<HoldingTable>();
-        await using var cluster = await StartAsync(5, tables, end);
+        await using var cluster = await StartAsync(5, tables, end, electionSeconds: 1);
         var learner = await AddLearnerAsync(cluster, errors);
         var ended = 0;
         tables.ForEach(table => table.Holding = () =>
         {
-            // Other members see the same when a process ends.
+            // Other members see the same when a process ends. The learner is first, so that no election comes before its loss.
             Interlocked.Increment(ref ended);
-            cluster.Network.Isolate(cluster.Members.Single(member => member.Group.Replica!.Options.Tables.Contains(table)).Id, cluster.Ids);
+            var leader = cluster.Members.Single(member => member.Group.Replica!.Options.Tables.Contains(table));
+            cluster.Network.Isolate(leader.Id, cluster.Ids.Reverse());
         });
 
         var error = await Assert.ThrowsAsync<OutcomeUnknownException>(() => learner.Group.ProposeAsync(KeyValueTable.Put("held", "")).AsTask());
@@ -73,13 +74,38 @@ public sealed class FatalCommandTests
         Assert.True(token.IsCancellationRequested);
     }
 
-    private static Task<TestCluster> StartAsync(int members, List<HoldingTable> tables, ManualResetEventSlim end) => TestCluster.StartAsync(members, options =>
+    [Fact]
+    public void A_late_event_does_not_cancel_a_request_to_the_new_leader()
     {
-        var table = new HoldingTable(end);
-        lock (tables)
-            tables.Add(table);
-        return options with { Tables = [table], EvaluationTimeout = TimeSpan.FromSeconds(20), ProposalTimeout = TimeSpan.FromSeconds(60) };
-    });
+        var leader = ("first", 1L);
+        var tenure = new LeaderTenure(() => leader);
+        var first = tenure.Read();
+        leader = ("second", 2);
+        var second = tenure.Read();
+        tenure.OnLeadershipChanged();
+        Assert.Equal(("first", true), (first.Leader, first.Token.IsCancellationRequested));
+        Assert.Equal(("second", false), (second.Leader, second.Token.IsCancellationRequested));
+    }
+
+    /// <param name="electionSeconds">A leader that is replaced because the machine is busy does not count as lost.</param>
+    private static Task<TestCluster> StartAsync(
+        int members, List<HoldingTable> tables, ManualResetEventSlim end, double electionSeconds = 0.3)
+    {
+        return TestCluster.StartAsync(members, options =>
+        {
+            var table = new HoldingTable(end);
+            lock (tables)
+                tables.Add(table);
+            return options with
+            {
+                Tables = [table],
+                MinElectionTimeout = TimeSpan.FromSeconds(electionSeconds),
+                MaxElectionTimeout = TimeSpan.FromSeconds(3 * electionSeconds),
+                EvaluationTimeout = TimeSpan.FromSeconds(20),
+                ProposalTimeout = TimeSpan.FromSeconds(60),
+            };
+        });
+    }
 
     /// <summary>A member that proposes commands, and is never the leader.</summary>
     private static async Task<TestMember> AddLearnerAsync(TestCluster cluster, RecordedErrors? errors = null)
