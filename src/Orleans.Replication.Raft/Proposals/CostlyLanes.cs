@@ -15,11 +15,15 @@ internal sealed class CostlyLanes
     /// <summary>Each lane that has commands, once.</summary>
     private readonly Queue<Queue<IProposal>> _turns = [];
 
+    /// <summary>The lane that was opened last, until the next <see cref="CloseEmpty"/>.</summary>
+    private Queue<IProposal>? _newest;
+
     /// <summary>True if a command waits.</summary>
     public bool Any => _turns.Count > 0;
 
     /// <summary>Opens a lane for the record of a command, if it has none.</summary>
-    public void Open(IProposal costly) => CollectionsMarshal.GetValueRefOrAddDefault(_lanes, RecordOf(costly).ToArray(), out _) ??= [];
+    public void Open(IProposal costly) =>
+        _newest = CollectionsMarshal.GetValueRefOrAddDefault(_lanes, RecordOf(costly).ToArray(), out _) ??= [];
 
     /// <summary>Adds a command to the lane of its record.</summary>
     /// <returns>False if the record has no lane.</returns>
@@ -45,14 +49,19 @@ internal sealed class CostlyLanes
         return true;
     }
 
-    /// <summary>Closes the lanes without commands.</summary>
+    /// <summary>
+    /// Closes the lanes without commands. The newest one stays once: its first command may have ended the entry before the
+    /// next ones were read from the queue.
+    /// </summary>
     public void CloseEmpty()
     {
         foreach (var (record, lane) in _lanes)
         {
-            if (lane.Count == 0)
+            if (lane.Count == 0 && lane != _newest)
                 _lanes.Remove(record);
         }
+
+        _newest = null;
     }
 
     /// <summary>True if two commands are for the same record.</summary>
