@@ -40,8 +40,10 @@ internal static class MoveReport
         if (obstacle is not null)
             return (StoreMovePhase.Waiting, obstacle);
 
-        // A silo that has joined since the pass began may have written without the setting.
-        if (progress.IsEqual && progress.Requested == progress.Answered && (mark.IsMoveIn || !silos.All.Except(progress.Silos).Any()))
+        // A move in may have begun again since the progress was read. During a move out, a silo that has joined since the pass
+        // began may have written without the setting.
+        var isCurrent = mark.IsMoveIn ? mark.IsCopied : !silos.All.Except(progress.Silos).Any();
+        if (progress.IsEqual && progress.Requested == progress.Answered && isCurrent)
             return (StoreMovePhase.Complete, Completion(mark, progress));
         if (progress.Error.Length > 0)
             return (StoreMovePhase.NeedsAttention, $"The move has failed, and tries again: {progress.Error}");
