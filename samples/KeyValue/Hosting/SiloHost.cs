@@ -48,7 +48,16 @@ internal static class SiloHost
         guarded.MapCounters();
         guarded.MapWatch();
         guarded.MapAdmin();
-        await app.StartAsync(cancellationToken);
+        try
+        {
+            await app.StartAsync(cancellationToken);
+        }
+        catch (OrleansLifecycleCanceledException error)
+        {
+            // A signal between two stages of the start. During a stage, it causes this exception, which prints no stack trace.
+            throw new OperationCanceledException(error.Message, error);
+        }
+
         await app.WaitForShutdownAsync(cancellationToken);
     }
 

@@ -47,6 +47,10 @@ internal sealed class TestSiloHost(IHost inner, SiloGroup group) : IHost, IAsync
             await start.WaitAsync(FailedStart.Limit, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await FailedStart.StopAsync(Services).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await ReleaseAsync().ConfigureAwait(false);
+
+            // Orleans reports a cancellation between two stages with an exception of its own.
+            if (error is OrleansLifecycleCanceledException)
+                cancellationToken.ThrowIfCancellationRequested();
             throw;
         }
     }

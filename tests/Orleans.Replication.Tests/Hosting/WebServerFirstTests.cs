@@ -40,7 +40,7 @@ public sealed class WebServerFirstTests : IDisposable
             async () => (await http.GetStringAsync(new Uri("reasons", UriKind.Relative))).Contains(peers[2].Split('/')[^1], StringComparison.Ordinal));
 
         await stop.CancelAsync();
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => starting);
+        await HostLimits.AssertCancelledAsync(starting);
         await FailedStart.StopAsync(app.Services);
         await app.Services.GetRequiredService<IServer>().StopAsync(CancellationToken.None);
     }

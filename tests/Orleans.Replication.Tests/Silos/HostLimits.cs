@@ -26,6 +26,13 @@ internal static class HostLimits
         }
     }
 
+    /// <summary>Requires that a start ends as cancelled. Between two stages, Orleans throws its own exception for that.</summary>
+    public static async Task AssertCancelledAsync(Task start)
+    {
+        var error = await Assert.ThrowsAnyAsync<Exception>(() => start);
+        Assert.True(error is OperationCanceledException or OrleansLifecycleCanceledException, error.ToString());
+    }
+
     /// <summary>Stops a host.</summary>
     /// <exception cref="TimeoutException">The host did not stop in time.</exception>
     public static Task StopInTimeAsync(this IHost host) => WaitAsync(host.StopAsync(), () => $"a host has stopped. {Describe(host)}");

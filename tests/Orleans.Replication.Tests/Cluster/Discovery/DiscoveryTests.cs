@@ -133,7 +133,7 @@ public sealed class DiscoveryTests : IDisposable
             var start = moves.StartAsync(moving.Token);
             await Wait.UntilAsync("the silos wait for the fourth name", () => HasLoggedAsync($"No answer from 127\\.0\\.0\\.1:{_ports[3]} "));
             await moving.CancelAsync();
-            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => start);
+            await HostLimits.AssertCancelledAsync(start);
         }
 
         await using var moved = Create(2, _ports[3], _ports);
@@ -146,7 +146,7 @@ public sealed class DiscoveryTests : IDisposable
         Assert.Null(discovery.Offer.Founders);
         await patience.CancelAsync();
         foreach (var start in waiting)
-            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => start);
+            await HostLimits.AssertCancelledAsync(start);
     }
 
     [Theory]
@@ -171,7 +171,7 @@ public sealed class DiscoveryTests : IDisposable
         await using var other = Create(1, _ports[1], _ports[..2], "what another cluster shares", voters: 1);
         using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(5));
 
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => other.StartAsync(patience.Token));
+        await HostLimits.AssertCancelledAsync(other.StartAsync(patience.Token));
 
         Assert.False(File.Exists(Path.Combine(_folder.Sub("silo1"), "founders")));
     }
@@ -252,7 +252,7 @@ public sealed class DiscoveryTests : IDisposable
         await using (var replaced = Create(folders[0], _ports[1], _ports[..3], voters: 1))
         {
             using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(5));
-            await Assert.ThrowsAnyAsync<OperationCanceledException>(() => replaced.StartAsync(patience.Token));
+            await HostLimits.AssertCancelledAsync(replaced.StartAsync(patience.Token));
         }
 
         await using var second = Create(folders[2], _ports[1], _ports[..3], voters: 1);
