@@ -91,7 +91,10 @@ public sealed class HolePunchingTests : IAsyncLifetime
 
         gater.AreAllowed = true;
         await Eventually.TrueAsync(() => !client.RelayedPeers.Any() && !target.RelayedPeers.Any(), "a later attempt succeeds");
-        await client.Connections.Single(c => c.RemotePeer == target.PeerId && !c.IsRelayed).CloseAsync().InTimeAsync("it closes");
+
+        // Both sides dial, so there may be two.
+        foreach (var direct in client.Connections.Where(c => c.RemotePeer == target.PeerId && !c.IsRelayed).ToList())
+            await direct.CloseAsync().InTimeAsync("it closes");
 
         await Eventually.TrueAsync(() => !client.RelayedPeers.Any() && !target.RelayedPeers.Any(), "there is a direct connection again");
         await stream.Output.WriteAsync("hello"u8.ToArray());

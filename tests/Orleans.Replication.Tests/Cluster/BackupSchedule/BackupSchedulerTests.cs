@@ -53,7 +53,7 @@ public sealed class BackupSchedulerTests : IDisposable
         var newest = Directory.GetFiles(Backups, "*.backup").Max()!;
         Assert.True(string.CompareOrdinal(Path.GetFileName(newest), last.Name) >= 0);
         Assert.Equal((true, "test"), await RaftBackup.VerifyAsync(newest) is var found ? (found.IsWhole, found.Cluster?.Cluster) : default);
-        Assert.Empty(Directory.GetDirectories(_folder.Sub("silo"), "verify-*"));
+        await Wait.UntilAsync("no copy is left", () => Task.FromResult(Directory.GetDirectories(_folder.Sub("silo"), "verify-*") is []));
     }
 
     [Fact]

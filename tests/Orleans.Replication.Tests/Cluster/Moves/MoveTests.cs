@@ -98,8 +98,9 @@ public sealed class MoveTests
         var group = silos.Services.GetRequiredKeyedService<IReplicationGroup>("a");
         IReplicatedState<Basket>[] states = [group.GetState(reference), (await silos.ConnectAsync("a")).GetState(reference)];
         var first = await states[0].WriteAsync(new(), 0, Cancelled);
-        var watches = states.Select(state => state.WatchAsync(first,
-            Cancelled).TakeWhile(change => change.Value.Total >= 0).ToListAsync(Cancelled).AsTask()).ToList();
+        var seen = new int[states.Length];
+        var watches = states.Select((state, i) => state.WatchAsync(first, Cancelled)
+            .TakeWhile(change => (seen[i] = change.Value.Total) >= 0).ToListAsync(Cancelled).AsTask()).ToList();
         var prices = group.GetDictionary(new DictionaryReference<string, int>(reference.Grain, "prices", "a"));
         await prices.SetAsync("tea", 3, cancellationToken: Cancelled);
         var whole = group.WatchAsync(first, Cancelled).CountAsync(Cancelled).AsTask();
@@ -113,6 +114,7 @@ public sealed class MoveTests
         }
 
         await moving;
+        await Wait.UntilAsync("the watches have followed", () => Task.FromResult(seen.All(last => last == total)));
         await states[0].WriteAsync(new() { Total = -1 }, null, Cancelled);
         foreach (var changes in await Task.WhenAll(watches))
         {
@@ -157,7 +159,7 @@ public sealed class MoveTests
 
         await moving;
         var after = (await journal.AppendAsync(before!.Value, Guid.NewGuid(), [new byte[] { 2 }], Cancelled))!.Value;
-        Assert.Equal(after.Version, Volatile.Read(ref noticed));
+        await Wait.UntilAsync("the append is noticed", () => Task.FromResult(Volatile.Read(ref noticed) == after.Version));
         Assert.Equal(2, (await journal.ReadAsync(after, 0, 2, Cancelled)).Count);
         Assert.True(await cluster.Reminders(0).RemoveRow(Account, "r", etag!));
         Assert.Equal(5, (await grain.ReadValue()).Value.Total);

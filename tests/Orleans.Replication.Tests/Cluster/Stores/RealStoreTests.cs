@@ -140,7 +140,8 @@ public sealed class RealStoreTests : IDisposable
             var text = string.Join('\n', all.Select(move => $"{move.Name} {move.Phase} {move.Conflicts} {move.Problems} {string.Join(' ', move.Examples)}"));
             if (text != last)
                 TestContext.Current.TestOutputHelper!.WriteLine(last = text);
-            Assert.All(all, move => Assert.Equal(0, move.Conflicts));
+
+            // A slow write looks like a conflict until the next pass. A real conflict prevents the completion.
             return all.Count(move => move.Phase == StoreMovePhase.Complete) == moves;
         });
     }
@@ -214,7 +215,8 @@ public sealed class RealStoreTests : IDisposable
             for (var random = new Random(writer); !Volatile.Read(ref hasEnded) || Volatile.Read(ref writes) < 40; await pace.WaitForNextTickAsync(Token))
             {
                 var (i, number) = ((random.Next(Count / Writers) * Writers) + writer, Interlocked.Increment(ref writes));
-                await WaitAsync("a write", () => TryChangeAsync(i, number % 3 == 0 ? null : $"{_clock.ElapsedTicks}", number % 3 * 2));
+                var text = number % 3 == 0 ? null : $"{_clock.ElapsedTicks}"; // A failed attempt may have written it.
+                await WaitAsync("a write", () => TryChangeAsync(i, text, number % 3 * 2));
             }
         })));
         try

@@ -206,17 +206,21 @@ public sealed class StoreMoveTests
     public async Task After_all_was_equal_no_write_misses_the_target_and_no_pass_overwrites_it()
     {
         var target = new FakeStates(OldKeys.Redis) { IsDown = true };
-        await using var silos = await StartAsync(silo =>
-        {
-            silo.Services.AddKeyedSingleton<IGrainStorage>("target", target);
-            silo.MoveStatesTo(Notes.Provider, "target");
-        });
+        await using var silos = await StartAsync(_ => { });
+
+        // Without a row, all would be equal although the target is down.
+        await silos.Services(0).Storage().WriteNoteAsync(A, "before the move");
+        _setting = silo => silo.MoveStatesTo(Notes.Provider, "target").Services.AddKeyedSingleton<IGrainStorage>("target", target);
+        await silos.RestartAsync(0);
+        await WaitAsync(silos, Out, StoreMovePhase.NeedsAttention);
         var (storage, moves) = (silos.Services(0).Storage(), silos.Services(0).GetRequiredService<IStoreMoves>());
         target.Serializer = silos.Services(0).GetRequiredService<IGrainStorageSerializer>();
         target.Put(B, "stale");
         await storage.WriteNoteAsync(A, "one");
         await storage.WriteNoteAsync(B, null);
         target.IsDown = false;
+        await moves.CompareAsync(Out);
+        await Wait.UntilAsync("both are copied", async () => (await silos.Services(0).StatusAsync(Out)).LateRows >= 2);
         await moves.CompareAsync(Out);
         await WaitAsync(silos, Out, StoreMovePhase.Complete);
         await storage.WriteNoteAsync(C, "two");
