@@ -1,7 +1,8 @@
 namespace Orleans.Replication;
 
 /// <summary>
-/// A transaction on several states and collections of one group: conditions, writes and operations. <see cref="IReplicationGroup.TransactAsync"/> commits them together.
+/// A transaction on several states and collections of one group: conditions, writes and operations.
+/// <see cref="IReplicationGroup.TransactAsync"/> commits them together.
 /// Building a transaction changes nothing. This type is not thread-safe.
 /// </summary>
 /// <example>

@@ -34,7 +34,9 @@ internal sealed class AdoNetStates : IOldStates, IDisposable
         if (options.DataSource is null == string.IsNullOrWhiteSpace(options.ConnectionString))
             throw new OrleansConfigurationException("The move from the database needs either ConnectionString or DataSource.");
         (ServiceId, Serializer, _marker) = (serviceId, options.GrainStorageSerializer, Drivers.MarkerOf(options.Invariant));
-        (_source, _ownsSource) = (options.DataSource ?? Drivers.Find(options.Invariant).CreateDataSource(options.ConnectionString!), options.DataSource is null);
+        (_source, _ownsSource) = (
+            options.DataSource ?? Drivers.Find(options.Invariant).CreateDataSource(options.ConnectionString!),
+            options.DataSource is null);
         var settings = new DbConnectionStringBuilder { ConnectionString = _source.ConnectionString };
         Address = string.Join(';', AddressKeys.Where(settings.ContainsKey).Select(key => settings[key]));
         _keys = new(options.HashPicker ?? new StorageHasherPicker([new OrleansDefaultHasher()]), serviceId, provider);
@@ -71,7 +73,9 @@ internal sealed class AdoNetStates : IOldStates, IDisposable
             await foreach (var row in ReadAsync((int)first, (int)last, cancellationToken).ConfigureAwait(false))
             {
                 rows++;
-                yield return row.Problem is not null || keys.Add(new(row.Key)) ? row : row with { Problem = "OrleansStorage has it twice. Delete one." };
+                yield return row.Problem is not null || keys.Add(new(row.Key))
+                    ? row
+                    : row with { Problem = "OrleansStorage has it twice. Delete one." };
             }
 
             (first, width) = (last + 1, Math.Clamp(width * RangeRows / Math.Max(rows, 1), Math.Max(1, width / 4), width * 4));
@@ -118,6 +122,7 @@ internal sealed class AdoNetStates : IOldStates, IDisposable
                 OldKeys.OfRow(name, string.Create(CultureInfo.InvariantCulture, $"{first},{second},{extension}")),
                 null,
                 cursor,
-                "Its hashes do not fit its key. Give the move the HashPicker of the old provider. If that provider could not read the row either, delete it.");
+                "Its hashes do not fit its key. Give the move the HashPicker of the old provider. "
+                + "If that provider could not read the row either, delete it.");
     }
 }

@@ -19,7 +19,8 @@ internal static class Drivers
 
     /// <exception cref="OrleansConfigurationException">The application lacks the driver.</exception>
     public static DbProviderFactory Find(string? invariant) =>
-        Factories.TryGetValue(invariant ?? "", out var name) && Type.GetType(name)?.GetField("Instance")?.GetValue(null) is DbProviderFactory known ? known
+        Factories.TryGetValue(invariant ?? "", out var name)
+            && Type.GetType(name)?.GetField("Instance")?.GetValue(null) is DbProviderFactory known ? known
         : DbProviderFactories.TryGetFactory(invariant ?? "", out var registered) ? registered
         : throw new OrleansConfigurationException(
             $"The move from the database has no driver for the Invariant '{invariant}'. Reference the driver's package, or set DataSource.");

@@ -21,14 +21,17 @@ public static class RaftAdoNetExtensions
     /// <param name="configureOptions">Configures the move; null for the defaults.</param>
     /// <exception cref="Runtime.OrleansConfigurationException">An option is invalid, or the provider has such a move already.</exception>
     public static ISiloBuilder MoveStatesFromAdoNet(
-        this ISiloBuilder builder, string name, Action<AdoNetGrainStorageOptions> configureDatabase, Action<StateMoveInOptions>? configureOptions = null)
+        this ISiloBuilder builder, string name, Action<AdoNetGrainStorageOptions> configureDatabase,
+        Action<StateMoveInOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
         ArgumentException.ThrowIfNullOrEmpty(name);
         ArgumentNullException.ThrowIfNull(configureDatabase);
         builder.Services.Configure(name, configureDatabase);
         builder.Services
-            .AddTransient<IPostConfigureOptions<AdoNetGrainStorageOptions>, DefaultStorageProviderSerializerOptionsConfigurator<AdoNetGrainStorageOptions>>();
+            .AddTransient<
+                IPostConfigureOptions<AdoNetGrainStorageOptions>,
+                DefaultStorageProviderSerializerOptionsConfigurator<AdoNetGrainStorageOptions>>();
         StatesMoveIn.Add(builder.Services, name, configureOptions, (services, options) => new AdoNetStates(
             services.GetRequiredService<IOptionsMonitor<AdoNetGrainStorageOptions>>().Get(name),
             options.ServiceId ?? services.GetProviderClusterOptions(name).Value.ServiceId,

@@ -37,13 +37,15 @@ internal sealed record Alarm(bool IsFailure, string Title, string Text, IReadOnl
         "stores" => ("A move from or to another store is not complete", "Keep its settings. 'orleans-replication stores' shows the progress.",
             "other-stores.md"),
         "clocks" => ("A clock is wrong", "Check the time service of the machine.", "alarms.md#wrong-clocks"),
-        "settings" => ("Settings need attention", "Correct the named settings, and restart the silos one at a time.", "alarms.md#settings-and-clocks"),
+        "settings" => ("Settings need attention", "Correct the named settings, and restart the silos one at a time.",
+            "alarms.md#settings-and-clocks"),
         "identity" => ("Data of another cluster or history", "Delete nothing. Follow the message, after you know which data is right.",
             "alarms.md#a-folder-that-the-cluster-does-not-use"),
         "tasks" => ("A background task has failed", "Read the exception in the silo's log. The alarm ends when the task has run for a minute.",
             "alarms.md#a-background-task-has-failed"),
         "backups" => ("Backups have a problem", "Check that the silos can write to the target, and that it has space.", "scheduled-backups.md"),
-        "relay" => ("Silos use a relay", "Open the port for peers between these silos. A relay makes writes slower.", "clustering.md#silos-behind-a-nat"),
+        "relay" => ("Silos use a relay", "Open the port for peers between these silos. A relay makes writes slower.",
+            "clustering.md#silos-behind-a-nat"),
         _ => ($"The health check '{kind}' reports a problem", "Search the manual for a few words of the message.", "alarms.md"),
     };
 }

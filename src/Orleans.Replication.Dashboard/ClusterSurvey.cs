@@ -30,7 +30,10 @@ internal sealed class ClusterSurvey(
         }
         catch (ReplicationUnavailableException)
         {
-            return view with { Alarms = [Alarm.Of("serving", true, "This silo is starting, and has not opened its replicas. Its log has the reason.", [])] };
+            return view with
+            {
+                Alarms = [Alarm.Of("serving", true, "This silo is starting, and has not opened its replicas. Its log has the reason.", [])],
+            };
         }
     }
 

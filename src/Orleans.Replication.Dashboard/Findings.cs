@@ -41,7 +41,8 @@ internal sealed class Findings(IReadOnlyList<SiloAnswer> answers, IReadOnlyList<
             replicas.Max(found => found.Replica.CommitIndex), replicas.Max(found => LagOf(found.Replica)));
 
     public IEnumerable<ShardView> Shards() => shards.Select(shard => new ShardView(
-        shard.Name, shard.State, shard.Silos.Union(shard.Members.Select(member => member.PeerId)).ToDictionary(silo => silo, silo => RoleOf(shard, silo))));
+        shard.Name, shard.State,
+        shard.Silos.Union(shard.Members.Select(member => member.PeerId)).ToDictionary(silo => silo, silo => RoleOf(shard, silo))));
 
     public IEnumerable<WriteView> Writes() =>
         from found in _replicas.SelectMany(replicas => replicas)

@@ -26,8 +26,9 @@ public static class RaftJournalStorageSiloBuilderExtensions
         builder.AddRaftJournalStorage(ProviderConstants.DEFAULT_STORAGE_PROVIDER_NAME, configureOptions);
 
     /// <summary>
-    /// Stores the journals of durable grains in a Raft group, with a named provider. The provider adds a table to the groups. So add the provider, with the same
-    /// group, to every silo with a replica. In a running cluster, do this before any grain uses the provider.
+    /// Stores the journals of durable grains in a Raft group, with a named provider. The provider adds a table to the
+    /// groups. So add the provider, with the same group, to every silo with a replica. In a running cluster, do this before
+    /// any grain uses the provider.
     /// </summary>
     /// <param name="builder">The silo.</param>
     /// <param name="name">The provider's name. Providers with different names have separate journals.</param>

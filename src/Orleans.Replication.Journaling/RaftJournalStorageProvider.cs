@@ -34,7 +34,8 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
     /// <inheritdoc/>
     public IJournalStorage CreateStorage(JournalId journalId) => journalId.IsDefault
         ? throw new ArgumentException("The id of the journal is empty.", nameof(journalId))
-        : new RaftJournalStorage(journalId, JournalSegmentTable.Header(name, journalId.Value), format, options.CompactionThresholdBytes, () => groupOf(RecordOwners.OfJournalId(journalId.Value)));
+        : new RaftJournalStorage(journalId, JournalSegmentTable.Header(name, journalId.Value), format,
+            options.CompactionThresholdBytes, () => groupOf(RecordOwners.OfJournalId(journalId.Value)));
 
     /// <summary>Lists the journals that existed when the listing started, ordered by the bytes of their ids. Reads only the headers, and the properties if metadata is requested.</summary>
     public async IAsyncEnumerable<JournalCatalogEntry> ListAsync(
@@ -52,7 +53,8 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
                 while (snapshots.TryDequeue(out var former))
                     former.Dispose();
                 return all.ForEachAsync(
-                    async (group, stop) => snapshots.Enqueue(await group.ReadAsync(JournalSegmentTable.TableName, ranges, stop).ConfigureAwait(false)),
+                    async (group, stop) =>
+                        snapshots.Enqueue(await group.ReadAsync(JournalSegmentTable.TableName, ranges, stop).ConfigureAwait(false)),
                     cancellationToken);
             }).ConfigureAwait(false);
             var found = snapshots.SelectMany(snapshot => snapshot.Scan(headers).Select(row => (row.Key, Snapshot: snapshot)));

@@ -27,7 +27,8 @@ public static class RaftRedisExtensions
         ArgumentException.ThrowIfNullOrEmpty(name);
         ArgumentNullException.ThrowIfNull(configureRedis);
         builder.Services.Configure(name, configureRedis);
-        builder.Services.AddTransient<IPostConfigureOptions<RedisStorageOptions>, DefaultStorageProviderSerializerOptionsConfigurator<RedisStorageOptions>>();
+        builder.Services.AddTransient<
+            IPostConfigureOptions<RedisStorageOptions>, DefaultStorageProviderSerializerOptionsConfigurator<RedisStorageOptions>>();
         StatesMoveIn.Add(builder.Services, name, configureOptions, (services, options) => new RedisStates(
             services.GetRequiredService<IOptionsMonitor<RedisStorageOptions>>().Get(name),
             options.ServiceId ?? services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId));

@@ -33,7 +33,8 @@ internal sealed class RedisStates : IOldStates, IDisposable
         if (options.ConfigurationOptions is null && options.CreateMultiplexer == new RedisStorageOptions().CreateMultiplexer)
             throw new OrleansConfigurationException("The move from Redis has no address. Set ConfigurationOptions or CreateMultiplexer.");
         Address = options.ConfigurationOptions is { } known
-            ? $"{string.Join(',', known.EndPoints.Select(EndPointCollection.ToString).Order(StringComparer.Ordinal))}/{known.ServiceName}/{known.DefaultDatabase ?? 0}"
+            ? $"{string.Join(',', known.EndPoints.Select(EndPointCollection.ToString).Order(StringComparer.Ordinal))}"
+            + $"/{known.ServiceName}/{known.DefaultDatabase ?? 0}"
             : "";
         KeyFormat = options.GetStorageKey is not { } custom
             ? OldKeys.Redis
@@ -72,11 +73,13 @@ internal sealed class RedisStates : IOldStates, IDisposable
             {
                 var here = $"{EndPointCollection.ToString(servers[i])} {position}";
                 object[] arguments = [position, "MATCH", pattern, "COUNT", PageKeys.ToString(CultureInfo.InvariantCulture)];
-                var page = await server.ExecuteAsync(connection.GetDatabase().Database, "SCAN", arguments).WaitAsync(cancellationToken).ConfigureAwait(false);
+                var page = await server.ExecuteAsync(connection.GetDatabase().Database, "SCAN", arguments)
+                    .WaitAsync(cancellationToken).ConfigureAwait(false);
                 position = (string)page[0]!;
                 foreach (var keys in ((byte[][])page[1]!).Chunk(ParallelReads))
                 {
-                    foreach (var row in await Task.WhenAll(keys.Select(key => ReadAsync(key[_prefix.Length..], here, cancellationToken))).ConfigureAwait(false))
+                    foreach (var row in await Task.WhenAll(
+                        keys.Select(key => ReadAsync(key[_prefix.Length..], here, cancellationToken))).ConfigureAwait(false))
                         yield return row;
                 }
             }
@@ -115,7 +118,8 @@ internal sealed class RedisStates : IOldStates, IDisposable
             ?? throw new IOException("Redis has no connected primary.");
         if (connection.GetServer(any) is not { ServerType: ServerType.Cluster } member)
             return [any];
-        var cluster = await member.ClusterNodesAsync().ConfigureAwait(false) ?? throw new IOException("Redis has not listed the nodes of its cluster.");
+        var cluster = await member.ClusterNodesAsync().ConfigureAwait(false)
+            ?? throw new IOException("Redis has not listed the nodes of its cluster.");
         return [.. cluster.Nodes.Where(node => !node.IsReplica && node.Slots.Count > 0).Select(node => node.EndPoint!)
             .OrderBy(EndPointCollection.ToString, StringComparer.Ordinal)];
     }

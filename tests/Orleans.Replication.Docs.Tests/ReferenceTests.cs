@@ -8,7 +8,11 @@ namespace Orleans.Replication.Docs.Tests;
 public sealed partial class ReferenceTests
 {
     private static readonly Type[] PublicTypes =
-        [.. new[] { typeof(IReplicatedState<>), typeof(IReplicationHost), typeof(Configuration.RaftJournalStorageOptions), typeof(Configuration.RaftS3BackupOptions) }
+        [.. new[]
+        {
+            typeof(IReplicatedState<>), typeof(IReplicationHost), typeof(Configuration.RaftJournalStorageOptions),
+            typeof(Configuration.RaftS3BackupOptions),
+        }
             .SelectMany(type => type.Assembly.GetExportedTypes())];
 
     [Fact]

@@ -74,7 +74,8 @@ public sealed class WorkListTests
 
     private async Task AssertSameItemsAsync() => Assert.Equal(
         _state.ToItems().ToHashSet(),
-        (await _items.GetRangeAsync()).Items.Where(item => item.Key != WorkList.CursorKey).Select(item => KeyValuePair.Create(item.Key, item.Value)).ToHashSet());
+        (await _items.GetRangeAsync()).Items.Where(item => item.Key != WorkList.CursorKey)
+            .Select(item => KeyValuePair.Create(item.Key, item.Value)).ToHashSet());
 }
 
 /// <summary>Runs an operation with another time and index.</summary>

@@ -10,8 +10,17 @@ namespace Orleans.Replication.Cli;
 internal sealed class BackupCommand : RemoteCommand
 {
     private readonly Argument<string> _path = new("PATH") { Description = "The file to create; with --set, the folder. It must not exist. A backup with this name is always complete and verified." };
-    private readonly Option<string?> _set = new("--set") { Description = "Backs up only the shards of this shard set, one after the other, each from a silo with a replica.", HelpName = "NAME" };
-    private readonly Option<bool> _stale = new("--stale") { Description = "Backs up only the silo's replica of one group, as it is, without asking the leader. Works without a quorum, but the latest writes may be missing." };
+    private readonly Option<string?> _set = new("--set")
+    {
+        Description = "Backs up only the shards of this shard set, one after the other, each from a silo with a replica.",
+        HelpName = "NAME",
+    };
+    private readonly Option<bool> _stale = new("--stale")
+    {
+        Description =
+            "Backs up only the silo's replica of one group, as it is, without asking the leader. "
+            + "Works without a quorum, but the latest writes may be missing.",
+    };
 
     public BackupCommand() : base(
         "backup",
@@ -67,7 +76,9 @@ internal sealed class BackupCommand : RemoteCommand
         if (verified.Cluster is { } cluster)
         {
             people.Line($"{path}: the whole cluster at one cut, {verified.Bytes:N0} bytes, verified.");
-            people.Line($"  It has {BackupScope.Describe(cluster)}. Writes waited for at most {Math.Ceiling(cluster.Pause.TotalMilliseconds):N0} ms.");
+            people.Line(
+                $"  It has {BackupScope.Describe(cluster)}. Writes waited for at most "
+                + $"{Math.Ceiling(cluster.Pause.TotalMilliseconds):N0} ms.");
             return;
         }
 
@@ -77,7 +88,9 @@ internal sealed class BackupCommand : RemoteCommand
         if (request.Stale)
             people.Line("  The latest writes may be missing.");
         if (request.Whole)
-            people.Line("  A whole backup needs cluster version 3. Until then, back up each further group with --group, and each shard set with --set.");
+            people.Line(
+                "  A whole backup needs cluster version 3. Until then, back up each further group with --group, and each "
+                + "shard set with --set.");
     }
 }
 

@@ -17,7 +17,12 @@ internal sealed class RecoverCommand : OperatorCommand
     private static readonly string[] OfLostSilos = [MembershipStateTable.TableName, DirectoryStateTable.TableName];
 
     private readonly Option<DirectoryInfo> _data = new("--data") { Description = "The data folder of the survivor. The silo must be stopped.", HelpName = "DIR", Required = true };
-    private readonly Option<string> _group = new("--group") { Description = "The group or the shard. Default: default.", HelpName = "NAME", DefaultValueFactory = _ => "default" };
+    private readonly Option<string> _group = new("--group")
+    {
+        Description = "The group or the shard. Default: default.",
+        HelpName = "NAME",
+        DefaultValueFactory = _ => "default",
+    };
     private readonly Option<bool> _consent = new("--i-accept-data-loss") { Description = "Confirms that writes are lost if only the lost members have them, even if they were acknowledged." };
 
     public RecoverCommand() : base(
@@ -42,7 +47,9 @@ internal sealed class RecoverCommand : OperatorCommand
         var done = new GroupRecovery(folder, folder.Group == ReplicationGroups.Default ? OfLostSilos : []).Run(cancellationToken);
         report.Write(done, people =>
         {
-            people.Line($"Member {done.Member} is now the only voter of group '{folder.Group}'. Incarnation {done.Incarnation}, last log entry {done.LastIndex}.");
+            people.Line(
+                $"Member {done.Member} is now the only voter of group '{folder.Group}'. "
+                + $"Incarnation {done.Incarnation}, last log entry {done.LastIndex}.");
             if (done.Undecided > 0)
                 people.Line($"This member did not know whether the last {done.Undecided} entries were committed. They are kept, because they may have been acknowledged.");
             if (folder.Group == ReplicationGroups.Default)

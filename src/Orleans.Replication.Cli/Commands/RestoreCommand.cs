@@ -15,19 +15,27 @@ internal sealed class RestoreCommand : OperatorCommand
 
     private readonly Option<DirectoryInfo> _data = new("--data")
     {
-        Description = "The data folder of the silo. The silo must be stopped. With --voters, its identity.key defines the member; 'keygen' creates it.",
+        Description =
+            "The data folder of the silo. The silo must be stopped. With --voters, its identity.key defines the member; "
+            + "'keygen' creates it.",
         HelpName = "DIR",
         Required = true,
     };
 
     private readonly Option<string[]> _voters = new("--voters", "--silos")
     {
-        Description = "Only for a part of a cluster. The voters of the restored group, including this silo: 1, 3 or 5 peer ids, or addresses that end with a peer id. For a shard set: all silos, in any number. Must be the same on every member.",
+        Description =
+            "Only for a part of a cluster. The voters of the restored group, including this silo: 1, 3 or 5 peer ids, or "
+            + "addresses that end with a peer id. For a shard set: all silos, in any number. Must be the same on every member.",
         HelpName = "PEERS",
         AllowMultipleArgumentsPerToken = true,
     };
 
-    private readonly Option<string?> _group = new("--group") { Description = "Restores only this group of a cluster's backup. Needs --voters.", HelpName = "NAME" };
+    private readonly Option<string?> _group = new("--group")
+    {
+        Description = "Restores only this group of a cluster's backup. Needs --voters.",
+        HelpName = "NAME",
+    };
     private readonly Option<string?> _cluster = new("--cluster") { Description = "The cluster id of the restored group. Default: the cluster id in the backup.", HelpName = "NAME" };
     private readonly Option<string?> _incarnation = new("--incarnation")
     {
@@ -65,7 +73,8 @@ internal sealed class RestoreCommand : OperatorCommand
         if (arguments.GetResult(_voters) is null)
         {
             if (((Option[])[_group, _cluster, _incarnation]).FirstOrDefault(option => arguments.GetResult(option) is not null) is { } extra)
-                throw new ArgumentException($"{extra.Name} needs --voters. Without it, the silos restore the whole backup, with their own ClusterId.");
+                throw new ArgumentException(
+                    $"{extra.Name} needs --voters. Without it, the silos restore the whole backup, with their own ClusterId.");
             var given = await new BackupDeposit(path, data).RunAsync(arguments.GetValue(_replace), cancellationToken).ConfigureAwait(false);
             report.Write(given, people => Describe(people, given));
             return ExitCodes.Done;

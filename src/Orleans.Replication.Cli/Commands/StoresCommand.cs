@@ -53,7 +53,8 @@ internal sealed class StoresCommand : RemoteCommand
 
     private static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
 
-    private static string Text(StoreMovePhase phase) => phase == StoreMovePhase.NeedsAttention ? "needs attention" : phase.ToString().ToLowerInvariant();
+    private static string Text(StoreMovePhase phase) =>
+        phase == StoreMovePhase.NeedsAttention ? "needs attention" : phase.ToString().ToLowerInvariant();
 }
 
 /// <summary><c>stores compare</c> and <c>stores accept</c>: request a comparison.</summary>

@@ -6,7 +6,10 @@ namespace Orleans.Replication.Cli;
 /// <summary><c>verify</c>: checks the checksums of a backup, or of the data folder of a stopped silo.</summary>
 internal sealed class VerifyCommand : OperatorCommand
 {
-    private readonly Argument<string> _path = new("PATH") { Description = "A backup, a folder with backups or with the backup of a shard set, or the data folder of a stopped silo." };
+    private readonly Argument<string> _path = new("PATH")
+    {
+        Description = "A backup, a folder with backups or with the backup of a shard set, or the data folder of a stopped silo.",
+    };
     private readonly Option<string?> _group = new("--group") { Description = "The group to verify in a data folder. Default: all groups.", HelpName = "NAME" };
     private readonly Option<DirectoryInfo?> _scratch = new("--scratch") { Description = "The folder to unpack a backup into during the verification. Default: the system's temporary folder.", HelpName = "DIR" };
 

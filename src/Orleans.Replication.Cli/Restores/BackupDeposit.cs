@@ -26,7 +26,8 @@ internal sealed class BackupDeposit(string path, string data)
         if (present.Contains("groups") && !replace)
         {
             throw new RaftStorageException(
-                $"'{data}' contains data, and nothing was restored. Use an empty data folder, or allow this command to move the data aside (--replace).");
+                $"'{data}' contains data, and nothing was restored. Use an empty data folder, or allow this command to "
+                + "move the data aside (--replace).");
         }
 
         PrivateFile.CreateFolder(data);

@@ -38,7 +38,8 @@ internal sealed class SetRestore(string folder, RaftRestoreOptions options)
 
         RequireNoOtherShards(backup);
         var incarnation = options.Incarnation ?? Incarnation.Of(Encoding.UTF8.GetBytes(string.Concat(backup.Checksums)), _silos);
-        var shards = Enumerable.Range(0, backup.Count).Select(i => (Name: SetBackup.GroupOf(backup.Set, i), Voters: ClusterRestore.VotersOf(_silos, i, backup.Replicas))).ToList();
+        var shards = Enumerable.Range(0, backup.Count).Select(
+            i => (Name: SetBackup.GroupOf(backup.Set, i), Voters: ClusterRestore.VotersOf(_silos, i, backup.Replicas))).ToList();
         var pending = shards.FindAll(shard => !IsDone(shard.Name, shard.Voters, cluster, incarnation));
 
         // A silo that was started before its restore may have received replicas of restored shards. Their groups count on them.
@@ -82,7 +83,8 @@ internal sealed class SetRestore(string folder, RaftRestoreOptions options)
         var prefix = backup.Set + ".";
         foreach (var name in (groups.Exists ? groups.GetDirectories() : []).Select(group => group.Name).Where(name => name.StartsWith(prefix, StringComparison.Ordinal)))
         {
-            if (int.TryParse(name.AsSpan(prefix.Length), CultureInfo.InvariantCulture, out var shard) && shard >= backup.Count && GroupFolder.FindRestored(_data, name) is not { IsUnopened: true })
+            if (int.TryParse(name.AsSpan(prefix.Length), CultureInfo.InvariantCulture, out var shard) && shard >= backup.Count
+                && GroupFolder.FindRestored(_data, name) is not { IsUnopened: true })
             {
                 throw new RaftStorageException(
                     $"The backup has only {backup.Count} shards, but this silo has shard '{name}'. Nothing was restored. Use a backup of the current set, or restore into empty data folders.");

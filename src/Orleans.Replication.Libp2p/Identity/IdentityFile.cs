@@ -35,7 +35,8 @@ internal static class IdentityFile
         {
             bytes = Read(path);
             return KeyFormats.Read(bytes)
-                ?? throw new IdentityFileException(path, "is damaged or does not contain an Ed25519 key. Restore it from a backup, or use another file.");
+                ?? throw new IdentityFileException(
+                    path, "is damaged or does not contain an Ed25519 key. Restore it from a backup, or use another file.");
         }
         catch (NotSupportedException error) when (bytes is not null)
         {

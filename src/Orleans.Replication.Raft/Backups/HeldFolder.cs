@@ -76,8 +76,8 @@ internal sealed class HeldFolder : IDisposable
 }
 
 /// <summary>
-/// Finds the members of a group on a stopped member. Uses the last configuration in the log after the newest snapshot. If there is none, uses the configuration in the snapshot or
-/// in the state, or else the first voters.
+/// Finds the members of a group on a stopped member. Uses the last configuration in the log after the newest snapshot. If
+/// there is none, uses the configuration in the snapshot or in the state, or else the first voters.
 /// </summary>
 internal static class ConfigurationOnDisk
 {
@@ -94,7 +94,8 @@ internal static class ConfigurationOnDisk
     }
 
     /// <summary>Returns the newest snapshot, or else the state.</summary>
-    public static string NewestState(HeldFolder folder) => folder.SnapshotFolders.OrderBy(snapshot => snapshot.Index).Select(snapshot => snapshot.Path).LastOrDefault()
+    public static string NewestState(HeldFolder folder) =>
+        folder.SnapshotFolders.OrderBy(snapshot => snapshot.Index).Select(snapshot => snapshot.Path).LastOrDefault()
         ?? Path.Combine(folder.State, File.ReadAllText(Path.Combine(folder.State, "current")));
 
     private static LoggedConfiguration? FindLogged(HeldFolder folder, MembersFile members, ConfigurationFormat format)

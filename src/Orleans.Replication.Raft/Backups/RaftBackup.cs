@@ -20,7 +20,10 @@ public static class RaftBackup
 
     /// <summary>Verifies all checksums of a backup, and reads its whole state. Changes nothing.</summary>
     /// <param name="path">The path of the backup.</param>
-    /// <param name="scratch">A folder in which the state is unpacked temporarily. It needs as much space as the largest group. Null uses the system's temporary folder.</param>
+    /// <param name="scratch">
+    /// A folder in which the state is unpacked temporarily. It needs as much space as the largest group. Null uses the
+    /// system's temporary folder.
+    /// </param>
     /// <param name="cancellationToken">Cancels the verification.</param>
     /// <exception cref="RaftStorageException">The file does not exist, cannot be opened, or is from a newer release.</exception>
     public static async Task<RaftVerification> VerifyAsync(string path, string? scratch = null, CancellationToken cancellationToken = default)

@@ -31,10 +31,12 @@ internal static class Instruments
         advice: new() { HistogramBucketBoundaries = [64, 256, 1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, 4 << 20, 16 << 20] });
 
     public static readonly Histogram<double> RoundDuration = CreateDuration(
-        "orleans.replication.raft.round.duration", "Time from the leader's append of an entry until a majority had the entry on disk and the leader had applied it.");
+        "orleans.replication.raft.round.duration",
+        "Time from the leader's append of an entry until a majority had the entry on disk and the leader had applied it.");
 
     public static readonly Histogram<double> FlushDuration = CreateDuration(
-        "orleans.replication.raft.flush.duration", "Time until log entries were on disk: for an append on a follower, or for a commit on the leader.");
+        "orleans.replication.raft.flush.duration",
+        "Time until log entries were on disk: for an append on a follower, or for a commit on the leader.");
 
     public static readonly Histogram<double> StageDuration = CreateDuration(
         "orleans.replication.raft.stage.duration", "Time of one log entry on the leader; tag stage: queue, operation, flush, network, apply.");

@@ -218,9 +218,9 @@ internal sealed class VotePromise
 }
 
 /// <summary>
-/// The clock for leases. On Linux and macOS, <see cref="TimeProvider.System"/> stops while the machine is suspended. After that, a leader could rely on a lease that has expired. This clock
-/// continues during that time. But if a virtual machine is paused or moved, and its host hides this, no clock can detect it. Do not use reads by lease on
-/// such machines.
+/// The clock for leases. On Linux and macOS, <see cref="TimeProvider.System"/> stops while the machine is suspended. After
+/// that, a leader could rely on a lease that has expired. This clock continues during that time. But if a virtual machine
+/// is paused or moved, and its host hides this, no clock can detect it. Do not use reads by lease on such machines.
 /// </summary>
 internal sealed class LeaseClock : TimeProvider
 {

@@ -83,7 +83,8 @@ internal readonly record struct Effect(EffectKind Kind, ulong Session, ulong Seq
 /// <param name="Bytes">The new value, or the part of it that is new.</param>
 /// <param name="Start">The number of bytes that are kept from the start of the old value.</param>
 /// <param name="End">The number of bytes that are kept from the end of the old value.</param>
-internal readonly record struct EffectChange(ReadOnlyMemory<byte> Key, long PreviousVersion, byte Kind, ReadOnlyMemory<byte> Bytes, ulong Start = 0, ulong End = 0)
+internal readonly record struct EffectChange(
+    ReadOnlyMemory<byte> Key, long PreviousVersion, byte Kind, ReadOnlyMemory<byte> Bytes, ulong Start = 0, ulong End = 0)
 {
     /// <summary>The version that a loaded record keeps; 0 if the record gets the index of the command.</summary>
     public long KeptVersion { get; init; }

@@ -386,8 +386,10 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     }
 
     /// <summary>A command that is only slow is not repeated, because the copies would make the group slower still.</summary>
-    private bool IsWorthRepeating(PendingCommand pending, long now, long epoch, long applied) => (pending.IsParked && !IsHeld(pending)) || (pending.IsSent
-        && (pending.LastEpoch != epoch || (applied >= pending.AwaitedIndex && _time.GetElapsedTime(pending.LastSent, now) > RepeatAfter)));
+    private bool IsWorthRepeating(PendingCommand pending, long now, long epoch, long applied) =>
+        (pending.IsParked && !IsHeld(pending))
+        || (pending.IsSent && (pending.LastEpoch != epoch
+            || (applied >= pending.AwaitedIndex && _time.GetElapsedTime(pending.LastSent, now) > RepeatAfter)));
 
     private bool IsHeld(PendingCommand pending) => _holds?.Defers(pending.Encoded, _options.Tables) == true;
 

@@ -240,7 +240,9 @@ internal sealed class CommandEvaluator : IOtherTables
         var outcome = RecordLoad.Run(records, flags.HasFlag(LoadFlags.SkipConflicts), _commands, state);
         if (!outcome.Accepted)
             Undo(state);
-        return (new CommandResult(outcome.Accepted ? CommandStatus.Ok : CommandStatus.Rejected, outcome.Accepted ? _commands : 0, outcome.Payload), default);
+        return (
+            new CommandResult(outcome.Accepted ? CommandStatus.Ok : CommandStatus.Rejected, outcome.Accepted ? _commands : 0, outcome.Payload),
+            default);
     }
 
     private void Undo(TableTransaction state)
@@ -259,7 +261,8 @@ internal sealed class CommandEvaluator : IOtherTables
         var name = ChangedBy(command);
         var changes = result.Status == CommandStatus.Ok && _tablesByName.TryGetValue(name, out var table) ? table.State.Changes : [];
         var others = result.Status == CommandStatus.Ok && _other is { } other ? other.State.Changes : [];
-        EffectFormat.WriteResult(_effect, command.Session, command.Sequence, StoredResult.Encode(result), name, note.Span, changes.Count + others.Count);
+        EffectFormat.WriteResult(
+            _effect, command.Session, command.Sequence, StoredResult.Encode(result), name, note.Span, changes.Count + others.Count);
         foreach (var (key, before) in others)
         {
             _batch.TryGet(key, out var after);

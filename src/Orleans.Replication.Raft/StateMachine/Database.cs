@@ -370,7 +370,8 @@ internal sealed class Database
         const int BitsPerKey = 10;
         const int TwoLevelIndex = 2;
         var blocks = new BlockBasedTableOptions().SetBlockCache(Cache.CreateLru(BlockCacheBytes)).SetCacheIndexAndFilterBlocks(true);
-        Native.Instance.rocksdb_block_based_options_set_filter_policy(blocks.Handle, Native.Instance.rocksdb_filterpolicy_create_bloom_full(BitsPerKey));
+        Native.Instance.rocksdb_block_based_options_set_filter_policy(
+            blocks.Handle, Native.Instance.rocksdb_filterpolicy_create_bloom_full(BitsPerKey));
         Native.Instance.rocksdb_block_based_options_set_index_type(blocks.Handle, TwoLevelIndex);
         Native.Instance.rocksdb_block_based_options_set_partition_filters(blocks.Handle, 1);
         return blocks;

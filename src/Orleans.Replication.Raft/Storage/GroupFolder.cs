@@ -174,7 +174,11 @@ internal sealed class GroupFolder : IDisposable
             members.Write(MembersPath(path));
         }
 
-        return new FounderReport(members.Member, members.IsNew ? FounderState.Ready : FounderState.Member) { Folder = members.Folder, Restored = members.Incarnation ?? string.Empty };
+        return new FounderReport(members.Member, members.IsNew ? FounderState.Ready : FounderState.Member)
+        {
+            Folder = members.Folder,
+            Restored = members.Incarnation ?? string.Empty,
+        };
     }
 
     /// <summary>Creates a group's folder with an agreed id (<see cref="RaftGroupOptions.Genesis"/>), unless it exists.</summary>
@@ -325,7 +329,9 @@ internal sealed class GroupFolder : IDisposable
     {
         try
         {
-            return MembersFile.Read(MembersPath(PathOf(dataDirectory, group))) is { } members && members.IsNew ? new Founder(members.Member, members.Folder) : null;
+            return MembersFile.Read(MembersPath(PathOf(dataDirectory, group))) is { } members && members.IsNew
+                ? new Founder(members.Member, members.Folder)
+                : null;
         }
         catch (RaftStorageException)
         {

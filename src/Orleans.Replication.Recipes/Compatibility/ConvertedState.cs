@@ -33,7 +33,8 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
         : this(
             whole,
             services.GetRequiredService<IReplicationGroup>(),
-            () => services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default).GetStatus().ClusterVersion >= CollectionsVersion,
+            () => services.GetRequiredService<IReplicationHost>()
+                .GetGroup(ReplicationGroups.Default).GetStatus().ClusterVersion >= CollectionsVersion,
             services.GetRequiredService<ILoggerFactory>().CreateLogger("Orleans.Replication.Recipes"))
     {
     }

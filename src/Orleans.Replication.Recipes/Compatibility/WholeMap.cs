@@ -9,7 +9,9 @@ internal sealed record MapState<TValue> : IWholeState<MapState<TValue>, string, 
     where TValue : notnull
 {
     // Sorted by ordinal comparison, so that all replicas are equal, whatever the culture of their silo.
-    [Id(0)] public ImmutableSortedDictionary<string, TValue> Values { get; init; } = ImmutableSortedDictionary.Create<string, TValue>(StringComparer.Ordinal);
+    [Id(0)]
+    public ImmutableSortedDictionary<string, TValue> Values { get; init; } =
+        ImmutableSortedDictionary.Create<string, TValue>(StringComparer.Ordinal);
 
     [Id(1)] public ConversionPhase Phase { get; init; }
 
@@ -22,7 +24,8 @@ internal sealed record MapState<TValue> : IWholeState<MapState<TValue>, string, 
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.SetInMap`1")]
-internal sealed record SetInMap<TValue>([property: Id(0)] string Key, [property: Id(1)] TValue Value) : IReplicatedOperation<MapState<TValue>, MapEntry<TValue>>
+internal sealed record SetInMap<TValue>([property: Id(0)] string Key, [property: Id(1)] TValue Value)
+    : IReplicatedOperation<MapState<TValue>, MapEntry<TValue>>
     where TValue : notnull
 {
     public OperationResult<MapState<TValue>, MapEntry<TValue>> Apply(MapState<TValue> state, in OperationContext context) =>

@@ -8,7 +8,9 @@ namespace Orleans.Replication.Recipes;
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.SchedulerState")]
 internal sealed record SchedulerState : IWholeState<SchedulerState, WorkKey, WorkEntry>
 {
-    [Id(0)] public ImmutableSortedDictionary<string, WorkItem> Items { get; init; } = ImmutableSortedDictionary.Create<string, WorkItem>(StringComparer.Ordinal);
+    [Id(0)]
+    public ImmutableSortedDictionary<string, WorkItem> Items { get; init; } =
+        ImmutableSortedDictionary.Create<string, WorkItem>(StringComparer.Ordinal);
 
     [Id(1)] public ConversionPhase Phase { get; init; }
 
@@ -21,7 +23,8 @@ internal sealed record SchedulerState : IWholeState<SchedulerState, WorkKey, Wor
     public SchedulerState With(WorkItem item) => this with { Items = Items.SetItem(item.Id, item) };
 
     /// <summary>
-    /// Finds the item when its last claim has this token and no result. An expired lease does not matter, as long as no other worker has claimed the item.
+    /// Finds the item when its last claim has this token and no result. An expired lease does not matter, as long as no
+    /// other worker has claimed the item.
     /// </summary>
     public WorkItem? FindClaimed(string id, long token) => Find(id) is { Status: WorkStatus.Claimed } item && item.Token == token ? item : null;
 
@@ -59,9 +62,10 @@ internal sealed record ClaimWork([property: Id(0)] string Worker, [property: Id(
 internal sealed record CompleteWork([property: Id(0)] string Id, [property: Id(1)] long Token, [property: Id(2)] string Result)
     : IReplicatedOperation<SchedulerState, bool>
 {
-    public OperationResult<SchedulerState, bool> Apply(SchedulerState state, in OperationContext context) => state.RequireWhole().FindClaimed(Id, Token) is { } item
-        ? (state.With(item with { Status = WorkStatus.Done, Outcome = Result }), true)
-        : (state, false);
+    public OperationResult<SchedulerState, bool> Apply(SchedulerState state, in OperationContext context) =>
+        state.RequireWhole().FindClaimed(Id, Token) is { } item
+            ? (state.With(item with { Status = WorkStatus.Done, Outcome = Result }), true)
+            : (state, false);
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.FailWork")]
@@ -69,9 +73,10 @@ internal sealed record FailWork(
     [property: Id(0)] string Id, [property: Id(1)] long Token, [property: Id(2)] string Error, [property: Id(3)] TimeSpan? RetryAfter)
     : IReplicatedOperation<SchedulerState, bool>
 {
-    public OperationResult<SchedulerState, bool> Apply(SchedulerState state, in OperationContext context) => state.RequireWhole().FindClaimed(Id, Token) is { } item
-        ? (state.With(item.Released(context.Timestamp + (RetryAfter ?? TimeSpan.Zero), Error)), true)
-        : (state, false);
+    public OperationResult<SchedulerState, bool> Apply(SchedulerState state, in OperationContext context) =>
+        state.RequireWhole().FindClaimed(Id, Token) is { } item
+            ? (state.With(item.Released(context.Timestamp + (RetryAfter ?? TimeSpan.Zero), Error)), true)
+            : (state, false);
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.RemoveWork")]

@@ -104,7 +104,8 @@ internal sealed partial class DataRequests(
         var unfinished = map.Select(provider.Length == 0 ? null : provider).Select(selected => MoveMark.In(routes, selected.Name))
             .FirstOrDefault(mark => mark is { Exists: true, IsCopied: false });
         if (unfinished is not null)
-            throw new RpcException(FailureKind.Rejected, $"'{unfinished.Name}' has not copied all data yet. Wait until 'stores' shows it as complete.");
+            throw new RpcException(FailureKind.Rejected,
+                $"'{unfinished.Name}' has not copied all data yet. Wait until 'stores' shows it as complete.");
     }
 
     /// <summary>Grains look for rows of a former store only if the catalog has the mark of a move.</summary>

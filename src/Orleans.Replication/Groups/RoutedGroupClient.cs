@@ -75,7 +75,8 @@ internal sealed class RoutedGroupClient : IGroupClient
         FollowAsync<RecordPage>((group, _, _) => group.ScanAsync(scan, default), cancellationToken);
 
     public ValueTask<ReadOnlyMemory<byte>> QueryAsync(CollectionQuery query, CancellationToken cancellationToken) => UseAsync(
-        query, static (group, query, stop) => group.QueryAsync(query, stop), cancellationToken, needsLeader: query.Consistency != ReadConsistency.Stale);
+        query, static (group, query, stop) => group.QueryAsync(query, stop), cancellationToken,
+        needsLeader: query.Consistency != ReadConsistency.Stale);
 
     public IDisposable WatchJournal(ReadOnlySpan<byte> journal, Action<long> changed) =>
         new RoutedJournalWatch(_route, () => Current, journal.ToArray(), changed);

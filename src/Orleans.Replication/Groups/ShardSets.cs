@@ -6,8 +6,9 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Groups;
 
 /// <summary>
-/// The shard sets in the options, with those that moves have added (<see cref="Learn"/>). Each shard is a group of its own. The <see cref="Cluster.Shards.ShardMap"/> in the group
-/// <c>default</c> says which silos have replicas (<see cref="Cluster.Shards.ShardReplicas"/>).
+/// The shard sets in the options, with those that moves have added (<see cref="Learn"/>). Each shard is a group of its own.
+/// The <see cref="Cluster.Shards.ShardMap"/> in the group <c>default</c> says which silos have replicas
+/// (<see cref="Cluster.Shards.ShardReplicas"/>).
 /// </summary>
 internal static class ShardSets
 {

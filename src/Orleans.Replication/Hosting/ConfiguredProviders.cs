@@ -57,7 +57,10 @@ internal sealed class RaftGrainDirectoryProviderBuilder : IProviderBuilder<ISilo
         name ?? GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY, options => configurationSection.BindKnown(options));
 }
 
-/// <summary>Configures streams from <c>Orleans:Streaming:&lt;name&gt;</c> with <c>ProviderType</c> "Raft". On a silo, also adds replication, configured from <c>Orleans:Replication</c>.</summary>
+/// <summary>
+/// Configures streams from <c>Orleans:Streaming:&lt;name&gt;</c> with <c>ProviderType</c> "Raft". On a silo, also adds
+/// replication, configured from <c>Orleans:Replication</c>.
+/// </summary>
 internal sealed class RaftStreamProviderBuilder : IProviderBuilder<ISiloBuilder>, IProviderBuilder<IClientBuilder>
 {
     /// <inheritdoc/>

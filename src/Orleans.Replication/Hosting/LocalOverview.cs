@@ -41,7 +41,8 @@ internal sealed class LocalOverview(IReplicationHost host, IServiceProvider serv
     private static List<HealthCheckRegistration> ListChecks()
     {
         using var provider = new ServiceCollection().AddHealthChecks().AddRaftReplicationHealthChecks().Services.BuildServiceProvider();
-        return [.. provider.GetRequiredService<IOptions<HealthCheckServiceOptions>>().Value.Registrations.Where(check => !check.Tags.Contains("shards"))];
+        return [.. provider.GetRequiredService<IOptions<HealthCheckServiceOptions>>().Value.Registrations
+            .Where(check => !check.Tags.Contains("shards"))];
     }
 
     private static ReplicaOverview Describe(RaftGroup group)

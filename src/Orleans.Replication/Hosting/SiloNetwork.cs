@@ -39,7 +39,10 @@ internal sealed class SiloNetwork(
     private RpcHost? _rpc;
     private ITimer? _following;
 
-    /// <summary>Starts the transport, finds the founders of the cluster, and restores a backup with them. Does not wait for peers otherwise. Call <see cref="DisposeAsync"/> afterwards, also after a failure.</summary>
+    /// <summary>
+    /// Starts the transport, finds the founders of the cluster, and restores a backup with them. Does not wait for peers
+    /// otherwise. Call <see cref="DisposeAsync"/> afterwards, also after a failure.
+    /// </summary>
     /// <exception cref="ReplicationConfigurationException">The identity, an address or the list of peers is invalid.</exception>
     public async Task<ReplicationEndpoints> StartAsync(CancellationToken cancellationToken)
     {

@@ -13,7 +13,9 @@ public static partial class RaftReplicationExtensions
     /// </summary>
     /// <remarks>Requests that call grains fail until the silo is active. Route requests only to processes that are ready.</remarks>
     /// <param name="builder">The host of a web application: <c>builder.Host</c> of a <c>WebApplicationBuilder</c>.</param>
-    /// <exception cref="InvalidOperationException">The application has no web server. Thrown when the application is built; with another container, when it starts.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The application has no web server. Thrown when the application is built; with another container, when it starts.
+    /// </exception>
     public static IHostBuilder StartWebServerFirst(this IHostBuilder builder)
     {
         ArgumentNullException.ThrowIfNull(builder);

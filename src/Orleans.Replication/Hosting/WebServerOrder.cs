@@ -16,14 +16,16 @@ internal static class WebServerOrder
 
     public static void MoveWebServer(IServiceCollection services)
     {
-        var descriptor = services.LastOrDefault(service => service.ServiceType == typeof(IHostedService) && service.ImplementationType?.FullName == WebServerService)
+        var descriptor = services.LastOrDefault(
+            service => service.ServiceType == typeof(IHostedService) && service.ImplementationType?.FullName == WebServerService)
             ?? throw NoWebServer();
         var type = descriptor.ImplementationType!;
         services.Remove(descriptor);
         services.AddSingleton(type);
 
         // Hosted services start in this order, and stop in the reverse order.
-        services.Insert(0, ServiceDescriptor.Singleton<IHostedService>(provider => new FirstToStart((IHostedService)provider.GetRequiredService(type))));
+        services.Insert(0, ServiceDescriptor.Singleton<IHostedService>(
+            provider => new FirstToStart((IHostedService)provider.GetRequiredService(type))));
         services.Add(ServiceDescriptor.Singleton<IHostedService>(provider => new FirstToStop((IHostedService)provider.GetRequiredService(type))));
     }
 

@@ -23,8 +23,8 @@ public sealed partial record RaftReplicationOptions : RaftOptions
 
     /// <summary>
     /// The addresses on which this silo listens for peers, for example <c>/ip4/0.0.0.0/tcp/4001</c>. Port 0 selects a free port. Default: the silo's own address in <see cref="Peers"/>; with
-    /// <see cref="Discovery"/>, the port of the first name, on all IPv4 interfaces, and on all IPv6 interfaces too when a name has only IPv6 addresses;
-    /// with neither, a free port on loopback.
+    /// <see cref="Discovery"/>, the port of the first name, on all IPv4 interfaces, and on all IPv6 interfaces too when a
+    /// name has only IPv6 addresses; with neither, a free port on loopback.
     /// </summary>
     public IList<string> ListenAddresses { get; set; } = [];
 

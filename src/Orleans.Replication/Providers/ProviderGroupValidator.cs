@@ -39,7 +39,9 @@ internal sealed class ProviderGroupValidator(string provider, string group, ISer
             throw new OrleansConfigurationException($"{provider} stores its records in a Raft group, but this silo has none. Add AddRaftReplication() to the silo.");
 
         if (options.Shards.ContainsKey(group) && !canShard)
-            throw new OrleansConfigurationException($"{provider} names the shard set '{group}'. Clustering and streams of state changes cannot use a shard set. Use a group.");
+            throw new OrleansConfigurationException(
+                $"{provider} names the shard set '{group}'. Clustering and streams of state changes cannot use a shard "
+                + "set. Use a group.");
         string[] groups = [ReplicationGroups.Default, .. options.Groups, .. canShard ? options.Shards.Keys : []];
         if (!groups.Contains(group, StringComparer.Ordinal))
         {

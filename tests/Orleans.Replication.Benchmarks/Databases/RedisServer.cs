@@ -21,7 +21,8 @@ internal sealed class RedisServer : IAsyncDisposable
         Directory.CreateDirectory(folder);
         var port = LoopbackPorts.Take(1)[0];
         string[] own = ["--bind", "127.0.0.1", "--port", $"{port}", "--dir", folder, "--appendonly", "yes", "--appendfsync", "always"];
-        var process = ChildProcess.Start(program, primary is null ? own : [.. own, "--replicaof", .. primary.ConnectionString.Split(':')], $"{folder}.log");
+        var process = ChildProcess.Start(
+            program, primary is null ? own : [.. own, "--replicaof", .. primary.ConnectionString.Split(':')], $"{folder}.log");
         var server = new RedisServer(process, $"127.0.0.1:{port}");
         try
         {

@@ -65,7 +65,8 @@ internal sealed class StorageCommand : Command
         var measurements = await new StorageRounds(plan, comparisons, work.FullName, Console.Error).RunAsync(cancellationToken);
         StorageReport.WriteTable(AnsiConsole.Console, measurements);
         if (arguments.GetValue(_picture) is { } picture)
-            await File.WriteAllTextAsync(picture.FullName, StoragePicture.Draw([.. measurements.Where(StorageSystems.IsInPicture)]), cancellationToken);
+            await File.WriteAllTextAsync(
+                picture.FullName, StoragePicture.Draw([.. measurements.Where(StorageSystems.IsInPicture)]), cancellationToken);
         var json = StorageReport.Json(plan, fsyncMs, measurements);
         if (arguments.GetValue(_json) is { } file)
             await File.WriteAllTextAsync(file.FullName, json + Environment.NewLine, cancellationToken);

@@ -82,7 +82,8 @@ internal sealed class StorageRounds(StoragePlan plan, IReadOnlyList<StorageCompa
         var result = await system.RunAsync(measurement.Callers, plan.RoundTime, cancellationToken);
         measurement.Rounds.Add(result);
         await progress.WriteLineAsync(
-            $"{measurement.Operation,-24} {measurement.Callers,3} callers  {system.Name,-24} {result.OpsPerSecond,9:F0}/s  p50 {result.P50Ms:F2} ms  p99 {result.P99Ms:F2} ms"
+            $"{measurement.Operation,-24} {measurement.Callers,3} callers  {system.Name,-24} {result.OpsPerSecond,9:F0}/s "
+            + $" p50 {result.P50Ms:F2} ms  p99 {result.P99Ms:F2} ms"
             + (result.Errors > 0 ? $"  {result.Errors} errors: {result.FirstError}" : ""));
     }
 

@@ -167,9 +167,11 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
         var name = $"redis{replicas + 1}";
         List<RedisServer> servers = [];
         while (servers.Count <= replicas)
-            servers.Add(Keep(await RedisServer.StartAsync(program, Path.Combine(folder, $"{name}-{servers.Count}"), cancellationToken, servers.FirstOrDefault())));
+            servers.Add(Keep(await RedisServer.StartAsync(
+                program, Path.Combine(folder, $"{name}-{servers.Count}"), cancellationToken, servers.FirstOrDefault())));
         return await StartSilosAsync(
-            $"{name}-silos", SiloStore.Redis, servers[0].ConnectionString, Defaults, () => servers.Select(server => server.ProcessId), cancellationToken);
+            $"{name}-silos", SiloStore.Redis, servers[0].ConnectionString, Defaults,
+            () => servers.Select(server => server.ProcessId), cancellationToken);
     }
 
     private async Task<SiloCluster> StartSilosAsync(

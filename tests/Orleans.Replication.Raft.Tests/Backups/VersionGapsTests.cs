@@ -102,7 +102,15 @@ public sealed class VersionGapsTests
         // As if a first run had ended after it had left the former group.
         var file = Path.Combine(BackupFolder.GroupOf(learner.Folder), "members");
         var before = MembersFile.Read(file)!;
-        (before with { IsRecovering = true, Incarnation = "new", Voters = [learner.Id], Addresses = null, RecoveredAt = last, FirstTerm = 9 }).Write(file);
+        (before with
+        {
+            IsRecovering = true,
+            Incarnation = "new",
+            Voters = [learner.Id],
+            Addresses = null,
+            RecoveredAt = last,
+            FirstTerm = 9,
+        }).Write(file);
         await using var alone = new TestMember(cluster.Network, learner.Id, [TestMember.Peer(learner.Id)], learner.Folder, options => options);
         Assert.Contains("Run it again", (await Assert.ThrowsAsync<RaftStorageException>(() => alone.StartAsync())).Message, StringComparison.Ordinal);
         Assert.Equal("new", RaftGroupFolder.Recover(learner.Folder, "default", acceptDataLoss: true).Incarnation);

@@ -14,13 +14,15 @@ public sealed class ConversionTests(ThreeSilos silos)
 
     private readonly FailingGroup _group = new(new InMemoryReplicationGroup());
 
-    private IReplicatedState<MapState<string>> State => field ??= _group.GetState(new StateReference<MapState<string>>(GrainId.Create("map", "a"), "map"));
+    private IReplicatedState<MapState<string>> State =>
+        field ??= _group.GetState(new StateReference<MapState<string>>(GrainId.Create("map", "a"), "map"));
 
     [Fact]
     public async Task A_stored_map_keeps_all_values_while_all_silos_write()
     {
         var maps = silos.OnEach<IMapGrain<string>>("stored");
-        var state = silos[0].Services.GetRequiredService<IReplicationGroup>().GetState(new StateReference<MapState<string>>(maps[0].GetGrainId(), "map"));
+        var state = silos[0].Services.GetRequiredService<IReplicationGroup>()
+            .GetState(new StateReference<MapState<string>>(maps[0].GetGrainId(), "map"));
         var stored = Map(600).Values.Add(LongKey + "1", "long").Add(LongKey + "2", "longer");
         await state.WriteAsync(new() { Values = stored });
         Assert.Equal(new(true, "7"), await maps[1].Get("7"));
@@ -110,7 +112,8 @@ public sealed class ConversionTests(ThreeSilos silos)
         await Assert.ThrowsAsync<OperationRejectedException>(async () => await early.TransactAsync(new GroupTransaction().Enqueue(queue, 1)));
         Assert.Empty(cluster[0].Group.GetReader("collections").Scan(default));
 
-        await Wait.UntilAsync("the version has risen", async () => await Record.ExceptionAsync(() => cluster[0].Group.RaiseClusterVersionAsync()) is null);
+        await Wait.UntilAsync("the version has risen", async () =>
+            await Record.ExceptionAsync(() => cluster[0].Group.RaiseClusterVersionAsync()) is null);
 
         Assert.Equal(new(true, 1), await Map().Set("a", 2));
         Assert.True(await Scheduler().Complete("claimed", claim!.Token, "done"));

@@ -129,7 +129,8 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
         }
 
         await client.StopAsync();
-        Assert.Matches("^page/len22\ttext\tstorage/plain\t\\d+\t4\\s*$", await _sharded.SucceedAsync("state", "list", "--type", "page", "--prefix", "len2"));
+        Assert.Matches("^page/len22\ttext\tstorage/plain\t\\d+\t4\\s*$",
+            await _sharded.SucceedAsync("state", "list", "--type", "page", "--prefix", "len2"));
         Assert.Single(
             (await _sharded.SucceedAsync("state", "list", "--prefix", "len", "--limit", "1", "--json")).Trim().Split('\n'));
         var usage = JsonNode.Parse(await _sharded.SucceedAsync("usage", "--json"))!;
@@ -198,7 +199,8 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
         Assert.Equal("kept+ from kept,+", (await grain.Read()).Value);
         Assert.Equal("kept|kept|4", await page.Read());
         await page.Write("next");
-        Assert.Contains("events/back\t", await Tool.SucceedAsync("state", "list", "--from", backup, "--provider", "journals"), StringComparison.Ordinal);
+        Assert.Contains("events/back\t", await Tool.SucceedAsync("state", "list", "--from", backup, "--provider", "journals"),
+            StringComparison.Ordinal);
     }
 
     [Fact]
@@ -305,7 +307,8 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
     {
         var file = _plain.NewPath();
         var text = $$"""{ "grain": "page/{{encoding}}", "name": "text", "value": { "Text": "grün" } }""";
-        await File.WriteAllTextAsync(file, $"\r\n{text}\r\n \r\n{text.Replace("\"text\"", "\"copy\"", StringComparison.Ordinal)}", Encoding.GetEncoding(encoding));
+        await File.WriteAllTextAsync(file, $"\r\n{text}\r\n \r\n{text.Replace("\"text\"", "\"copy\"", StringComparison.Ordinal)}",
+            Encoding.GetEncoding(encoding));
 
         await _plain.SucceedAsync("import", file);
 
@@ -361,6 +364,7 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
     private static long VersionOf(JsonObject line) => long.Parse((string?)line["etag"] ?? "0", CultureInfo.InvariantCulture);
 
     private static List<string> WithoutETags(List<JsonObject> lines) =>
-        [.. lines.Select(line => new JsonObject(line.Where(field => field.Key != "etag").Select(field => KeyValuePair.Create(field.Key, field.Value?.DeepClone())))
+        [.. lines.Select(line => new JsonObject(
+            line.Where(field => field.Key != "etag").Select(field => KeyValuePair.Create(field.Key, field.Value?.DeepClone())))
             .ToJsonString()).Order(StringComparer.Ordinal)];
 }

@@ -16,7 +16,8 @@ public sealed class StoresCommandTests
         await silo.SucceedAsync("import", silo.Save(Line("adonet")));
 
         Assert.StartsWith("old|", await silo.Grains.GetGrain<IPageGrain>("anna").Read(), StringComparison.Ordinal);
-        Assert.Contains("move-in/storage/plain: The old store is no longer used.", await silo.SucceedAsync("stores", "--check"), StringComparison.Ordinal);
+        Assert.Contains("move-in/storage/plain: The old store is no longer used.", await silo.SucceedAsync("stores", "--check"),
+            StringComparison.Ordinal);
         Assert.Contains("\"phase\": \"complete\"", await silo.SucceedAsync("stores", "--json"), StringComparison.Ordinal);
         Assert.Single(await silo.LinesAsync("4:text"));
         await silo.FailAsync(2, "No silo runs a move", "stores", "accept", "move-in/storage/plain");

@@ -14,7 +14,13 @@ internal sealed class BackupsWorld(SiloCluster cluster)
     [World("backups", share: 1)]
     public static async Task RunAsync(Simulation sim)
     {
-        var layout = new SiloLayout { Silos = sim.Pick(3, 4), Shards = sim.Pick(1, 2, 3), Replicas = sim.Pick(3, 1), HasFurtherGroup = sim.Chance(0.5) };
+        var layout = new SiloLayout
+        {
+            Silos = sim.Pick(3, 4),
+            Shards = sim.Pick(1, 2, 3),
+            Replicas = sim.Pick(3, 1),
+            HasFurtherGroup = sim.Chance(0.5),
+        };
         var (world, conditions) = (new BackupsWorld(new(sim, layout with { GracePeriod = Seconds(600) })), Conditions.Draw(sim));
         sim.Description = $"backups, {layout.Silos} silos, {layout.Shards} shards with {layout.Replicas} replicas, {conditions}";
         conditions.Apply(sim);

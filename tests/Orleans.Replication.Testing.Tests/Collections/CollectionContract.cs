@@ -201,7 +201,8 @@ public abstract class CollectionContract(IReplicationGroup group) : IDisposable
             return mine;
         })));
 
-        Assert.Equal(Enumerable.Range(1, 39).Select(i => $"{i}"), taken.SelectMany(mine => mine).OrderBy(item => item.Offset).Select(item => item.Value));
+        Assert.Equal(Enumerable.Range(1, 39).Select(i => $"{i}"),
+            taken.SelectMany(mine => mine).OrderBy(item => item.Offset).Select(item => item.Value));
         Assert.Null(await Queue.TryPeekAsync());
         await Assert.ThrowsAsync<InvalidOperationException>(async () => await Queue.DequeueAsync());
     }
@@ -239,7 +240,8 @@ public abstract class CollectionContract(IReplicationGroup group) : IDisposable
 
         Assert.Equal(2, result.ResultOf(step));
         Assert.Equal([offset + 1, result.Version], again.Conflicts.Select(conflict => conflict.ActualVersion));
-        Assert.Equal(("next", "a b", result.Version), (await Queue.PeekAsync(), await KeysAsync(default), (await tally.ReadVersionedAsync()).Version));
+        Assert.Equal(("next", "a b", result.Version),
+            (await Queue.PeekAsync(), await KeysAsync(default), (await tally.ReadVersionedAsync()).Version));
     }
 
     /// <summary>Lets time pass until a condition holds.</summary>

@@ -21,7 +21,8 @@ public sealed class DashboardCostTests
             variables["DOTNET_TC_CallCounting"] = "0";
         });
         var url = $"{silos.Hosts[0]}/replication?data";
-        await silos.UntilAsync("the disk use is measured", async () => (await silos.TryGetAsync(url))?.Contains("\"usage\":{\"time\":\"", StringComparison.Ordinal) == true);
+        await silos.UntilAsync("the disk use is measured", async () =>
+            (await silos.TryGetAsync(url))?.Contains("\"usage\":{\"time\":\"", StringComparison.Ordinal) == true);
 
         var (open, closed) = (await MeasureAsync(Pages), await MeasureAsync(0));
         var text = string.Join("; ", open.Zip(closed, (with, without) => $"{with:P2} of a core with {Pages} pages, {without:P2} without"));

@@ -45,7 +45,8 @@ public sealed partial class PrometheusAlertTests
         // A rule with a wrong name would be silent too.
         foreach (var metric in MetricNames().Matches(rules).Select(match => match.Value).Distinct())
             await silos.UntilAsync($"Prometheus has {metric}", async () => await WriteAsync() && (await QueryAsync(metric)).Length > 0);
-        await silos.UntilAsync("the rules have had their time", async () => await WriteAsync() && (await QueryAsync("count_over_time(up[5m]) > 25")).Length == 3);
+        await silos.UntilAsync("the rules have had their time", async () =>
+            await WriteAsync() && (await QueryAsync("count_over_time(up[5m]) > 25")).Length == 3);
         Assert.Empty(await QueryAsync("count_over_time(ALERTS{alertstate='firing'}[5m])"));
         Assert.DoesNotContain("\"health\":\"err\"", await silos.TryGetAsync($"{address}/api/v1/rules"), StringComparison.Ordinal);
 

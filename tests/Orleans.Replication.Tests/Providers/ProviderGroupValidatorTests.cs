@@ -78,7 +78,9 @@ public sealed class ProviderGroupValidatorTests
         }
 
         var message = Assert.Throws<OrleansConfigurationException>(() => Validate(host)).Message;
-        Assert.StartsWith($"{provider} needs a replica on its own silo, and this silo uses its groups remotely (UseRemoteRaftReplication). Set RaftStreamOptions.StateChanges to false", message, StringComparison.Ordinal);
+        Assert.StartsWith(
+            $"{provider} needs a replica on its own silo, and this silo uses its groups remotely "
+            + "(UseRemoteRaftReplication). Set RaftStreamOptions.StateChanges to false", message, StringComparison.Ordinal);
     }
 
     private static void Validate(IHost host) =>

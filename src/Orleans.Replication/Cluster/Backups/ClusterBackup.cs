@@ -109,7 +109,8 @@ internal sealed partial class ClusterBackup(
             {
                 return await AttemptAsync(attempts, cancellationToken).ConfigureAwait(false);
             }
-            catch (Exception error) when (error is ReplicationException or RaftException or IOException or TimeoutException or ObjectDisposedException)
+            catch (Exception error) when (
+                error is ReplicationException or RaftException or IOException or TimeoutException or ObjectDisposedException)
             {
                 cancellationToken.ThrowIfCancellationRequested();
                 if (attempts.Failures + 1 == MaxAttempts)

@@ -162,12 +162,15 @@ internal static class FoundersRules
         {
             return new(
                 FoundersAction.Wait,
-                Reason: $"{voters} silos are needed to found the cluster, and {offers.Count + 1} {(offers.Count == 0 ? "is" : "are")} here{(silent.Count == 0 ? "" : $"; {AbsentSilos.Describe(silent, "no answer from")}")}.");
+                Reason: $"{voters} silos are needed to found the cluster, and {offers.Count + 1} "
+                    + $"{(offers.Count == 0 ? "is" : "are")} here"
+                    + $"{(silent.Count == 0 ? "" : $"; {AbsentSilos.Describe(silent, "no answer from")}")}.");
         }
 
         // A silo that does not answer may have the data of an existing cluster.
         if (silent.Count > 0)
-            return new(FoundersAction.Wait, Reason: $"{AbsentSilos.Describe(silent)}. A cluster is founded when all silos answer that the settings name.");
+            return new(FoundersAction.Wait,
+                Reason: $"{AbsentSilos.Describe(silent)}. A cluster is founded when all silos answer that the settings name.");
         var first = offers.Append(own).OrderBy(offer => offer.Peer, StringComparer.Ordinal).Take(voters).ToList();
         string[] founders = [.. first.Select(offer => offer.Peer)];
         string[] disks = first.Exists(offer => offer.Disk.Length == 0) ? [] : [.. first.Select(offer => offer.Disk)];

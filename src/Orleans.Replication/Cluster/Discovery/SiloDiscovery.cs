@@ -66,7 +66,14 @@ internal sealed partial class SiloDiscovery(
 
     /// <summary>The report of this silo, which other silos receive.</summary>
     public Offer Offer =>
-        new() { Founders = _own, Disk = _disk, Addresses = { SiloEndPoint.Announce(transport) }, Cluster = DescribeCluster?.Invoke(), Restores = Restores };
+        new()
+        {
+            Founders = _own,
+            Disk = _disk,
+            Addresses = { SiloEndPoint.Announce(transport) },
+            Cluster = DescribeCluster?.Invoke(),
+            Restores = Restores,
+        };
 
     /// <summary>True if this silo was given a backup. It founds a cluster only with silos that were given one too.</summary>
     public bool Restores { get; set; }
@@ -348,7 +355,10 @@ internal sealed partial class SiloDiscovery(
             if (!_secret.IsProof(reply.Token, peer, transport.PeerId))
                 return AbsentSilos.Unfit(endPoint, $"it does not know the {nameof(RaftReplicationOptions.ClusterSecret)}");
             if (DiffersInBackup(reply.Offer ?? new Offer()))
-                return AbsentSilos.Unfit(endPoint, $"only {(Restores ? "this" : "that")} silo has a backup to restore; give every silo the same one before its start");
+                return AbsentSilos.Unfit(
+                    endPoint,
+                    $"only {(Restores ? "this" : "that")} silo has a backup to restore; give every silo the same one "
+                    + "before its start");
             Learn(peer, reply.Offer ?? new Offer());
             EndPoints.LearnOwn(peer, reply.FoundAt);
             if (reply.Offer?.Cluster is { } other)

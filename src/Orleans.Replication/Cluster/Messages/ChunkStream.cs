@@ -16,10 +16,12 @@ internal sealed class ChunkStream(Func<AdminResponse, ValueTask> send) : Stream
     public override async ValueTask WriteAsync(ReadOnlyMemory<byte> buffer, CancellationToken cancellationToken = default)
     {
         for (var rest = buffer; !rest.IsEmpty; rest = rest[Math.Min(rest.Length, ChunkBytes)..])
-            await send(new AdminResponse { Chunk = UnsafeByteOperations.UnsafeWrap(rest[..Math.Min(rest.Length, ChunkBytes)]) }).ConfigureAwait(false);
+            await send(new AdminResponse { Chunk = UnsafeByteOperations.UnsafeWrap(rest[..Math.Min(rest.Length, ChunkBytes)]) })
+                .ConfigureAwait(false);
     }
 
-    public override Task WriteAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken) => WriteAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
+    public override Task WriteAsync(byte[] buffer, int offset, int count, CancellationToken cancellationToken) =>
+        WriteAsync(buffer.AsMemory(offset, count), cancellationToken).AsTask();
 
     public override Task FlushAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 

@@ -72,7 +72,8 @@ internal sealed partial class MoveCommands(
             table => RecordOwners.Of(table) is null && table.GetType().Assembly != typeof(MoveCommands).Assembly) is { } unknown)
         {
             throw MovePlan.Refuse(
-                $"'{move.From}' has the table '{unknown.Name}', which does not declare the grains of its records. Implement {nameof(IGrainTable)} on it.");
+                $"'{move.From}' has the table '{unknown.Name}', which does not declare the grains of its records. "
+                + $"Implement {nameof(IGrainTable)} on it.");
         }
 
         if (layout.Tables.FirstOrDefault(table => Cluster.Tables.All(known => known.Name != table.Name)) is { } missing)

@@ -23,7 +23,8 @@ internal sealed record GivenBackup(BackupArchive Archive, string Id)
         foreach (var set in archive.Manifest?.Sets ?? [])
         {
             if (options.Shards.TryGetValue(set.Name, out var own) && own.Count != set.Count)
-                throw new RaftStorageException($"Set '{set.Name}' has {set.Count} shards in '{path}', and its Count is {own.Count}. Write {set.Count}.");
+                throw new RaftStorageException(
+                    $"Set '{set.Name}' has {set.Count} shards in '{path}', and its Count is {own.Count}. Write {set.Count}.");
         }
 
         if (FindMissing(archive, options).Except(options.RestoreWithout).ToList() is [_, ..] missing)
@@ -31,7 +32,8 @@ internal sealed record GivenBackup(BackupArchive Archive, string Id)
             throw new RaftStorageException(
                 $"'{path}' is a partial backup: it has only the group 'default', and lacks {string.Join(", ", missing.Select(name => $"'{name}'"))}. "
                 + "Use a backup of the whole cluster, or restore each part with 'orleans-replication restore --voters'. To start with these "
-                + $"empty on purpose, set {RaftReplicationOptions.ConfigurationSection}:{nameof(options.RestoreWithout)}={string.Join(',', missing)}");
+                + "empty on purpose, set "
+                + $"{RaftReplicationOptions.ConfigurationSection}:{nameof(options.RestoreWithout)}={string.Join(',', missing)}");
         }
 
         if (archive.Manifest is { } manifest)

@@ -93,7 +93,8 @@ internal sealed class ShardGroupClient(
     /// <inheritdoc/>
     public ValueTask<ReadOnlyMemory<byte>> QueryAsync(CollectionQuery query, CancellationToken cancellationToken) => UseAsync(
         (shard: this, query),
-        static (group, what, stop) => group.QueryAsync(what.query with { Consistency = what.shard.ConsistencyFor(group, what.query.Consistency) }, stop),
+        static (group, what, stop) =>
+            group.QueryAsync(what.query with { Consistency = what.shard.ConsistencyFor(group, what.query.Consistency) }, stop),
         cancellationToken);
 
     /// <inheritdoc/>

@@ -25,7 +25,8 @@ internal static class ShardMaps
             {
                 throw new ReplicationConfigurationException(
                     $"{nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.Shards)}: set '{name}' has {map.Shards.Length} shards, and its {nameof(set.Count)} is {set.Count}. The number of shards cannot "
-                    + $"change, because it determines where the data of each grain is. Write {map.Shards.Length}. For another number, run: orleans-replication move NAME --shards COUNT --at ADDRESS");
+                    + $"change, because it determines where the data of each grain is. Write {map.Shards.Length}. "
+                    + "For another number, run: orleans-replication move NAME --shards COUNT --at ADDRESS");
             }
         }
     }

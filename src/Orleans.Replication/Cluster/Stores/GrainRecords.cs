@@ -62,7 +62,11 @@ internal sealed class GrainRecords(IServiceProvider services, DataRoute route, s
             unit => unit.Grain,
             async (group, own, stop) =>
             {
-                var load = new BulkLoad(group, MaxCommandBytes, services.GetRequiredService<TimeProvider>()) { Flags = flags, Patience = TimeSpan.Zero };
+                var load = new BulkLoad(group, MaxCommandBytes, services.GetRequiredService<TimeProvider>())
+                {
+                    Flags = flags,
+                    Patience = TimeSpan.Zero,
+                };
                 foreach (var unit in own)
                     await load.AddAsync(table, unit.Records, 0, stop).ConfigureAwait(false);
                 await load.FlushAsync(stop).ConfigureAwait(false);
@@ -71,7 +75,8 @@ internal sealed class GrainRecords(IServiceProvider services, DataRoute route, s
 
     /// <remarks>The clients do not follow a move to other shards, which would split a batch in another way. They fail instead.</remarks>
     private Task ByGroupAsync<T>(
-        IEnumerable<T> items, Func<T, GrainId> grainOf, Func<IGroupClient, IEnumerable<T>, CancellationToken, Task> use, CancellationToken cancellationToken)
+        IEnumerable<T> items, Func<T, GrainId> grainOf, Func<IGroupClient, IEnumerable<T>, CancellationToken, Task> use,
+        CancellationToken cancellationToken)
     {
         var groups = route.All();
         var batches = items.ToLookup(item => groups[ShardKey.GetShard(grainOf(item), groups.Count)]);

@@ -72,7 +72,13 @@ internal sealed class MoveMark(DataRoutes routes, string name)
             if (catalog.Find(name) is null)
             {
                 await (prepare?.Invoke() ?? Task.CompletedTask).ConfigureAwait(false);
-                var entry = new CatalogEntry { Name = name, Generation = 1, Places = { prepare is null ? Copied : Copying }, Added = catalog.Version };
+                var entry = new CatalogEntry
+                {
+                    Name = name,
+                    Generation = 1,
+                    Places = { prepare is null ? Copied : Copying },
+                    Added = catalog.Version,
+                };
                 entry.Store = store;
                 if (keyFormat is not null)
                     entry.Serializers.Add(keyFormat);

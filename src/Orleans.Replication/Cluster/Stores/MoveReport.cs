@@ -60,7 +60,8 @@ internal static class MoveReport
         if (progress.Problems > 0)
         {
             return (StoreMovePhase.NeedsAttention,
-                $"{progress.Problems} problems keep rows from being copied. Remove the cause, then run: orleans-replication stores compare {name} --at ADDRESS");
+                $"{progress.Problems} problems keep rows from being copied. Remove the cause, then run: "
+                + $"orleans-replication stores compare {name} --at ADDRESS");
         }
 
         return (StoreMovePhase.Comparing, (mark.IsMoveIn, progress.Changed) switch

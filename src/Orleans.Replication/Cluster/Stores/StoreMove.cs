@@ -188,7 +188,8 @@ internal abstract class StoreMoveOut<TKey>(IServiceProvider services, string pro
         catch (Exception error) when (error is not OutOfMemoryException)
         {
             if (!await TryReportMissAsync(cancellationToken).ConfigureAwait(false))
-                throw new ReplicationOutcomeUnknownException($"The write is stored here, but not by the target of '{Mark.Name}': {error.Message}", error);
+                throw new ReplicationOutcomeUnknownException(
+                    $"The write is stored here, but not by the target of '{Mark.Name}': {error.Message}", error);
         }
     }
 
@@ -253,7 +254,8 @@ internal abstract class StoreMoveOut<TKey>(IServiceProvider services, string pro
     }
 
     /// <summary>A row that fails is a problem. If many fail in a row, a store is down, and the pass ends.</summary>
-    private static Task ForEachAsync<T>(IEnumerable<T> items, Func<T, TKey> keyOf, Func<T, Task> use, MovePass pass, CancellationToken cancellationToken)
+    private static Task ForEachAsync<T>(
+        IEnumerable<T> items, Func<T, TKey> keyOf, Func<T, Task> use, MovePass pass, CancellationToken cancellationToken)
     {
         var failures = 0;
         var parallel = new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken };

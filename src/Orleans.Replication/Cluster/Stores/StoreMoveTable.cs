@@ -55,7 +55,8 @@ internal sealed class StoreMoveTable() : ProviderTable<StoreProgress>(TableName)
 
     private static byte[] KeyOf(string name) => FieldWriter.Key().Text(name).ToKey();
 
-    private static async Task<(StoreProgress Progress, long Version)> FindAsync(DataRoutes routes, string name, CancellationToken cancellationToken) =>
+    private static async Task<(StoreProgress Progress, long Version)> FindAsync(
+        DataRoutes routes, string name, CancellationToken cancellationToken) =>
         await routes.ClientOf(ReplicationGroups.Default).FindAsync(TableName, KeyOf(name), cancellationToken).ConfigureAwait(false) is { } found
             ? (StoreProgress.Parser.ParseFrom(FieldReader.Record(found.Value).Rest().Span), found.Version)
             : (new(), 0);

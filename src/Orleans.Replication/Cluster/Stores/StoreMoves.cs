@@ -56,8 +56,10 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
         foreach (var runner in runners)
             services.GetRequiredService<LifecycleLoops>().Subscribe(lifecycle, runner.Name, ServiceLifecycleStage.Active, runner.RunAsync);
         _meter = new("Orleans.Replication");
-        AddGauge("rows", "Rows of the running pass of a move, or of the last one.", progress => progress.RowsSoFar > 0 ? progress.RowsSoFar : progress.Rows);
-        AddGauge("differences", "Rows that the last pass has found different.", progress => progress.Changed + progress.Conflicts + progress.Problems);
+        AddGauge("rows", "Rows of the running pass of a move, or of the last one.", progress =>
+            progress.RowsSoFar > 0 ? progress.RowsSoFar : progress.Rows);
+        AddGauge("differences", "Rows that the last pass has found different.", progress =>
+            progress.Changed + progress.Conflicts + progress.Problems);
 
         void AddGauge(string name, string description, Func<StoreProgress, long> read) => _meter.CreateObservableGauge(
             $"orleans.replication.stores.{name}",

@@ -194,7 +194,8 @@ internal sealed class AccessService(
         if (request.Keys.Count is 0 or > AccessProtocol.MaxKeys)
             throw new ArgumentException($"A read can have 1 to {AccessProtocol.MaxKeys} keys, not {request.Keys.Count}.");
         var (consistency, maxStaleness) = ConsistencyOf(request);
-        var reply = await LocalGroupClient.ReadAsync(group, consistency, maxStaleness, (group, request.Keys), static from => Read(from.group, from.Keys), cancellationToken)
+        var reply = await LocalGroupClient.ReadAsync(
+            group, consistency, maxStaleness, (group, request.Keys), static from => Read(from.group, from.Keys), cancellationToken)
             .ConfigureAwait(false);
         return new AccessResponse { Read = reply };
     }

@@ -24,7 +24,8 @@ internal static class HistoryReader
 
         // The state may be older than the lost one that the watcher has seen. The versions of a watch still rise.
         if (history.Gaps.EndOfGapAt(after) is { } end)
-            return [new(Math.Max(end, exists ? record.Version : view.Published), StateChangeKind.Compacted, 0, default, exists ? record.Pieces : default)];
+            return [new(Math.Max(end, exists ? record.Version : view.Published), StateChangeKind.Compacted, 0, default,
+                exists ? record.Pieces : default)];
         return IsComplete(view, exists ? record.Version : 0, after) ? view.Changes : [Compacted(exists, record, view)];
     }
 

@@ -83,7 +83,11 @@ internal sealed class StateHistory
         {
             if (!_bySpan.TryGetValue(watched, out var key, out var changes))
                 _byState.Add(key = watched.ToArray(), changes = new());
-            var added = new RecordedChange(change.Version, kind, change.PreviousVersion, change.Timestamp, state, change.Note) { Key = key, Item = item };
+            var added = new RecordedChange(change.Version, kind, change.PreviousVersion, change.Timestamp, state, change.Note)
+            {
+                Key = key,
+                Item = item,
+            };
             changes.Add(added);
             _all.Add(added);
             _keptBytes += state.Length + item.Length;

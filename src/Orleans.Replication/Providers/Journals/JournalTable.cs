@@ -76,7 +76,9 @@ internal sealed class JournalTable(JournalFeed feed) : ProviderTable<JournalComm
 
     /// <inheritdoc/>
     protected override bool Validate(in JournalCommand command, FieldReader key) =>
-        IsHeader(key) && (command.IsView ? JournalView.Decode(command.Events[0]).Count > 0 : (command.Batch == Guid.Empty) == (command.Events.Count == 0));
+        IsHeader(key) && (command.IsView
+            ? JournalView.Decode(command.Events[0]).Count > 0
+            : (command.Batch == Guid.Empty) == (command.Events.Count == 0));
 
     /// <inheritdoc/>
     protected override CommandOutcome Apply(in JournalCommand command, in CommandContext context, IStateTransaction state)

@@ -206,7 +206,9 @@ internal sealed class ReplicatedState<TState>(
         var known = IsShared || !group.HasReplica ? Remember(record) : null;
         try
         {
-            var value = IsShared && known!.Version == record.Version ? known.GetValue(_key, _states) : KnownState<TState>.Decode(_key, record, _states);
+            var value = IsShared && known!.Version == record.Version
+                ? known.GetValue(_key, _states)
+                : KnownState<TState>.Decode(_key, record, _states);
             return new(value, record.Version);
         }
         catch (Exception error) when (RaftErrors.OfRead(error, group.Name) is { } translated)

@@ -47,7 +47,8 @@ internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper
         return state;
     }
 
-    private static ReplicatedDictionary<TKey, TValue> CreateDictionary<TKey, TValue>(IGrainContext context, ReplicatedStateAttribute metadata, bool _) =>
+    private static ReplicatedDictionary<TKey, TValue> CreateDictionary<TKey, TValue>(
+        IGrainContext context, ReplicatedStateAttribute metadata, bool _) =>
         CollectionsOf(context, metadata).Open(new DictionaryReference<TKey, TValue>(context.GrainId, metadata.StateName, metadata.Group));
 
     private static ReplicatedLog<T> CreateLog<T>(IGrainContext context, ReplicatedStateAttribute metadata, bool _) =>

@@ -54,7 +54,8 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
     }
 
     /// <inheritdoc/>
-    public IReplicatedDictionary<TKey, TValue> GetDictionary<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) => Collections.Open(dictionary);
+    public IReplicatedDictionary<TKey, TValue> GetDictionary<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) =>
+        Collections.Open(dictionary);
 
     /// <inheritdoc/>
     public IReplicatedQueue<T> GetQueue<T>(LogReference<T> queue) => Collections.Open(queue);
@@ -71,13 +72,15 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
         if (groups.Count > 1 || ShardSets.SetOf(Options, groups[0].Name) == name)
         {
             throw new NotSupportedException(
-                $"'{name}' is a shard set, or has moved to one, and each of its shards has its own versions. Watch each shard: get an IReplicationGroup with the key '{groups[0].Name}', "
+                $"'{name}' is a shard set, or has moved to one, and each of its shards has its own versions. "
+                + $"Watch each shard: get an IReplicationGroup with the key '{groups[0].Name}', "
                 + $"and so on to '{groups[^1].Name}'.");
         }
 
         // The references to the states of a shard have the name of the set, or of the group from which they have moved.
         var set = ShardSets.SetOf(Options, name);
-        var moved = Route.Routes.View.Catalog.Entries.FirstOrDefault(entry => DataNames.KindOf(entry.Name) == DataNames.States && entry.Places[0] == set);
+        var moved = Route.Routes.View.Catalog.Entries.FirstOrDefault(
+            entry => DataNames.KindOf(entry.Name) == DataNames.States && entry.Places[0] == set);
         var changes = groups[0].WatchStates(state: null, GroupVersion.Of(fromVersion));
         return ChangeReader.ToGroupChangesAsync(changes, moved is null ? set ?? name : DataNames.Split(moved.Name).Name, cancellationToken);
     }
@@ -132,7 +135,8 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
         if (transaction.Parts is 0 or > GroupTransaction.MaxParts)
         {
             throw new ArgumentException(
-                $"A transaction must have 1 to {GroupTransaction.MaxParts} conditions and steps, but this one has {transaction.Parts}. Nothing was proposed.", nameof(transaction));
+                $"A transaction must have 1 to {GroupTransaction.MaxParts} conditions and steps, but this one has "
+                + $"{transaction.Parts}. Nothing was proposed.", nameof(transaction));
         }
 
         var encoder = new TransactionEncoder(group, services);

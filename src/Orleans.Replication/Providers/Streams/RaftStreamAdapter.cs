@@ -47,7 +47,8 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
             && (entry.Places[0] != options.Group || entry.Move is { IsActive: true }))
         {
             throw new ReplicationConfigurationException(
-                $"Stream provider '{name}' would publish no state changes, because '{states}' has left the group '{options.Group}', or is being moved. "
+                $"Stream provider '{name}' would publish no state changes, because '{states}' has left the group "
+                + $"'{options.Group}', or is being moved. "
                 + $"Set its StateChanges to false, or run: orleans-replication move {states} --to {options.Group} --at ADDRESS");
         }
 

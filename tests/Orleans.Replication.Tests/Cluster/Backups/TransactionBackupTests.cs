@@ -78,7 +78,8 @@ public sealed class TransactionBackupTests : IDisposable
     private static async Task<int> ReadAsync(TestSilo silo, string account)
     {
         var balance = 0;
-        await Wait.UntilAsync($"{account} is read", () => TryAsync(async () => balance = await silo.Grains.GetGrain<IAccountGrain>(account).GetAsync()));
+        await Wait.UntilAsync($"{account} is read", () =>
+            TryAsync(async () => balance = await silo.Grains.GetGrain<IAccountGrain>(account).GetAsync()));
         return balance;
     }
 
@@ -88,14 +89,16 @@ public sealed class TransactionBackupTests : IDisposable
     private static Task AddStatesAsync(TestSilo silo) => Parallel.ForAsync(
         0, States, new ParallelOptions { MaxDegreeOfParallelism = 512, CancellationToken = Cancelled }, (i, _) => new(
             silo.Services.GetRequiredService<IGrainStorage>().WriteStateAsync(
-                "state", GrainId.Create("filler", $"{i}"), new GrainState<byte[]>(System.Security.Cryptography.RandomNumberGenerator.GetBytes(1024)))));
+                "state", GrainId.Create("filler", $"{i}"),
+                new GrainState<byte[]>(System.Security.Cryptography.RandomNumberGenerator.GetBytes(1024)))));
 
     private async Task BackUpDuringTransfersAsync(IReadOnlyList<TestSilo> cluster, List<string> backups)
     {
         await AddStatesAsync(cluster[0]);
         await Task.WhenAll(Accounts.Select(account => DepositAsync(cluster[0], account)));
         using var enough = new CancellationTokenSource();
-        var writing = Task.WhenAll(Enumerable.Range(0, Writers).Select(writer => TransferAsync(cluster[writer % cluster.Count], writer, enough.Token)));
+        var writing = Task.WhenAll(
+            Enumerable.Range(0, Writers).Select(writer => TransferAsync(cluster[writer % cluster.Count], writer, enough.Token)));
         try
         {
             foreach (var (round, backup) in backups.Index())

@@ -93,7 +93,8 @@ internal sealed class FakeReminders : IReminderTable
         return Task.FromResult<string?>(entry.ETag);
     }
 
-    public Task<bool> RemoveRow(GrainId grainId, string reminderName, string eTag) => Task.FromResult(_rows.TryRemove(new(grainId, reminderName), out _));
+    public Task<bool> RemoveRow(GrainId grainId, string reminderName, string eTag) =>
+        Task.FromResult(_rows.TryRemove(new(grainId, reminderName), out _));
 
     public Task TestOnlyClearTable() => throw new NotSupportedException();
 

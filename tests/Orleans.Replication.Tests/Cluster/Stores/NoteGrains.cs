@@ -56,7 +56,8 @@ internal static class Notes
 {
     public const string Provider = "notes";
 
-    public static IGrainStorage Storage(this IServiceProvider services, string name = Provider) => services.GetRequiredKeyedService<IGrainStorage>(name);
+    public static IGrainStorage Storage(this IServiceProvider services, string name = Provider) =>
+        services.GetRequiredKeyedService<IGrainStorage>(name);
 
     public static async Task<string?> ReadNoteAsync(this IGrainStorage storage, StateId id)
     {

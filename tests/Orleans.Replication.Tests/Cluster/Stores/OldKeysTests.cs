@@ -12,7 +12,8 @@ public sealed class OldKeysTests
     private static readonly StateMapping Texts = new(GrainType.Create("text"), typeof(TextNoteGrain), "state");
 
     [Fact]
-    public void A_key_of_Redis_with_two_slashes_names_its_state() => Assert.Equal(Id("cart", "7", "items"), Resolve(OldKeys.Redis, Id("cart", "7", "items")));
+    public void A_key_of_Redis_with_two_slashes_names_its_state() =>
+        Assert.Equal(Id("cart", "7", "items"), Resolve(OldKeys.Redis, Id("cart", "7", "items")));
 
     [Fact]
     public void A_key_of_Redis_with_more_slashes_needs_exactly_one_mapping_that_fits()
@@ -58,7 +59,8 @@ public sealed class OldKeysTests
     {
         Assert.Equal("cart/0a+x/items", Text(OldKeys.Redis, Id("cart", "0a+x", "items")));
         Assert.Equal("5:items/A+x", Text(OldKeys.AdoNet, Id("cart", "0a+x", "items")));
-        Assert.Equal("18:Log`1|System.Int32/k", Text(OldKeys.AdoNet, Id("log", "k", "Log`1[[System.Int32, System.Private.CoreLib, Version=10.0.0.0]]")));
+        Assert.Equal("18:Log`1|System.Int32/k",
+            Text(OldKeys.AdoNet, Id("log", "k", "Log`1[[System.Int32, System.Private.CoreLib, Version=10.0.0.0]]")));
 
         static string Text(string format, StateId state) => Encoding.UTF8.GetString(OldKeys.Of(format, state));
     }

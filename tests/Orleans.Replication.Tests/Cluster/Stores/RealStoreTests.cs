@@ -137,7 +137,8 @@ public sealed class RealStoreTests : IDisposable
         return WaitAsync("all moves to be complete", async () =>
         {
             var all = await services.GetRequiredService<IStoreMoves>().GetStatusAsync(Token);
-            var text = string.Join('\n', all.Select(move => $"{move.Name} {move.Phase} {move.Conflicts} {move.Problems} {string.Join(' ', move.Examples)}"));
+            var text = string.Join('\n',
+                all.Select(move => $"{move.Name} {move.Phase} {move.Conflicts} {move.Problems} {string.Join(' ', move.Examples)}"));
             if (text != last)
                 TestContext.Current.TestOutputHelper!.WriteLine(last = text);
 
@@ -167,7 +168,8 @@ public sealed class RealStoreTests : IDisposable
             silo.Configure<RaftReplicationOptions>(options => options.Shards["notes"] = new() { Count = 2 });
             setting(silo.AddRaftGrainStorage(Notes.Provider, options => (options.Group, options.DeleteStateOnClear) = ("notes", true)));
         });
-        await WaitAsync("the silos to know each other", () => Task.FromResult(MoveSilos.Read(silos.Services(0), StatesIn) is { All.Count: 3, Lacking: [] }));
+        await WaitAsync("the silos to know each other", () =>
+            Task.FromResult(MoveSilos.Read(silos.Services(0), StatesIn) is { All.Count: 3, Lacking: [] }));
         var runner = Enumerable.Range(0, 3).Single(silo => silos.Address(silo).Equals(MoveSilos.Read(silos.Services(0), StatesIn).Runner));
         var survivor = silos.Services((runner + 1) % 3);
         await WhileWritingAsync(survivor, async () =>
@@ -212,7 +214,8 @@ public sealed class RealStoreTests : IDisposable
         var writing = Task.WhenAll(Enumerable.Range(0, Writers).Select(writer => Task.Run(async () =>
         {
             using var pace = new PeriodicTimer(TimeSpan.FromMilliseconds(Count > 1000 ? 10 : 100));
-            for (var random = new Random(writer); !Volatile.Read(ref hasEnded) || Volatile.Read(ref writes) < 40; await pace.WaitForNextTickAsync(Token))
+            for (var random = new Random(writer); !Volatile.Read(ref hasEnded) || Volatile.Read(ref writes) < 40;
+                await pace.WaitForNextTickAsync(Token))
             {
                 var (i, number) = ((random.Next(Count / Writers) * Writers) + writer, Interlocked.Increment(ref writes));
                 var text = number % 3 == 0 ? null : $"{_clock.ElapsedTicks}"; // A failed attempt may have written it.
@@ -266,12 +269,15 @@ public sealed class RealStoreTests : IDisposable
         await ForAllAsync(async i => Assert.Equal((_states[i], _texts[i]), (_states[i], await services.Storage(provider).ReadNoteAsync(_states[i]))));
         Assert.Equal(
             Enumerable.Range(0, Count).Where(i => _hours[i] > 0).Select(i => (_states[i].Grain, "r/1", Due, _hours[i])).Order(),
-            (await RemindersOf(services).ReadRows(0, 0)).Reminders.Select(row => (row.GrainId, row.ReminderName, row.StartAt, row.Period.Hours)).Order());
+            (await RemindersOf(services).ReadRows(0, 0)).Reminders
+                .Select(row => (row.GrainId, row.ReminderName, row.StartAt, row.Period.Hours)).Order());
     }
 
-    private void Report(string step) => TestContext.Current.TestOutputHelper!.WriteLine($"{Count} states: {step} after {_clock.Elapsed.TotalSeconds:F1} s");
+    private void Report(string step) =>
+        TestContext.Current.TestOutputHelper!.WriteLine($"{Count} states: {step} after {_clock.Elapsed.TotalSeconds:F1} s");
 
     /// <param name="TakesBraces">Orleans' ADO.NET provider throws a <see cref="FormatException"/> for a key with braces.</param>
     private sealed record Store(
-        Action<ISiloBuilder> AddStorage, Action<ISiloBuilder> UseReminders, Action<ISiloBuilder, Action<StateMoveInOptions>> MoveFrom, bool TakesBraces);
+        Action<ISiloBuilder> AddStorage, Action<ISiloBuilder> UseReminders,
+        Action<ISiloBuilder, Action<StateMoveInOptions>> MoveFrom, bool TakesBraces);
 }

@@ -33,7 +33,10 @@ public sealed class StoreMoveTests
         await storage.WriteNoteAsync(B, null);
         await Assert.ThrowsAsync<InconsistentStateException>(() => storage.WriteStateAsync(D.Name, D.Grain, new GrainState<Note>(new())));
         old.IsDown = true;
-        Assert.Contains("old store", (await Assert.ThrowsAsync<RaftGrainStorageException>(() => storage.ReadNoteAsync(C))).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "old store",
+            (await Assert.ThrowsAsync<RaftGrainStorageException>(() => storage.ReadNoteAsync(C))).Message,
+            StringComparison.Ordinal);
         old.IsDown = false;
         _scans.SetResult();
         var status = await WaitAsync(silos, In, StoreMovePhase.Complete);
@@ -291,13 +294,14 @@ public sealed class StoreMoveTests
     private static async Task<List<string?>> ReadAsync(IGrainStorage storage, params StateId[] states) =>
         [.. await Task.WhenAll(states.Select(storage.ReadNoteAsync))];
 
-    private static Action<ISiloBuilder> MoveIn(FakeStates old, StateId[] rows, string name = Notes.Provider) => silo => StatesMoveIn.Add(silo.Services, name, null, (services, _) =>
-    {
-        old.Serializer = new JsonGrainStorageSerializer(services.GetRequiredService<OrleansJsonSerializer>());
-        foreach (var row in rows)
-            old.Put(row, $"old {row.Grain.Key}");
-        return old;
-    });
+    private static Action<ISiloBuilder> MoveIn(FakeStates old, StateId[] rows, string name = Notes.Provider) =>
+        silo => StatesMoveIn.Add(silo.Services, name, null, (services, _) =>
+        {
+            old.Serializer = new JsonGrainStorageSerializer(services.GetRequiredService<OrleansJsonSerializer>());
+            foreach (var row in rows)
+                old.Put(row, $"old {row.Grain.Key}");
+            return old;
+        });
 
     private static async Task<StoreMoveStatus> WaitAsync(TestSilos silos, string move, StoreMovePhase phase)
     {
@@ -307,7 +311,8 @@ public sealed class StoreMoveTests
     }
 
     private static async Task<HealthReportEntry> CheckAsync(TestSilos silos) =>
-        (await silos.Services(0).GetRequiredService<HealthCheckService>().CheckHealthAsync(check => check.Tags.Contains("stores"))).Entries.Single().Value;
+        (await silos.Services(0).GetRequiredService<HealthCheckService>()
+            .CheckHealthAsync(check => check.Tags.Contains("stores"))).Entries.Single().Value;
 
     private void MoveRemindersIn(ISiloBuilder silo) => silo.MoveRemindersFrom(old => old.Services.AddSingleton<IReminderTable>(_reminders));
 

@@ -36,7 +36,8 @@ public sealed class PublishedStreamClusterTests
         {
             // Each kill finds producers at work.
             Volatile.Write(ref allowed, each * (kill + 1) / kills);
-            await WhileProgressingAsync("events are published", () => Volatile.Read(ref published), Producers * each * ((2 * kill) + 1) / (2 * kills));
+            await WhileProgressingAsync(
+                "events are published", () => Volatile.Read(ref published), Producers * each * ((2 * kill) + 1) / (2 * kills));
             var leader = Enumerable.Range(0, 3).FirstOrDefault(silo => cluster[silo].Group.Role == RaftRole.Leader);
             var victim = kill == 1 ? (leader + 1) % 3 : leader;
             providers[victim] = providers[(victim + 1) % 3];
@@ -147,7 +148,8 @@ public sealed class PublishedStreamClusterTests
     /// <summary>An event may come again, but never before an earlier one has come.</summary>
     private static async Task RequireReceivedAsync(string[] keys, int each)
     {
-        await WhileProgressingAsync("all events arrive", () => keys.Sum(key => CountingGrain.Of(key).DefaultIfEmpty(-1).Max() + 1), keys.Length * each);
+        await WhileProgressingAsync(
+            "all events arrive", () => keys.Sum(key => CountingGrain.Of(key).DefaultIfEmpty(-1).Max() + 1), keys.Length * each);
         Assert.All(keys, key => Assert.Equal(Enumerable.Range(0, each), CountingGrain.Of(key).Distinct()));
     }
 

@@ -25,7 +25,8 @@ internal sealed class OtherReminderTable(IReminderTable table, bool isOwned) : I
         services.RemoveAll<IReminderTable>();
         addProvider(builder);
         var added = services.LastOrDefault(IsTable)
-            ?? throw new OrleansConfigurationException("The callback of the move adds no IReminderTable. Call the other provider's Use…ReminderService in it.");
+            ?? throw new OrleansConfigurationException(
+                "The callback of the move adds no IReminderTable. Call the other provider's Use…ReminderService in it.");
         services.RemoveAll<IReminderTable>();
         services.Add(before);
         if (added.ImplementationType is not { } type)
@@ -54,7 +55,9 @@ internal sealed class OtherReminderTable(IReminderTable table, bool isOwned) : I
     {
         Task starting;
         lock (_lock)
-            starting = _starting is { IsFaulted: false, IsCanceled: false } ? _starting : _starting = Task.Run(() => table.StartAsync(), CancellationToken.None);
+            starting = _starting is { IsFaulted: false, IsCanceled: false }
+                ? _starting
+                : _starting = Task.Run(() => table.StartAsync(), CancellationToken.None);
         await starting.WaitAsync(cancellationToken).ConfigureAwait(false);
         return await use(table).WaitAsync(cancellationToken).ConfigureAwait(false);
     }

@@ -44,7 +44,8 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         }
 
         if (!IsCopied)
-            await CopyAsync(await ReadOldAsync(read, cancellationToken).ConfigureAwait(false), new MovePass(), cancellationToken).ConfigureAwait(false);
+            await CopyAsync(await ReadOldAsync(read, cancellationToken).ConfigureAwait(false), new MovePass(), cancellationToken)
+                .ConfigureAwait(false);
     }
 
     public override async Task RunAsync(MovePass pass, CancellationToken cancellationToken)
@@ -56,7 +57,8 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
             return;
         }
 
-        for (var slice = pass.Cursor.Length == 0 ? 0 : int.Parse(pass.Cursor, CultureInfo.InvariantCulture); slice < OtherReminderTable.Slices; slice++)
+        for (var slice = pass.Cursor.Length == 0 ? 0 : int.Parse(pass.Cursor, CultureInfo.InvariantCulture);
+            slice < OtherReminderTable.Slices; slice++)
         {
             var (begin, end) = OtherReminderTable.RangeOf(slice);
             var receipts = await _receipts.ReadRows(begin, end, cancellationToken).ConfigureAwait(false);
@@ -72,7 +74,8 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
 
     public void Dispose() => old.Dispose();
 
-    private static string ReceiptsOf(IServiceProvider services) => $"{services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId}\0moved";
+    private static string ReceiptsOf(IServiceProvider services) =>
+        $"{services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId}\0moved";
 
     private static GrainKey KeyOf(string service, ReminderEntry entry) =>
         new(entry.GrainId, ReminderStateTable.Key(service, entry.GrainId, entry.ReminderName));

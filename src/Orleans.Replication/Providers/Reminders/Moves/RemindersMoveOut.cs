@@ -11,7 +11,8 @@ namespace Orleans.Replication.Providers.Reminders.Moves;
 internal sealed class RemindersMoveOut(IServiceProvider services, OtherReminderTable target, StoreMoveOptions options)
     : StoreMoveOut<ReminderId>(services, DataNames.Reminders, options), IDisposable
 {
-    private readonly RaftReminderTable _own = ReminderMoves.TableOf(services, services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId);
+    private readonly RaftReminderTable _own = ReminderMoves.TableOf(
+        services, services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId);
 
     /// <summary>Makes the target follow a change of a reminder.</summary>
     public Task FollowAsync(ReminderId reminder, CancellationToken cancellationToken) =>
@@ -20,7 +21,8 @@ internal sealed class RemindersMoveOut(IServiceProvider services, OtherReminderT
     public override async Task RunAsync(MovePass pass, CancellationToken cancellationToken)
     {
         List<(ReminderId, string)> suspects = [];
-        for (var slice = pass.Cursor.Length == 0 ? 0 : int.Parse(pass.Cursor, CultureInfo.InvariantCulture); slice < OtherReminderTable.Slices; slice++)
+        for (var slice = pass.Cursor.Length == 0 ? 0 : int.Parse(pass.Cursor, CultureInfo.InvariantCulture);
+            slice < OtherReminderTable.Slices; slice++)
         {
             var (begin, end) = OtherReminderTable.RangeOf(slice);
             var theirs = ((await target.UseAsync(table => table.ReadRows(begin, end), cancellationToken).ConfigureAwait(false))?.Reminders ?? [])
@@ -54,7 +56,14 @@ internal sealed class RemindersMoveOut(IServiceProvider services, OtherReminderT
             var isWritten = ours is null
                 ? await target.UseAsync(table => table.RemoveRow(key.Grain, key.Name, theirs!.ETag!), cancellationToken).ConfigureAwait(false)
                 : await target.UseAsync(
-                    table => table.UpsertRow(new() { GrainId = key.Grain, ReminderName = key.Name, StartAt = ours.StartAt, Period = ours.Period, ETag = theirs?.ETag }),
+                    table => table.UpsertRow(new()
+                    {
+                        GrainId = key.Grain,
+                        ReminderName = key.Name,
+                        StartAt = ours.StartAt,
+                        Period = ours.Period,
+                        ETag = theirs?.ETag,
+                    }),
                     cancellationToken).ConfigureAwait(false) is not null;
             if (isWritten && (await _own.ReadRow(key.Grain, key.Name, cancellationToken).ConfigureAwait(false))?.ETag == ours?.ETag)
                 return;

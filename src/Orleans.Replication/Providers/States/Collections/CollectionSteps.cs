@@ -10,18 +10,21 @@ namespace Orleans.Replication.Providers.States.Collections;
 internal sealed class CollectionSteps(TransactionEncoder encoder, string group, IServiceProvider services) : ICollectionVisitor
 {
     public void Require<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, long? version) =>
-        encoder.AddCondition(dictionary.Grain, dictionary.StateName, [.. CollectionSource.HeaderOf(dictionary, group), .. KeyCodec.Encode(key)], version);
+        encoder.AddCondition(dictionary.Grain, dictionary.StateName,
+            [.. CollectionSource.HeaderOf(dictionary, group), .. KeyCodec.Encode(key)], version);
 
     public void RequireFirst<T>(LogReference<T> queue, long offset) =>
         encoder.AddCondition(queue.Grain, queue.StateName, CollectionSource.HeaderOf(queue, group), offset);
 
     public void Set<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, TValue value, TimeSpan? timeToLive) => Add(
-        dictionary, header => DictionaryChanges.Set([KeyValuePair.Create(key, value)], new ItemSerializer<TValue>(services, header), null, timeToLive));
+        dictionary, header => DictionaryChanges.Set(
+            [KeyValuePair.Create(key, value)], new ItemSerializer<TValue>(services, header), null, timeToLive));
 
     public void Remove<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key) =>
         Add(dictionary, _ => DictionaryChanges.Remove(key, expectedVersion: null));
 
-    public void Clear<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) => Add(dictionary, _ => CollectionClient.Begin(CollectionRequest.Clear));
+    public void Clear<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) =>
+        Add(dictionary, _ => CollectionClient.Begin(CollectionRequest.Clear));
 
     public void Apply<TKey, TValue, TResult>(DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation)
     {

@@ -70,7 +70,8 @@ internal sealed partial class CollectionSweeper(IReplicationHost host, Lifecycle
             {
                 var results = new List<bool>();
                 foreach (var some in headers.Chunk(CommandsAtOnce))
-                    results.AddRange(await Task.WhenAll(some.Select(header => SweepAsync(group, due, header, cancellationToken))).ConfigureAwait(false));
+                    results.AddRange(await Task.WhenAll(some.Select(header => SweepAsync(group, due, header, cancellationToken)))
+                        .ConfigureAwait(false));
                 if (!results.Contains(true))
                     return;
             }

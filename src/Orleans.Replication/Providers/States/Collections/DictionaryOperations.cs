@@ -33,12 +33,14 @@ internal sealed class DictionaryOperations(OperationRunner runner)
 
     private abstract class Contract
     {
-        public abstract byte[] Run(object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services, in OperationContext context);
+        public abstract byte[] Run(
+            object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services, in OperationContext context);
     }
 
     private sealed class Contract<TKey, TValue, TResult> : Contract
     {
-        public override byte[] Run(object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services, in OperationContext context)
+        public override byte[] Run(
+            object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services, in OperationContext context)
         {
             var items = new Items<TKey, TValue>(dictionary.WithKeys(KeyCodec.Of<TKey>().Name), new(services, header));
             TResult result;

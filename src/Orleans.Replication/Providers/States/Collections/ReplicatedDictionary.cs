@@ -74,13 +74,15 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
     }
 
     public async ValueTask<long> SetAsync(TKey key, TValue value, long? expectedVersion, TimeSpan? timeToLive, CancellationToken cancellationToken) =>
-        await client.ProposeForNumberAsync(DictionaryChanges.Set([KeyValuePair.Create(key, value)], _values, expectedVersion, timeToLive), cancellationToken)
+        await client.ProposeForNumberAsync(
+            DictionaryChanges.Set([KeyValuePair.Create(key, value)], _values, expectedVersion, timeToLive), cancellationToken)
             .ConfigureAwait(false);
 
     public async ValueTask SetManyAsync(IEnumerable<KeyValuePair<TKey, TValue>> items, TimeSpan? timeToLive, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(items);
-        await client.ProposeAsync(DictionaryChanges.Set<TKey, TValue>([.. items], _values, null, timeToLive), cancellationToken).ConfigureAwait(false);
+        await client.ProposeAsync(DictionaryChanges.Set<TKey, TValue>([.. items], _values, null, timeToLive), cancellationToken)
+            .ConfigureAwait(false);
     }
 
     public async ValueTask AddAsync(TKey key, TValue value, TimeSpan? timeToLive, CancellationToken cancellationToken)
@@ -112,7 +114,8 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
     {
         ArgumentNullException.ThrowIfNull(operation);
         var serializer = services.GetRequiredService<Serializer>();
-        var result = await client.ProposeAsync(DictionaryChanges.Apply(operation, serializer, client.Header), cancellationToken).ConfigureAwait(false);
+        var result = await client.ProposeAsync(DictionaryChanges.Apply(operation, serializer, client.Header), cancellationToken)
+            .ConfigureAwait(false);
         return serializer.Deserialize<TResult>(result)!;
     }
 
@@ -128,7 +131,8 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
         return items;
     }
 
-    private async IAsyncEnumerable<DictionaryChange<TKey, TValue>> FollowAsync(long after, [EnumeratorCancellation] CancellationToken cancellationToken)
+    private async IAsyncEnumerable<DictionaryChange<TKey, TValue>> FollowAsync(
+        long after, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         using var watch = new CollectionWatch(client);
         while (true)

@@ -157,7 +157,8 @@ internal sealed class ReplicatedLog<T>(CollectionClient client, LogReference<T> 
         catch (ReplicationConfigurationException error)
         {
             throw new ReplicationConfigurationException(
-                $"{error.Message} It has offset {item.Offset}. Run a version of the application that can read it, or remove it.", error.InnerException);
+                $"{error.Message} It has offset {item.Offset}. Run a version of the application that can read it, "
+                + "or remove it.", error.InnerException);
         }
     }
 

@@ -76,7 +76,9 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
             if (before?.Expected is not null)
                 pass.AddChanged(() => OldRow.Describe(row.Key));
             else
-                changed.Add((before, (before ?? new(row.Key, 0)) with { Hash = hash, Payload = row.Payload, Owner = before?.Owner ?? resolve(row.Key) }));
+                changed.Add((
+                    before,
+                    (before ?? new(row.Key, 0)) with { Hash = hash, Payload = row.Payload, Owner = before?.Owner ?? resolve(row.Key) }));
         }
 
         var owned = changed.FindAll(row => row.After.Owner is not null);
@@ -86,7 +88,8 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
         foreach (var row in next.Where(row => row.Owner is null || row.Expected is not null))
             pass.AddChanged(() => OldRow.Describe(row.Key));
         await PutAsync(next, cancellationToken).ConfigureAwait(false);
-        await HandOverAsync([.. next.Concat(known.OfType<MovedRow>()).Where(row => row.Expected is not null)], cancellationToken).ConfigureAwait(false);
+        await HandOverAsync([.. next.Concat(known.OfType<MovedRow>()).Where(row => row.Expected is not null)], cancellationToken)
+            .ConfigureAwait(false);
     }
 
     /// <summary>Writes each row that is unchanged since it was read.</summary>

@@ -19,7 +19,8 @@ public static partial class RaftReplicationExtensions
     /// <param name="target">The name of the other provider of this silo. Its states are overwritten.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
     /// <exception cref="OrleansConfigurationException">An option is invalid, or the provider has such a move already.</exception>
-    public static ISiloBuilder MoveStatesTo(this ISiloBuilder builder, string name, string target, Action<StateMoveOutOptions>? configureOptions = null)
+    public static ISiloBuilder MoveStatesTo(
+        this ISiloBuilder builder, string name, string target, Action<StateMoveOutOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
         ArgumentException.ThrowIfNullOrEmpty(name);
@@ -28,7 +29,8 @@ public static partial class RaftReplicationExtensions
         StoreMoves.Add(builder.Services, StateMoves.NameOf(DataNames.MoveOut, name), services =>
             target != name && services.GetRequiredService<IServiceProviderIsKeyedService>().IsKeyedService(typeof(IGrainStorage), target)
                 ? new StatesMoveOut(StateMoves.Require(services, name), name, target, options)
-                : throw new OrleansConfigurationException($"The states of '{name}' cannot move to '{target}'. Name another storage provider of this silo."));
+                : throw new OrleansConfigurationException(
+                    $"The states of '{name}' cannot move to '{target}'. Name another storage provider of this silo."));
         return builder;
     }
 }

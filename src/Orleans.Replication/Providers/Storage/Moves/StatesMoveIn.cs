@@ -66,7 +66,8 @@ internal sealed class StatesMoveIn : StoreMove
     /// <param name="name">The name of the storage provider.</param>
     /// <param name="create">Creates the reader of the old store. It must not connect yet.</param>
     public static void Add(
-        IServiceCollection services, string name, Action<StateMoveInOptions>? configure, Func<IServiceProvider, StateMoveInOptions, IOldStates> create)
+        IServiceCollection services, string name, Action<StateMoveInOptions>? configure,
+        Func<IServiceProvider, StateMoveInOptions, IOldStates> create)
     {
         var options = StoreMoveOptions.Create(configure);
         StoreMoves.Add(services, StateMoves.NameOf(DataNames.MoveIn, name), provider =>
@@ -205,7 +206,8 @@ internal sealed class StatesMoveIn : StoreMove
                 await RepeatAsync(HandOverAsync, cancellationToken).ConfigureAwait(false);
                 (rows, waiting) = (rows + stored.Count, waiting + next.Count(row => row.IsWaiting));
                 if (seen is not null)
-                    await FindVanishedAsync(next.Where(row => !seen.Contains(XxHash3.HashToUInt64(row.Key))), pass, cancellationToken).ConfigureAwait(false);
+                    await FindVanishedAsync(next.Where(row => !seen.Contains(XxHash3.HashToUInt64(row.Key))), pass,
+                        cancellationToken).ConfigureAwait(false);
                 await pass.Checkpoint(pass, cancellationToken).ConfigureAwait(false);
 
                 async Task HandOverAsync()
