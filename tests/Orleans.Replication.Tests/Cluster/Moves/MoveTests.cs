@@ -98,7 +98,7 @@ public sealed class MoveTests
         var group = silos.Services.GetRequiredKeyedService<IReplicationGroup>("a");
         IReplicatedState<Basket>[] states = [group.GetState(reference), (await silos.ConnectAsync("a")).GetState(reference)];
         var first = await states[0].WriteAsync(new(), 0, Cancelled);
-        var seen = new int[states.Length];
+        var seen = new long[states.Length];
         var watches = states.Select((state, i) => state.WatchAsync(first, Cancelled)
             .TakeWhile(change => (seen[i] = change.Value.Total) >= 0).ToListAsync(Cancelled).AsTask()).ToList();
         var prices = group.GetDictionary(new DictionaryReference<string, int>(reference.Grain, "prices", "a"));
