@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Microsoft.Playwright;
+using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Dashboard;
 

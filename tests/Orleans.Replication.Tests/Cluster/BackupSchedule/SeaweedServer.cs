@@ -21,9 +21,7 @@ internal sealed class SeaweedServer : IAsyncDisposable
     /// <summary>Starts the server. Skips the test if it is not installed.</summary>
     public static async Task<SeaweedServer> StartAsync()
     {
-        var program = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator)
-            .Select(folder => Path.Combine(folder, "weed")).FirstOrDefault(File.Exists);
-        Assert.SkipWhen(program is null, "SeaweedFS is not installed: 'weed' is not in PATH. See docs/testing.md.");
+        var program = Programs.Require("weed");
         var server = new SeaweedServer();
         try
         {

@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Tests.Dashboard;
+namespace Orleans.Replication.Tests.Silos;
 
 internal static class Programs
 {
