@@ -32,7 +32,15 @@ internal sealed class TcpTransport(string address) : ISiloTransport
     public Task StartAsync(Func<string, bool> allowPeer, CancellationToken cancellationToken)
     {
         _allowPeer = allowPeer;
-        _listener.Start();
+        try
+        {
+            _listener.Start();
+        }
+        catch (SocketException error)
+        {
+            throw new ReplicationConfigurationException($"Cannot listen on {address}.", error);
+        }
+
         _ = AcceptAsync();
         return Task.CompletedTask;
     }
@@ -92,7 +100,10 @@ internal sealed class TcpTransport(string address) : ISiloTransport
     {
         _listener.Dispose();
         _kept.Clear();
-        foreach (var peer in _addresses.Keys)
+        string[] peers;
+        lock (_open)
+            peers = [.. _open.Values];
+        foreach (var peer in peers)
             await DisconnectAsync(peer);
     }
 
@@ -176,11 +187,12 @@ internal sealed class TcpStream : DefaultConnectionContext, IDuplexPipe
     private readonly Socket _socket;
     private readonly Pipe _received = new();
     private readonly CancellationTokenSource _closed = new();
+    private int _openDirections = 2;
 
     public TcpStream(Socket socket)
     {
         _socket = socket;
-        Output = PipeWriter.Create(new Sender(socket), new(minimumBufferSize: 64 * 1024));
+        Output = PipeWriter.Create(new Sender(socket, EndDirection), new(minimumBufferSize: 64 * 1024));
         (Transport, ConnectionClosed) = (this, _closed.Token);
         _ = ReceiveAsync();
     }
@@ -215,6 +227,7 @@ internal sealed class TcpStream : DefaultConnectionContext, IDuplexPipe
             }
 
             await _received.Writer.CompleteAsync();
+            EndDirection();
         }
         catch (Exception error) when (error is SocketException or ObjectDisposedException)
         {
@@ -223,13 +236,23 @@ internal sealed class TcpStream : DefaultConnectionContext, IDuplexPipe
         }
     }
 
+    private void EndDirection()
+    {
+        if (Interlocked.Decrement(ref _openDirections) == 0)
+            _ = _closed.CancelAsync();
+    }
+
     /// <summary>Closing it ends only the sending direction.</summary>
-    private sealed class Sender(Socket socket) : NetworkStream(socket, ownsSocket: false)
+    private sealed class Sender(Socket socket, Action onEnd) : NetworkStream(socket, ownsSocket: false)
     {
         protected override void Dispose(bool disposing)
         {
             if (Socket.Connected)
+            {
                 Socket.Shutdown(SocketShutdown.Send);
+                onEnd();
+            }
+
             base.Dispose(disposing);
         }
     }
