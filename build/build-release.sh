@@ -25,6 +25,7 @@ if [ ! -e "$folder/built" ]; then
     -p:Version="0.0.0-r$commit")
   (
     cd "$folder/source"
+    rm -rf src/*.Nethermind # Not every package source has its library.
     dotnet new sln --name Release --format slnx > /dev/null
     dotnet sln Release.slnx add src/*/*.csproj samples/KeyValue/*.csproj tests/*.Nemesis.Silo/*.csproj > /dev/null
     dotnet build Release.slnx "${options[@]}"

@@ -43,7 +43,7 @@ packages_in() {
 
 pack() {
   dotnet new sln --name Packages --format slnx --output "$work" &&
-    dotnet sln "$work/Packages.slnx" add --in-root src/*/*.csproj &&
+    find src -maxdepth 2 -name '*.csproj' ! -name '*.Nethermind.csproj' -exec dotnet sln "$work/Packages.slnx" add --in-root {} + &&
     dotnet pack "$work/Packages.slnx" --configuration Release --verbosity quiet --output "$work/feed" &&
     dotnet tool restore
 }

@@ -26,7 +26,11 @@ public sealed class SampleTests
     internal static readonly MetadataReference[] References =
         [.. ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(Path.PathSeparator).Select(file => MetadataReference.CreateFromFile(file))];
 
-    public static TheoryData<string> Pages => [.. Page.All.Where(page => page.CodeBlocks("csharp").Any()).Select(page => page.Path)];
+    /// <summary>Not every package source has the library of this package. Its own tests use the calls of its page.</summary>
+    private const string Nethermind = "src/Orleans.Replication.Nethermind/README.md";
+
+    public static TheoryData<string> Pages =>
+        [.. Page.All.Where(page => page.Path != Nethermind && page.CodeBlocks("csharp").Any()).Select(page => page.Path)];
 
     [Theory]
     [MemberData(nameof(Pages))]

@@ -21,6 +21,7 @@ public sealed class ConsensusSampleTests
 
     /// <summary>Needs a package that not every package source has.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Peers_agree_over_another_libp2p_library_and_in_a_mixed_group()
     {
         var script = Path.Combine(AppContext.BaseDirectory[..AppContext.BaseDirectory.IndexOf(Tests, StringComparison.Ordinal)], "samples", "Nethermind", "run.sh");

@@ -117,11 +117,7 @@ internal sealed class Libp2pTransport : ISiloTransport
         }
         catch (Libp2pException error)
         {
-            throw new ReplicationConfigurationException(
-                $"{error.Message} It comes from {nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.ListenAddresses)}, or, when that is empty, from "
-                + $"this silo's own line in {nameof(RaftReplicationOptions.Peers)}. This silo is peer {PeerId}: if another silo on this machine is the same peer, one of them has a copy of the other's "
-                + $"{KeyFileName} or data folder. Give each silo a folder and a key of its own ('orleans-replication keygen --data DIR').",
-                error);
+            throw CannotListen(error, PeerId);
         }
     }
 
@@ -201,9 +197,16 @@ internal sealed class Libp2pTransport : ISiloTransport
             _identity.Value.Dispose();
     }
 
+    /// <summary>Explains where the address comes from on which a silo cannot listen.</summary>
+    public static ReplicationConfigurationException CannotListen(Libp2pException error, string self) => new(
+        $"{error.Message} It comes from {nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.ListenAddresses)}, or, when that is empty, from "
+        + $"this silo's own line in {nameof(RaftReplicationOptions.Peers)}. This silo is peer {self}: if another silo on this machine is the same peer, one of them has a copy of the other's "
+        + $"{KeyFileName} or data folder. Give each silo a folder and a key of its own ('orleans-replication keygen --data DIR').",
+        error);
+
     /// <summary>Loads the identity in a data folder. Creates both if they do not exist.</summary>
     /// <exception cref="ReplicationConfigurationException">The folder cannot be used.</exception>
-    private static PeerIdentity LoadIdentity(string folder)
+    public static PeerIdentity LoadIdentity(string folder)
     {
         try
         {
@@ -217,7 +220,7 @@ internal sealed class Libp2pTransport : ISiloTransport
     }
 
     /// <summary>Raft's own protocols handle each message quickly, and wait for one all the time.</summary>
-    private static bool IsOfGroups(string protocol) => protocol is MemberProtocols.Raft or MemberProtocols.Group;
+    public static bool IsOfGroups(string protocol) => protocol is MemberProtocols.Raft or MemberProtocols.Group;
 
     private Libp2pHost CreateHost(RaftReplicationOptions options, ILoggerFactory loggers)
     {
@@ -226,7 +229,7 @@ internal sealed class Libp2pTransport : ISiloTransport
         (settings.Identity, settings.Gater) = (_identity!.Value, new Gater(this, isSearching: options.Discovery.Count > 0));
         if (options.RelaysPeers)
             settings.RelayServer = new RelayServerOptions { AllowPeer = Relayed.Contains };
-        foreach (var address in ListenAddresses(options))
+        foreach (var address in ListenAddresses(options, PeerId))
             settings.ListenAddresses.Add(address);
         foreach (var peer in ClusterPeers.Of(options).Addresses.Keys)
             _dialled.Add(Libp2p.PeerId.Parse(peer)); // One of them may be the relay of this silo.
@@ -238,13 +241,14 @@ internal sealed class Libp2pTransport : ISiloTransport
         return host;
     }
 
-    private IEnumerable<Multiaddr> ListenAddresses(RaftReplicationOptions options)
+    /// <summary>The addresses on which the silo with this peer id listens.</summary>
+    public static IEnumerable<Multiaddr> ListenAddresses(RaftReplicationOptions options, string self)
     {
         if (options.ListenAddresses.Count > 0)
             return options.ListenAddresses.Select(address => Multiaddr.Parse(address));
         if (options.Discovery.Count > 0)
             return [Multiaddr.Parse($"/ip4/0.0.0.0/tcp/{SiloName.Parse(options.Discovery[0]).Port}")];
-        if (!ClusterPeers.Of(options).Addresses.TryGetValue(PeerId, out var lines))
+        if (!ClusterPeers.Of(options).Addresses.TryGetValue(self, out var lines))
             return [Multiaddr.Parse("/ip4/127.0.0.1/tcp/0")];
         var own = lines.Select(line => Multiaddr.Parse(line).WithoutPeerId()!).ToList();
         var bindable = own.Where(address => address.Relay is not null || (address.TryGetTcpEndPoint(out var endPoint) && endPoint is IPEndPoint)).ToArray();
