@@ -4,5 +4,5 @@ namespace Consensus;
 internal static class Transports
 {
     public static ITransport[] Create() =>
-        [new NethermindTransport(), new NethermindTransport(), Environment.GetCommandLineArgs().Contains("mixed") ? new Libp2pTransport() : new NethermindTransport()];
+        [new NethermindPeer(), new NethermindPeer(), Environment.GetCommandLineArgs().Contains("mixed") ? new Libp2pTransport() : new NethermindPeer()];
 }

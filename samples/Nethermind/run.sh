@@ -7,17 +7,8 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
 
-if ! restored="$(dotnet restore 2>&1)"; then
-  echo "$restored" >&2
-  # NU1101 to NU1103: no source has a package, or its version. NU1301: a source does not answer.
-  reason="$(grep --only-matching --extended-regexp --max-count 1 'error NU1(10[123]|301): .*' <<< "$restored")" || exit 1
-  echo "Nethermind.Libp2p cannot be restored: ${reason#*: }"
-  echo "Add a package source that has it to your NuGet configuration, or name one for this run:"
-  echo "  RestoreAdditionalProjectSources=FOLDER_OR_URL samples/Nethermind/run.sh"
-  exit 77
-fi
-
-dotnet build --configuration Release --no-restore --verbosity quiet >&2
+../../build/nethermind.sh probe
+dotnet build --configuration Release --verbosity quiet >&2
 echo "== Three peers over Nethermind.Libp2p"
 dotnet run --configuration Release --no-build
 echo
