@@ -21,7 +21,7 @@ namespace Orleans.Replication.Raft.Log;
 /// </summary>
 internal sealed class NodeLog : IBatchWriter, IDisposable
 {
-    private const int MaxCachedBytes = 32 << 20;
+    private const int MaxCachedBytes = 16 << 20;
     private const int BufferBytes = 256 << 10;
     private const int MaxIdleSegments = 8;
     private const int MinSegments = 4;

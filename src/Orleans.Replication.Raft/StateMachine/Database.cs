@@ -16,13 +16,10 @@ namespace Orleans.Replication.Raft.StateMachine;
 /// </summary>
 internal sealed class Database
 {
-    /// <summary>The memory for blocks that were read from disk. All databases of the process share it.</summary>
-    private const ulong BlockCacheBytes = 64 << 20;
+    /// <summary>The size of one write buffer. A database has a second one while the first is flushed.</summary>
+    private const ulong WriteBufferBytes = 32 << 20;
 
-    /// <summary>The approximate maximum of memory for changes that are not on disk yet. All databases of the process share it.</summary>
-    private const uint WriteBufferBytes = 256 << 20;
-
-    /// <summary>A write buffer grows in steps of this size. With RocksDB's default of 1 MiB, 256 almost empty databases would use up <see cref="WriteBufferBytes"/>.</summary>
+    /// <summary>A write buffer grows in steps of this size. With RocksDB's default of 1 MiB, 256 almost empty databases would use up <see cref="DatabaseMemory.WriteBufferBytes"/>.</summary>
     private const ulong ArenaBlockBytes = 64 << 10;
 
     /// <summary>The files that one database keeps open. They hold about 16 GiB; others are opened when they are read.</summary>
@@ -33,10 +30,12 @@ internal sealed class Database
 
     private static readonly TimeSpan CompactionCheckInterval = TimeSpan.FromMilliseconds(20);
 
+    private static readonly DatabaseMemory Memory = DatabaseMemory.Beside(HeapBudget.HeapBytes);
+
     private static readonly BlockBasedTableOptions Blocks = CreateBlocks();
 
     /// <summary>Flushes the database with the largest buffer. By default, RocksDB flushes the one that writes. Then idle databases would keep the memory, and the others would write many small files.</summary>
-    private static readonly IntPtr WriteBuffers = Native.Instance.rocksdb_write_buffer_manager_create_with_policy(WriteBufferBytes, allow_stall: 0, (int)WriteBufferManagerFlushPolicy.LargestAcrossDbs);
+    private static readonly IntPtr WriteBuffers = Native.Instance.rocksdb_write_buffer_manager_create_with_policy(Memory.WriteBufferBytes, allow_stall: 0, (int)WriteBufferManagerFlushPolicy.LargestAcrossDbs);
 
     private static readonly WriteOptions Unlogged = new WriteOptions().DisableWal(1);
 
@@ -59,6 +58,7 @@ internal sealed class Database
     {
         var options = new DbOptions()
             .SetCreateIfMissing()
+            .SetWriteBufferSize(WriteBufferBytes)
             .SetArenaBlockSize(ArenaBlockBytes)
             .SetBlockBasedTableFactory(Blocks)
             .SetMaxFileOpeningThreads(1)
@@ -369,7 +369,7 @@ internal sealed class Database
     {
         const int BitsPerKey = 10;
         const int TwoLevelIndex = 2;
-        var blocks = new BlockBasedTableOptions().SetBlockCache(Cache.CreateLru(BlockCacheBytes)).SetCacheIndexAndFilterBlocks(true);
+        var blocks = new BlockBasedTableOptions().SetBlockCache(Cache.CreateLru(Memory.CacheBytes)).SetCacheIndexAndFilterBlocks(true);
         Native.Instance.rocksdb_block_based_options_set_filter_policy(
             blocks.Handle, Native.Instance.rocksdb_filterpolicy_create_bloom_full(BitsPerKey));
         Native.Instance.rocksdb_block_based_options_set_index_type(blocks.Handle, TwoLevelIndex);

@@ -13,6 +13,14 @@ public sealed class WriteBufferTests : IDisposable
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("orleans-replication-buffers-");
     private readonly List<Database> _databases = [];
 
+    [Theory]
+    [InlineData(100, 64, 16)]
+    [InlineData(384, 64, 32)]
+    [InlineData(768, 128, 64)]
+    [InlineData(1 << 20, 256, 64)]
+    public void A_small_heap_limit_lowers_the_memory_of_the_databases(long heap, uint buffers, uint cache) =>
+        Assert.Equal(new(buffers << 20, cache << 20), DatabaseMemory.Beside(heap << 20));
+
     [Fact]
     [Trait("Takes", "long")]
     public async Task Many_databases_stay_within_one_limit_and_lose_nothing()
@@ -32,8 +40,8 @@ public sealed class WriteBufferTests : IDisposable
     [Fact]
     public async Task Idle_databases_give_their_memory_to_a_database_that_writes()
     {
-        for (var i = 0; i < 4; i++)
-            Write(Open(), mebibytes: 54);
+        for (var i = 0; i < 8; i++)
+            Write(Open(), mebibytes: 27);
         var busy = Open();
 
         await Eventually.TrueAsync("an idle database to be flushed", () =>
