@@ -39,12 +39,11 @@ internal static class CollectionQueries
         var (first, maxItems, maxBytes) = (Math.Max(asked.Int64(), extent.FirstOffset), asked.Int64(), Math.Min(asked.Int64(), query.MaxAnswerBytes));
         var answer = QueryAnswer.Begin(state, log.NextExpiry)
             .Int64(extent.FirstOffset).Int64(extent.NextOffset).Int64(extent.Bytes).Int64(log.Consumed).Int64(first);
-        for (long offset = first, start = answer.WrittenMemory.Length;
-            offset < extent.NextOffset && offset - first < maxItems && answer.WrittenMemory.Length - start < maxBytes;
-            offset++)
+        var start = answer.WrittenMemory.Length;
+        foreach (var (time, _, value) in log.Read(first, maxBytes > 0 ? Math.Max(maxItems, 0) : 0))
         {
-            var (time, _, value) = log.Get(offset);
-            answer.Int64(time).Bytes(value.Span);
+            if (answer.Int64(time).Bytes(value.Span).WrittenMemory.Length - start >= maxBytes)
+                break;
         }
 
         return answer;

@@ -7,7 +7,7 @@ using Orleans.Replication.Tables;
 namespace Orleans.Replication.Providers.States.Collections;
 
 /// <summary>
-/// The records of a log, during one command or query. It reads items only by their offsets, so it never steps over deleted records. A
+/// The records of a log, during one command or query. It reads only offsets from the head on, so it never steps over deleted records. A
 /// trim only moves the head; the records before it are deleted a few at a time.
 /// </summary>
 /// <remarks>
@@ -70,13 +70,22 @@ internal sealed class StoredLog
 
     private IStateTransaction Changes => (IStateTransaction)_records;
 
-    /// <summary>Reads an item between the head and the tail.</summary>
-    public (long Time, long BytesBefore, ReadOnlyMemory<byte> Value) Get(long offset)
+    /// <summary>Reads consecutive items. One scan is much cheaper than a search for each item in the files.</summary>
+    /// <param name="first">An offset from the head on.</param>
+    public IEnumerable<(long Time, long BytesBefore, ReadOnlyMemory<byte> Value)> Read(long first, long maxItems)
     {
-        if (!_records.TryGet(KeyOf(offset), out var record))
-            throw new UnreadableStateException($"Item {offset} of {StateKey.Describe(_header)} is missing. Import the whole log, or delete it.");
-        var reader = FieldReader.Record(record.Value);
-        return (reader.Int64(), reader.Int64(), reader.Rest());
+        var (offset, end) = (first, first + Math.Min(maxItems, _tail - first));
+        foreach (var (key, record) in end - first > 1 ? _records.ScanRange(KeyOf(first), KeyOf(end)) : [])
+        {
+            if (key.Length != _items.Length + sizeof(long) || FieldReader.Body(key[_items.Length..]).Int64() != offset)
+                break;
+            yield return Parse(record);
+            offset++;
+        }
+
+        // A single item, or a missing one.
+        for (; offset < end; offset++)
+            yield return Get(offset);
     }
 
     /// <returns>The offset of the first value.</returns>
@@ -173,6 +182,17 @@ internal sealed class StoredLog
             .Int64(_headBytes).Int64(_tailBytes).Int64(_headTime);
         Changes.Put(_header, _rules.Write(header).Byte(_isDeleted ? (byte)1 : (byte)0).ToArray());
     }
+
+    private static (long Time, long BytesBefore, ReadOnlyMemory<byte> Value) Parse(StateRecord record)
+    {
+        var reader = FieldReader.Record(record.Value);
+        return (reader.Int64(), reader.Int64(), reader.Rest());
+    }
+
+    /// <summary>Reads an item between the head and the tail.</summary>
+    private (long Time, long BytesBefore, ReadOnlyMemory<byte> Value) Get(long offset) => _records.TryGet(KeyOf(offset), out var record)
+        ? Parse(record)
+        : throw new UnreadableStateException($"Item {offset} of {StateKey.Describe(_header)} is missing. Import the whole log, or delete it.");
 
     private byte[] KeyOf(long offset) => FieldWriter.Key().Rest(_items).Int64(offset).ToArray();
 
