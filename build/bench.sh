@@ -14,8 +14,10 @@
 #   build/bench.sh recovery [--megabytes N]               a silo that loses its disk gets a state of 500 MB back, and the writes meanwhile
 #   build/bench.sh restart [--entries N]                  the start of a member with a million log entries behind it
 #   build/bench.sh state-sizes                            a small operation on states of 1 KiB, 64 KiB and 1 MiB
-#   build/bench.sh growth [SIZES...]                      time and logged bytes of each operation of a collection at 10,000, 100,000 and 1,000,000 items, and of a
-#                                                         queue that as many items have passed through
+#   build/bench.sh growth [SIZES...] [--states N...] [--only collections|states]
+#                                                         time and logged bytes of each operation of a collection at 10,000, 100,000 and 1,000,000 items, and of a
+#                                                         queue that as many items have passed through; then writes, reads and the memory of a silo with 200,000 and
+#                                                         2,000,000 grain states of 1 KiB. About 8 minutes, and 20 GB of disk
 #   build/bench.sh transports [--quick] [--json FILE] [--bytes N]
 #                                                         the libp2p host beside sockets, SslStream and (with Node) js-libp2p; with --bytes also one transfer of
 #                                                         N bytes and the memory of both processes meanwhile

@@ -59,18 +59,21 @@ internal sealed class GrownCollections
     public async Task FillAsync(CancellationToken cancellationToken)
     {
         await _usedItems.SetAsync(-1, Value(), cancellationToken: cancellationToken);
-        for (var first = 0; first < _size; first += BatchItems)
-        {
-            var values = Enumerable.Range(first, Math.Min(BatchItems, _size - first)).ToDictionary(i => 2L * i, _ => Value());
-            await _items.SetManyAsync(values, cancellationToken: cancellationToken);
-            await _queue.EnqueueManyAsync(values.Values, cancellationToken);
-            await _usedItems.ApplyAsync(new Advance(first, Value(), values.Count), cancellationToken);
-            await _usedQueue.EnqueueManyAsync(values.Values, cancellationToken);
-            await _usedQueue.DequeueManyAsync(BatchItems, cancellationToken);
-        }
+        await Task.WhenAll(
+            InBatchesAsync(async (_, values) => await _items.SetManyAsync(values, cancellationToken: cancellationToken)),
+            InBatchesAsync(async (_, values) => await _queue.EnqueueManyAsync(values.Values, cancellationToken)),
+            InBatchesAsync(async (first, values) => await _usedItems.ApplyAsync(new Advance(first, Value(), values.Count), cancellationToken)),
+            InBatchesAsync(async (_, values) =>
+            {
+                await _usedQueue.EnqueueManyAsync(values.Values, cancellationToken);
+                await _usedQueue.DequeueManyAsync(BatchItems, cancellationToken);
+            }));
 
-        // The records of the dequeued items are deleted in the background.
-        await Task.Delay(TimeSpan.FromSeconds(3), cancellationToken);
+        async Task InBatchesAsync(Func<int, Dictionary<long, byte[]>, Task> add)
+        {
+            for (var first = 0; first < _size; first += BatchItems)
+                await add(first, Enumerable.Range(first, Math.Min(BatchItems, _size - first)).ToDictionary(i => 2L * i, _ => Value()));
+        }
     }
 
     private static byte[] Value()

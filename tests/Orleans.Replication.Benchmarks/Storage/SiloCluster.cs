@@ -25,6 +25,11 @@ internal sealed class SiloCluster : IAsyncDisposable
         _client = builder.Build();
     }
 
+    public IGrainFactory Grains => _client.Services.GetRequiredService<IGrainFactory>();
+
+    /// <summary>The processes of the silos and of their database.</summary>
+    public IReadOnlyList<int> ProcessIds => [.. _silos.Select(silo => silo.Id), .. _database()];
+
     /// <summary>Starts the silos and connects the client.</summary>
     /// <param name="silos">The silos.</param>
     /// <param name="environment">Environment variables of the silos.</param>
@@ -53,8 +58,7 @@ internal sealed class SiloCluster : IAsyncDisposable
     public ILoadTarget Target<TGrain>(string name, int keys, Func<TGrain, byte[], Task>? call = null, int firstKey = 0)
         where TGrain : IValueGrain
     {
-        var factory = _client.Services.GetRequiredService<IGrainFactory>();
-        TGrain[] grains = [.. Enumerable.Range(firstKey, keys).Select(key => factory.GetGrain<TGrain>(key))];
+        TGrain[] grains = [.. Enumerable.Range(firstKey, keys).Select(key => Grains.GetGrain<TGrain>(key))];
         return new GrainTarget(name, this, call is null ? (key, value) => grains[key].Put(value) : (key, value) => call(grains[key], value));
     }
 
@@ -70,7 +74,7 @@ internal sealed class SiloCluster : IAsyncDisposable
     {
         public string Name => name;
 
-        public IReadOnlyList<int> ProcessIds => [.. cluster._silos.Select(silo => silo.Id), .. cluster._database()];
+        public IReadOnlyList<int> ProcessIds => cluster.ProcessIds;
 
         public Task PrepareAsync(int callers, CancellationToken cancellationToken) => Task.CompletedTask;
 
