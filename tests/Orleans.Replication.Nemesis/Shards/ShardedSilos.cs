@@ -39,6 +39,7 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("orleans-replication-shards-");
     private readonly List<KeyValueSilo> _all = [];
+    private readonly Dictionary<string, int> _gateways = [];
     private string _names = "";
 
     /// <summary>The silos that were not lost.</summary>
@@ -72,6 +73,7 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
         {
             var silo = Create(index, ports, address);
             _all.Add(silo);
+            _gateways.Add(silo.Name, ports[1]);
             await silo.StartAsync();
         }
 
@@ -79,6 +81,9 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
         foreach (var silo in _all[^silos..])
             Silos.Add(silo);
     }
+
+    /// <summary>The port of a silo for Orleans clients.</summary>
+    public int GatewayPortOf(KeyValueSilo silo) => _gateways[silo.Name];
 
     /// <summary>Kills a silo that never returns.</summary>
     public void Lose(KeyValueSilo silo)

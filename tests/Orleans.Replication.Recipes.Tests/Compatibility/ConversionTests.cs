@@ -62,6 +62,25 @@ public sealed class ConversionTests(ThreeSilos silos)
         Assert.Equal((601, 6), (await next.Items.CountAsync(), _group.Transactions));
     }
 
+    /// <summary>The transactions are the freeze, two copies and the mark.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    [InlineData(4)]
+    public async Task A_step_that_is_committed_but_not_answered_loses_nothing(int step)
+    {
+        await State.WriteAsync(Map(300));
+        _group.Unanswered = step;
+        var (first, other) = (Activate(), Activate());
+        await Assert.ThrowsAsync<ReplicationOutcomeUnknownException>(() => SetAsync(first, "lost"));
+
+        await other.ApplyAsync(new RemoveFromMap<string>("0"), items => items.ApplyAsync(new RemoveMapItem<string>("0")));
+        await SetAsync(first, "new");
+
+        Assert.Equal(Map(300).Values.Remove("0").Keys.Append("new"), (await first.Items.GetRangeAsync()).Items.Select(item => item.Value.Value));
+    }
+
     [Fact]
     public async Task On_a_full_disk_the_state_becomes_whole_again_and_is_converted_later()
     {
@@ -146,10 +165,16 @@ public sealed class ConversionTests(ThreeSilos silos)
         /// <summary>Stands for the size of a command. Freezing and thawing, which have three parts, always fit.</summary>
         public int MaxParts { get; set; } = int.MaxValue;
 
-        public ValueTask<TransactionResult> TransactAsync(GroupTransaction transaction, CancellationToken cancellationToken) =>
-            Fail(++Transactions) is { } error ? throw error
-            : transaction.Parts > MaxParts && transaction.Parts != 3 ? throw new ArgumentException("Too large.")
-            : group.TransactAsync(transaction, cancellationToken);
+        /// <summary>The number of a transaction whose answer is lost, as with its leader.</summary>
+        public int Unanswered { get; set; }
+
+        public async ValueTask<TransactionResult> TransactAsync(GroupTransaction transaction, CancellationToken cancellationToken)
+        {
+            var result = Fail(++Transactions) is { } error ? throw error
+                : transaction.Parts > MaxParts && transaction.Parts != 3 ? throw new ArgumentException("Too large.")
+                : await group.TransactAsync(transaction, cancellationToken);
+            return Transactions == Unanswered ? throw new ReplicationOutcomeUnknownException("Lost.") : result;
+        }
 
         public IReplicatedState<TState> GetState<TState>(StateReference<TState> state) => group.GetState(state);
 
