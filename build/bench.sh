@@ -29,6 +29,7 @@
 #                                                         a grain call to another silo over libp2p, beside Orleans' plain TCP and Orleans' TLS, at 1, 16 and 128 callers
 #   build/bench.sh leases [--rounds N] [--calls N]        a call of a grain of the Raft directory with the activation lease, beside one without it
 #   build/bench.sh streams [--events N] [--rounds N]      published events a second, until their delivery, beside Orleans' memory streams
+#   build/bench.sh dashboard [--rounds N]                 the processor time that open pages of the dashboard cost three silos
 #   build/bench.sh write-cost [--callers N...]            what a write of a grain's state costs three silos: thread-pool items, allocations, processor time, log entries
 #   build/bench.sh overload [--impatient] [--one-process] 30,000 callers on silos with the heap of a small container, beside their peak rate
 #   build/bench.sh groups [--shards N...]                 what idle shards cost three silos: start, processor time, memory
@@ -39,13 +40,13 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | against | shards | kommander | clustering | recovery | restart | state-sizes | growth | reads | calls | leases | streams | write-cost | overload | groups | data | transports | frames) command="$1"; shift ;;
+  storage | against | shards | kommander | clustering | recovery | restart | state-sizes | growth | reads | calls | leases | streams | dashboard | write-cost | overload | groups | data | transports | frames) command="$1"; shift ;;
 esac
 
 arguments=()
 case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
-  storage | clustering | recovery | restart | state-sizes | growth | reads | calls | leases | streams | write-cost | overload | groups | data) arguments=(--work "$root/artifacts/$command") ;;
+  storage | clustering | recovery | restart | state-sizes | growth | reads | calls | leases | streams | dashboard | write-cost | overload | groups | data) arguments=(--work "$root/artifacts/$command") ;;
   shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
   against)
     commit="$(git -C "$root" rev-parse --verify --short "${1:?usage: build/bench.sh against COMMIT}^{commit}")"

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Orleans.Replication.Benchmarks.Calls;
 using Orleans.Replication.Benchmarks.Clustering;
+using Orleans.Replication.Benchmarks.Dashboard;
 using Orleans.Replication.Benchmarks.Data;
 using Orleans.Replication.Benchmarks.Frames;
 using Orleans.Replication.Benchmarks.Groups;
@@ -32,6 +33,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new CallsCommand(),
     new LeasesCommand(),
     new StreamsCommand(),
+    new DashboardCommand(),
     new WriteCostCommand(),
     new OverloadCommand(),
     new GroupsCommand(),

@@ -35,15 +35,6 @@ internal sealed class KeyValueProcess : IAsyncDisposable
 
     public bool HasExited => _process.HasExited;
 
-    public TimeSpan ProcessorTime
-    {
-        get
-        {
-            _process.Refresh();
-            return _process.TotalProcessorTime;
-        }
-    }
-
     public async ValueTask DisposeAsync()
     {
         _process.Kill(entireProcessTree: true);
