@@ -9,6 +9,7 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Providers.Streams;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;
@@ -135,6 +136,8 @@ internal sealed partial class DataRequests(
         string peer, DeleteRequest request, EntryReader reader, EntryWriter writer, CancellationToken cancellationToken)
     {
         var grain = reader.Map.ParseGrain(request.Grain);
+        if (reader.Map.Catalog.Entries.Any(entry => DataNames.KindOf(entry.Name) == DataNames.Streams))
+            EventLogs.RefuseOwner(grain);
         var filter = new StateFilter
         {
             Provider = request.Provider.Length > 0 ? request.Provider : null,

@@ -1,4 +1,5 @@
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Providers.Streams;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;
@@ -39,7 +40,7 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
     {
         if (request.Form == DataForm.Count)
             return await reader.ReadAsync(filter, null, withValues: false, cancellationToken)
-                .LongCountAsync(cancellationToken).ConfigureAwait(false);
+                .Where(found => !EventLogs.IsOwner(found.Entry.Grain)).LongCountAsync(cancellationToken).ConfigureAwait(false);
         var entries = 0L;
         await foreach (var state in reader.ListAsync(filter, cancellationToken).ConfigureAwait(false))
         {
@@ -58,6 +59,9 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         var (head, parts, entries) = (default(EntryRecord?), 0L, 0L);
         await foreach (var found in reader.ReadAsync(filter, grain, withValues: true, cancellationToken).ConfigureAwait(false))
         {
+            // An import would refuse the queues of stream providers.
+            if (grain is null && EventLogs.IsOwner(found.Entry.Grain))
+                continue;
             if (found.Part is not null)
             {
                 await lines.WriteAsync(WithValue(new(found.Entry) { Part = found.Part }, found), cancellationToken)

@@ -129,7 +129,7 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
         foreach (var entry in catalog.Entries.Where(entry => entry.Name != name))
         {
             var kind = DataNames.KindOf(entry.Name);
-            if (kind == DataNames.Streams && (entry.Places.Contains(from) || entry.Places.Contains(to)))
+            if (kind == DataNames.Streams && entry.Places.Any(place => place == group || place == from || place == to))
                 throw Refuse(
                     $"'{entry.Name}' has its events or its state changes in '{entry.Places[0]}', and cannot follow. Remove it first.");
             var places = kind switch

@@ -8,8 +8,8 @@ using Orleans.Streams;
 namespace Orleans.Replication.Providers.Streams;
 
 /// <summary>
-/// The events of one call of a producer: one item of a log, and one call of a subscriber. Only the subscriber deserializes
-/// the events, so a silo need not know their types.
+/// The events of one call of a producer: a part of an <see cref="EventPack"/>, and one call of a subscriber. Only the subscriber
+/// deserializes the events, so a silo need not know their types.
 /// </summary>
 /// <remarks><code>format | namespace | key | request context, or nothing | events, or nothing</code></remarks>
 [GenerateSerializer, Immutable, SerializationCallbacks(typeof(OnDeserializedCallbacks))]
@@ -25,7 +25,7 @@ internal sealed class EventBatch : IBatchContainer, IOnDeserialized
     private readonly StreamId _streamId;
 
     [Id(1)]
-    private readonly long _offset;
+    private readonly long _position;
 
     [Id(2)]
     private readonly byte[] _context;
@@ -39,16 +39,16 @@ internal sealed class EventBatch : IBatchContainer, IOnDeserialized
     [NonSerialized]
     private Serializer _serializer;
 
-    private EventBatch(StreamId streamId, long offset, byte[] context, byte[] events, int skipped, Serializer serializer) =>
-        (_streamId, _offset, _context, _events, _skipped, _serializer) = (streamId, offset, context, events, skipped, serializer);
+    private EventBatch(StreamId streamId, long position, byte[] context, byte[] events, int skipped, Serializer serializer) =>
+        (_streamId, _position, _context, _events, _skipped, _serializer) = (streamId, position, context, events, skipped, serializer);
 
     /// <inheritdoc/>
     public StreamId StreamId => _streamId;
 
     /// <inheritdoc/>
-    public StreamSequenceToken SequenceToken => new EventSequenceTokenV2(_offset, End);
+    public StreamSequenceToken SequenceToken => new EventSequenceTokenV2(_position, End);
 
-    public long Offset => _offset;
+    public long Position => _position;
 
     public bool IsEmpty => _events.Length == 0;
 
@@ -64,20 +64,20 @@ internal sealed class EventBatch : IBatchContainer, IOnDeserialized
             .ToArray();
     }
 
-    /// <exception cref="Tables.UnreadableStateException">The item is malformed.</exception>
-    /// <exception cref="ArgumentException">The item has no valid stream id.</exception>
-    public static EventBatch Decode(long offset, ReadOnlyMemory<byte> item, Serializer serializer)
+    /// <exception cref="Tables.UnreadableStateException">The batch is malformed.</exception>
+    /// <exception cref="ArgumentException">The batch has no valid stream id.</exception>
+    public static EventBatch Decode(long position, ReadOnlyMemory<byte> encoded, Serializer serializer)
     {
-        var reader = FieldReader.Record(item);
+        var reader = FieldReader.Record(encoded);
         var stream = StreamId.Create(reader.Bytes().Span, reader.Bytes().Span);
-        return new(stream, offset, reader.Bytes().ToArray(), reader.Bytes().ToArray(), 0, serializer);
+        return new(stream, position, reader.Bytes().ToArray(), reader.Bytes().ToArray(), 0, serializer);
     }
 
     /// <summary>Returns a batch without events.</summary>
-    public static EventBatch Empty(StreamId stream, long offset, Serializer serializer) => new(stream, offset, [], [], 0, serializer);
+    public static EventBatch Empty(StreamId stream, long position, Serializer serializer) => new(stream, position, [], [], 0, serializer);
 
     /// <summary>Returns this batch without the events before an index.</summary>
-    public EventBatch From(int index) => new(_streamId, _offset, _context, _events, index, _serializer);
+    public EventBatch From(int index) => new(_streamId, _position, _context, _events, index, _serializer);
 
     /// <inheritdoc/>
     /// <remarks>Leaves out the events of other types, as Orleans' own providers do.</remarks>
@@ -87,7 +87,7 @@ internal sealed class EventBatch : IBatchContainer, IOnDeserialized
         for (var index = _skipped; index < events.Count; index++)
         {
             if (events[index] is T || (events[index] is null && default(T) is null))
-                yield return new((T)events[index]!, new EventSequenceTokenV2(_offset, index));
+                yield return new((T)events[index]!, new EventSequenceTokenV2(_position, index));
         }
     }
 

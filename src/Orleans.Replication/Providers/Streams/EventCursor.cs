@@ -7,9 +7,9 @@ namespace Orleans.Replication.Providers.Streams;
 /// The next events of one subscriber. When its buffer is full, it notes where it must read the log again. So a slow subscriber
 /// delays no other. Used only by the pulling agent, one turn at a time.
 /// </summary>
-/// <param name="offset">The offset of the first batch.</param>
+/// <param name="position">The position of the first batch.</param>
 /// <param name="index">The index of the first event in that batch.</param>
-internal sealed class EventCursor(EventReader reader, StreamId stream, long offset, int index) : IQueueCacheCursor
+internal sealed class EventCursor(EventReader reader, StreamId stream, long position, int index) : IQueueCacheCursor
 {
     public const long None = long.MaxValue;
 
@@ -22,12 +22,12 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, long offs
     private long _round;
     private long? _failedAt;
 
-    /// <summary>The first offset that the agent has taken and may not have delivered.</summary>
+    /// <summary>The first position that the agent has taken and may not have delivered.</summary>
     private long _taken = None;
 
     public StreamId Stream => stream;
 
-    /// <summary>The offset from which the buffer lacks events; <see cref="None"/> if it has all that the reader has read.</summary>
+    /// <summary>The position from which the buffer lacks events; <see cref="None"/> if it has all that the reader has read.</summary>
     public long Missing { get; set; } = None;
 
     /// <summary>A batch that was delivered before this cursor. Orleans expects to find it first, and skips it.</summary>
@@ -36,23 +36,26 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, long offs
     /// <summary>True if it is worth reading the log again.</summary>
     public bool IsHungry => Missing != None && _bytes < reader.CursorBytes / 2;
 
-    /// <summary>The first offset that the subscriber may still need; <see cref="None"/> if it has received everything.</summary>
+    /// <summary>True if the subscriber only waits for the reader.</summary>
+    public bool IsStarved => Missing != None && _buffer.Count == 0;
+
+    /// <summary>The first position that the subscriber may still need; <see cref="None"/> if it has received everything.</summary>
     public long Undelivered => _failedAt is { } failed && reader.Time.GetElapsedTime(failed) > AbandonedAfter
         ? None
-        : Math.Min(_taken, _buffer.TryPeek(out var next) ? next.Offset : Missing);
+        : Math.Min(_taken, _buffer.TryPeek(out var next) ? next.Position : Missing);
 
     /// <summary>Adds the next batch of the stream, unless earlier ones are missing.</summary>
     public void Offer(EventBatch batch)
     {
-        if (Missing != None || batch.Offset < offset || batch.IsEmpty)
+        if (Missing != None || batch.Position < position || batch.IsEmpty)
             return;
         if (_bytes >= reader.CursorBytes)
         {
-            Missing = batch.Offset;
+            Missing = batch.Position;
             return;
         }
 
-        _buffer.Enqueue(batch.Offset == offset && index > 0 ? batch.From(index) : batch);
+        _buffer.Enqueue(batch.Position == position && index > 0 ? batch.From(index) : batch);
         Account(batch.Bytes);
     }
 
@@ -75,7 +78,7 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, long offs
         (_round, _failedAt, _current, Delivered) = (reader.Round, null, Delivered, null);
         if (_current is null && _buffer.TryDequeue(out _current))
         {
-            _taken = Math.Min(_taken, _current.Offset);
+            _taken = Math.Min(_taken, _current.Position);
             Account(-_current.Bytes);
         }
 
@@ -93,9 +96,9 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, long offs
     /// <inheritdoc/>
     public void Dispose()
     {
+        reader.Remove(this);
         _buffer.Clear();
         Account(-_bytes);
-        reader.Remove(this);
     }
 
     private void Account(long bytes) => (_bytes, reader.BufferedBytes) = (_bytes + bytes, reader.BufferedBytes + bytes);

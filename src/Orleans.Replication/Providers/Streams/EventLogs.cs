@@ -18,8 +18,9 @@ namespace Orleans.Replication.Providers.Streams;
 /// </remarks>
 internal sealed class EventLogs(string provider, IServiceProvider services)
 {
-    private const string OwnerType = "sys.stream";
     private const int SinceClusterVersion = 3;
+
+    private static readonly GrainType Owner = GrainType.Create("sys.stream");
 
     private readonly ConcurrentDictionary<int, EventWriter> _writers = [];
     private volatile int _count;
@@ -45,6 +46,20 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
 
     /// <summary>Returns the number of a stream's log. Stored events depend on it: do not change it.</summary>
     public static int NumberOf(StreamId stream, int count) => (int)(XxHash64.HashToUInt64(stream.FullKey.Span) % (uint)count);
+
+    /// <summary>True if the logs of this grain are the queues of a stream provider.</summary>
+    public static bool IsOwner(GrainId grain) => grain.Type == Owner;
+
+    /// <summary>Refuses to replace or delete a queue. Its offsets would start again, and a running agent would skip new events.</summary>
+    /// <exception cref="ArgumentException">The grain is the owner of a queue.</exception>
+    public static void RefuseOwner(GrainId grain)
+    {
+        if (IsOwner(grain))
+        {
+            throw new ArgumentException(
+                $"{grain} is a queue of a stream provider, and only that provider can change it. To copy events, restore a backup.");
+        }
+    }
 
     public OffsetLog Open(int number) => Open(FormattableString.Invariant($"{number}"));
 
@@ -82,7 +97,7 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
     private OffsetLog Open(string name)
     {
         // In braces, only the name would decide the shard. So they are escaped.
-        var owner = GrainId.Create(OwnerType, $"{Uri.EscapeDataString(provider)}/{name}");
+        var owner = GrainId.Create(Owner, $"{Uri.EscapeDataString(provider)}/{name}");
         return new(services.GetRoute(DataNames.States, Options.Group, Options.Group).For(owner), owner, "events", Time);
     }
 

@@ -9,10 +9,10 @@ using Orleans.Streams;
 namespace Orleans.Replication.Providers.Streams;
 
 /// <summary>
-/// Reads one log for a pulling agent, fills the cursors of its subscribers, and saves the checkpoint: the offset before which
+/// Reads one log for a pulling agent, fills the cursors of its subscribers, and saves the checkpoint: the position before which
 /// every subscriber has received every event. Another agent starts there. Used only by the agent, one turn at a time.
 /// </summary>
-/// <remarks>Reads are stale: a replica has only committed events, and the offsets keep them in order.</remarks>
+/// <remarks>Reads are stale: a replica has only committed events, and the positions keep them in order.</remarks>
 internal sealed partial class EventReader(
     string provider, OffsetLog log, TimeSpan checkpointInterval, Serializer serializer, TimeProvider time, ILogger logger)
 {
@@ -24,10 +24,13 @@ internal sealed partial class EventReader(
     /// <summary>The cursors that miss events, in the order in which they may read.</summary>
     private readonly List<EventCursor> _behind = [];
 
+    /// <summary>The streams that have lost a starved cursor since the last round, and its position.</summary>
+    private readonly Dictionary<StreamId, long> _dropped = [];
+
     /// <summary>The last page, which ends at <see cref="_next"/>. New cursors mostly start in it.</summary>
     private Page _recent = new(0, 0, Array.Empty<EventBatch>().ToLookup(batch => batch.StreamId));
 
-    // _given <= _next. The agent has processed the news before _given. -1 until the checkpoint is read.
+    // Positions (EventPack). _given <= _next. The agent has processed the news before _given. -1 until the checkpoint is read.
     private long _given;
     private long _next = -1;
     private long _end;
@@ -58,24 +61,28 @@ internal sealed partial class EventReader(
         if (_next < 0)
         {
             var start = await log.ReadAsync(0, 0, 1, ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(true);
-            _next = _saved = Math.Max(start.Consumed, start.Extent.NextOffset - start.Extent.Count);
-            (_recent, _end) = (_recent with { From = _next, To = _next }, start.Extent.NextOffset);
+            _next = _saved = EventPack.PositionOf(Math.Max(start.Consumed, start.Extent.FirstOffset));
+            (_recent, _end) = (_recent with { From = _next, To = _next }, EventPack.PositionOf(start.Extent.NextOffset));
         }
 
         _given = _next;
         var pending = SaveWhenDue();
+
+        // Orleans drops the subscribers of a stream without news, even if they have not received all events. If it has done so
+        // while it did not read, the news make it open their cursors again.
+        news.AddRange(_dropped.Select(dropped => new StreamNews(dropped.Key, dropped.Value - 1)));
+        news.AddRange(pending.Select(stream => new StreamNews(stream, _given - 1)));
+        _dropped.Clear();
         if (await ReadPageAsync(_next, cancellationToken).ConfigureAwait(true) is { } page)
         {
             (_recent, _next) = (page, page.To);
             foreach (var batches in page.Streams)
             {
-                news.Add(new StreamNews(batches.Key, batches.First().Offset - 1));
+                news.Add(new StreamNews(batches.Key, batches.First().Position - 1));
                 _cursors.GetValueOrDefault(batches.Key)?.ForEach(cursor => Fill(cursor, batches));
             }
         }
 
-        // Orleans drops the subscribers of a stream without news, even if they have not received all events.
-        news.AddRange(pending.Select(stream => new StreamNews(stream, _next - 1)));
         await CatchUpAsync(news, cancellationToken).ConfigureAwait(true);
     }
 
@@ -83,24 +90,24 @@ internal sealed partial class EventReader(
     public EventCursor Open(StreamId stream, StreamSequenceToken? token)
     {
         var isAfter = token?.EventIndex == EventBatch.End;
-        var (offset, index) = token is null ? (_given, 0)
+        var (position, index) = token is null ? (_given, 0)
             : token.SequenceNumber > (isAfter ? _end - 1 : _end) ? (_recent.From, 0) // The log never had it, or has lost it in a restore.
             : isAfter ? (token.SequenceNumber + 1, 0)
             : (Math.Max(0, token.SequenceNumber), token.EventIndex);
-        var cursor = new EventCursor(this, stream, offset, index)
+        var cursor = new EventCursor(this, stream, position, index)
         {
             Delivered = isAfter ? EventBatch.Empty(stream, token!.SequenceNumber, serializer) : null,
         };
         if (!_cursors.TryGetValue(stream, out var cursors))
             _cursors[stream] = cursors = [];
         cursors.Add(cursor);
-        if (offset >= _recent.From)
+        if (position >= _recent.From)
         {
             Fill(cursor, _recent.Streams[stream]);
         }
         else
         {
-            cursor.Missing = offset;
+            cursor.Missing = position;
             _behind.Add(cursor);
         }
 
@@ -109,7 +116,8 @@ internal sealed partial class EventReader(
 
     public void Remove(EventCursor cursor)
     {
-        _behind.Remove(cursor);
+        if (_behind.Remove(cursor) && cursor.IsStarved)
+            _dropped[cursor.Stream] = Math.Min(cursor.Missing, _dropped.GetValueOrDefault(cursor.Stream, EventCursor.None));
         if (_cursors.TryGetValue(cursor.Stream, out var cursors) && cursors.Remove(cursor) && cursors.Count == 0)
             _cursors.Remove(cursor.Stream);
     }
@@ -140,7 +148,7 @@ internal sealed partial class EventReader(
         foreach (var cursor in served)
         {
             (var start, cursor.Missing) = (cursor.Missing, EventCursor.None);
-            Fill(cursor, page.Streams[cursor.Stream].Where(batch => batch.Offset >= start && batch.Offset < end));
+            Fill(cursor, page.Streams[cursor.Stream].Where(batch => batch.Position >= start && batch.Position < end));
             if (cursor.Missing == EventCursor.None && end < _next)
             {
                 cursor.Missing = end;
@@ -151,28 +159,34 @@ internal sealed partial class EventReader(
         }
     }
 
-    /// <returns>Null if the replica has nothing from this offset on.</returns>
+    /// <returns>Null if the replica has nothing from this position on.</returns>
     private async Task<Page?> ReadPageAsync(long from, CancellationToken cancellationToken)
     {
-        var page = await log.ReadAsync(from, PageItems, OffsetLog.PageBytes, ReadConsistency.Stale, cancellationToken).ConfigureAwait(true);
-        _end = Math.Max(_end, page.Extent.NextOffset);
+        var first = EventPack.OffsetOf(from);
+        var page = await log.ReadAsync(first, PageItems, OffsetLog.PageBytes, ReadConsistency.Stale, cancellationToken).ConfigureAwait(true);
+        _end = Math.Max(_end, EventPack.PositionOf(page.Extent.NextOffset));
 
         // Without items, the retention has removed all from that offset on.
         var to = page.Items.Count > 0 ? page.Items[^1].Offset + 1 : page.Extent.NextOffset;
-        return to > from ? new(from, to, page.Items.Select(Decode).OfType<EventBatch>().ToLookup(batch => batch.StreamId)) : null;
+        return to > first
+            ? new(EventPack.PositionOf(first), EventPack.PositionOf(to), page.Items.SelectMany(Decode).ToLookup(batch => batch.StreamId))
+            : null;
     }
 
-    private EventBatch? Decode(LogItem<ReadOnlyMemory<byte>> item)
+    private List<EventBatch> Decode(LogItem<ReadOnlyMemory<byte>> item)
     {
+        var (batches, position) = (new List<EventBatch>(), EventPack.PositionOf(item.Offset));
         try
         {
-            return EventBatch.Decode(item.Offset, item.Value, serializer);
+            foreach (var batch in EventPack.Decode(item.Value))
+                batches.Add(EventBatch.Decode(position++, batch, serializer));
         }
         catch (Exception error) when (error is UnreadableStateException or ArgumentException)
         {
             LogMalformed(error, item.Offset, provider);
-            return null;
         }
+
+        return batches;
     }
 
     /// <summary>Saves the checkpoint of one interval ago: a new subscriber has no cursor until it has told the agent its start.</summary>
@@ -183,7 +197,7 @@ internal sealed partial class EventReader(
             return [];
         _savedAt = time.GetTimestamp();
         var pending = _cursors.Values.SelectMany(cursors => cursors).Where(cursor => cursor.Undelivered != EventCursor.None).ToList();
-        var now = pending.Select(cursor => cursor.Undelivered).Append(_given).Min();
+        var now = pending.Select(cursor => cursor.Undelivered).Concat(_dropped.Values).Append(_given).Min();
         (var delivered, _delivered) = (Math.Min(_delivered, now), now);
         if (delivered > _saved)
             _saving = SaveAsync(delivered);
@@ -195,7 +209,7 @@ internal sealed partial class EventReader(
     {
         try
         {
-            await log.ConsumeAsync(delivered, CancellationToken.None).ConfigureAwait(false);
+            await log.ConsumeAsync(EventPack.OffsetOf(delivered), CancellationToken.None).ConfigureAwait(false);
             _saved = delivered;
         }
         catch (Exception error)
@@ -204,12 +218,12 @@ internal sealed partial class EventReader(
         }
     }
 
-    [LoggerMessage(Level = LogLevel.Error, Message = "Item {Offset} of a queue of stream provider '{Provider}' is not an event. It is skipped.")]
+    [LoggerMessage(Level = LogLevel.Error, Message = "Item {Offset} of a queue of stream provider '{Provider}' has malformed events. They are skipped.")]
     private partial void LogMalformed(Exception error, long offset, string provider);
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "Could not save a checkpoint of stream provider '{Provider}'. Retrying.")]
     private partial void LogNotSaved(Exception error, string provider);
 
-    /// <summary>All batches with offsets from <paramref name="From"/> to before <paramref name="To"/>.</summary>
+    /// <summary>All batches with positions from <paramref name="From"/> to before <paramref name="To"/>.</summary>
     private sealed record Page(long From, long To, ILookup<StreamId, EventBatch> Streams);
 }

@@ -3,13 +3,13 @@ using Orleans.Replication.Groups.Collections;
 
 namespace Orleans.Replication.Providers.Streams;
 
-/// <summary>Appends the events of this silo to one log. Events that arrive during a command share the next one. Thread-safe.</summary>
+/// <summary>Appends the events of this silo to one log. Events that arrive during a command share the next item. Thread-safe.</summary>
 internal sealed class EventWriter(OffsetLog log, LogRules rules)
 {
     private const int CommandBytes = 256 << 10;
     private const int MaxWaitingBytes = 32 << 20;
 
-    /// <summary>What an item costs besides its value, in memory and in a command.</summary>
+    /// <summary>What a waiting batch costs in memory, besides its bytes.</summary>
     private const int OverheadBytes = 128;
 
     private readonly Lock _lock = new();
@@ -17,7 +17,7 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
     private long _waitingBytes;
     private bool _isWriting;
 
-    /// <summary>Waits until a majority has the item.</summary>
+    /// <summary>Waits until a majority has an encoded <see cref="EventBatch"/>.</summary>
     /// <exception cref="ReplicationBusyException">Too many events wait. Nothing was written.</exception>
     public Task AppendAsync(byte[] item)
     {
@@ -49,7 +49,7 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
             await WriteAsync(batch).ConfigureAwait(false);
 
             // Lets the producers of this batch add their next events first. Otherwise each would wait for two commands.
-            await Task.Yield();
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         }
     }
 
@@ -60,6 +60,8 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
         {
             for (var bytes = 0L; _waiting.TryPeek(out var next) && (bytes == 0 || bytes + next.Bytes <= CommandBytes); bytes += next.Bytes)
             {
+                if (batch.Count == EventPack.MaxBatches)
+                    break;
                 batch.Add(_waiting.Dequeue());
                 _waitingBytes -= next.Bytes;
             }
@@ -75,7 +77,8 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
     {
         try
         {
-            await log.AppendAsync(batch.ConvertAll(waiting => waiting.Item), rules, CancellationToken.None).ConfigureAwait(false);
+            var item = EventPack.Encode(batch.ConvertAll(waiting => waiting.Item));
+            await log.AppendAsync([item], rules, CancellationToken.None).ConfigureAwait(false);
             batch.ForEach(waiting => waiting.SetResult());
         }
         catch (Exception error) when (batch.Count > 1 && error is ArgumentException or OperationRejectedException)
@@ -97,7 +100,7 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
 
     private sealed class Waiting(byte[] item) : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
     {
-        public ReadOnlyMemory<byte> Item => item;
+        public byte[] Item => item;
 
         public long Bytes => item.Length + OverheadBytes;
     }

@@ -75,7 +75,7 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
         ArgumentNullException.ThrowIfNull(events);
         var item = EventBatch.Encode(streamId, events, requestContext, _serializer);
         return _logs?.PublishAsync(streamId, item)
-            ?? services.GetRequiredService<IGrainFactory>().GetGrain<IStreamPublisherGrain>(name).PublishAsync(streamId, item);
+            ?? services.GetRequiredService<IGrainFactory>().GetGrain<IStreamPublisherGrain>(name).PublishAsync(item);
     }
 
     /// <inheritdoc/>

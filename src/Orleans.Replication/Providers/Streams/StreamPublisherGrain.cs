@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Concurrency;
 using Orleans.Runtime;
+using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.Streams;
 
@@ -10,16 +11,20 @@ internal interface IStreamPublisherGrain : IGrainWithStringKey
 {
     /// <inheritdoc cref="EventLogs.PublishAsync"/>
     [Alias("Publish")]
-    Task PublishAsync(StreamId stream, [Immutable] byte[] item);
+    Task PublishAsync([Immutable] byte[] item);
 }
 
 /// <inheritdoc cref="IStreamPublisherGrain"/>
 [StatelessWorker(1), Reentrant, GrainType("orleans-replication-stream-publisher")]
-internal sealed class StreamPublisherGrain : Grain, IStreamPublisherGrain
+internal sealed class StreamPublisherGrain(Serializer serializer) : Grain, IStreamPublisherGrain
 {
     /// <inheritdoc/>
-    public Task PublishAsync(StreamId stream, byte[] item) =>
-        ServiceProvider.GetKeyedService<EventLogs>(this.GetPrimaryKeyString())?.PublishAsync(stream, item)
-        ?? throw new ReplicationConfigurationException(
+    public Task PublishAsync(byte[] item)
+    {
+        var logs = ServiceProvider.GetKeyedService<EventLogs>(this.GetPrimaryKeyString()) ?? throw new ReplicationConfigurationException(
             $"The silo has no stream provider '{this.GetPrimaryKeyString()}'. Nothing was published. Add it to all silos with AddRaftStreams().");
+
+        // Also refuses a batch that this silo cannot read. It would hide the later batches of its item.
+        return logs.PublishAsync(EventBatch.Decode(0, item, serializer).StreamId, item);
+    }
 }

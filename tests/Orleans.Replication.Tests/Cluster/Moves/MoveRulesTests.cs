@@ -43,6 +43,7 @@ public sealed class MoveRulesTests
     [InlineData("states/a", "orders", 0, "grain/cart/items")]
     [InlineData("states/a", "default", 0, "Choose another group")]
     [InlineData("states/b", "", 2, "streams/s")]
+    [InlineData("states/a", "b", 0, "streams/s")]
     public void A_move_that_is_not_possible_is_refused(string name, string to, int shards, string reason) =>
         Assert.Contains(reason, Assert.Throws<ArgumentException>(() => Plan(Catalog, name, to, shards)).Message, StringComparison.Ordinal);
 

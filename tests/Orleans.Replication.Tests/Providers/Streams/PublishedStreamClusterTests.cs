@@ -4,6 +4,8 @@ using System.Net;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Providers.Streams.Common;
+using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tests.Groups.Access;
 using Orleans.Replication.Tests.Providers.Clustering;
@@ -77,6 +79,39 @@ public sealed class PublishedStreamClusterTests
         await cluster.RestartAsync(0);
         await PublishAsync(ProviderOf(cluster.Services(0)), keys, 2);
         await RequireReceivedAsync(keys, 3);
+    }
+
+    [Fact]
+    public async Task A_restore_delivers_the_undelivered_events_of_the_backup_and_no_others()
+    {
+        using var folder = new TestFolder();
+        var keys = NewKeys(1);
+        await using (var original = await StartAsync("original", restoreFrom: null))
+        {
+            var (provider, log) = (ProviderOf(original.Services), original.Services.GetRequiredKeyedService<EventLogs>(Provider).Open(0));
+            await PublishAsync(provider, keys, 0);
+            await Wait.UntilAsync("the checkpoint is saved", async () => (await log.ReadAsync(0, 0, 1, null, Cancelled)).Consumed == 1);
+            await ((Orleans.Providers.IControllable)provider).ExecuteCommand((int)PersistentStreamProviderCommand.StopAgents, null);
+            await PublishAsync(provider, keys, 1);
+            await original.Services.GetRequiredService<IClusterBackup>().WriteAsync(folder.Sub("backup"), Cancelled);
+            await PublishAsync(provider, keys, -1);
+        }
+
+        await using var restored = await StartAsync("restored", folder.Sub("backup"));
+        await RequireReceivedAsync(keys, 2);
+        await PublishAsync(ProviderOf(restored.Services), keys, 2);
+        await RequireReceivedAsync(keys, 3);
+        Assert.Equal([0, 1, 2], CountingGrain.Of(keys[0]));
+
+        async Task<TestSilo> StartAsync(string name, string? restoreFrom)
+        {
+            var started = TestSilo.Create(silo => WithStreams(silo, options => (options.Group, options.Queues) = ("orders", 1))
+                .UseRaftClustering()
+                .AddRaftReplication(options => (options.DataDirectory, options.RestoreFrom, options.Shards["orders"]) =
+                    (folder.Sub(name), restoreFrom, new() { Count = 2, Replicas = 1 })));
+            await started.StartAsync(Cancelled);
+            return started;
+        }
     }
 
     [Fact]

@@ -2,6 +2,9 @@ using System.Collections.Concurrent;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Cluster.Moves;
+using Orleans.Replication.Data;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
@@ -13,10 +16,13 @@ namespace Orleans.Replication.Tests.Providers.Streams;
 public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClassFixture<PublishedStreamTests.Silo>
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan Brief = TimeSpan.FromSeconds(1);
 
     private readonly string _key = Guid.NewGuid().ToString("N");
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
+
+    private Serialization.Serializer Serializer => silo.Services(0).GetRequiredService<Serialization.Serializer>();
 
     [Theory]
     [InlineData("events", "orders")]
@@ -120,8 +126,8 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
         // The agent has taken two batches. Unless it takes several at once, it has delivered the first.
         for (var round = 0; round < 4; round++)
             await reader.ReadAsync([], Cancelled);
-        Assert.Equal(takesSeveral ? 0 : 1, cursor.Undelivered);
-        Assert.InRange(await CheckpointAsync(), 0, cursor.Undelivered);
+        Assert.Equal(EventPack.PositionOf(takesSeveral ? 0 : 1), cursor.Undelivered);
+        Assert.InRange(await CheckpointAsync(), 0, takesSeveral ? 0 : 1);
 
         Assert.True(cursor.MoveNext());
         await Wait.UntilAsync("the checkpoint is before the third", async () => await CheckpointAsync() == 2);
@@ -139,9 +145,82 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
     public async Task A_token_that_the_log_has_lost_in_a_restore_hides_no_new_event()
     {
         var (_, reader, stream) = await CreateReaderAsync(takesSeveral: false, events: 1);
-        using var cursor = reader.Open(stream, new Orleans.Providers.Streams.Common.EventSequenceTokenV2(1000));
+        using var cursor = reader.Open(stream, new Orleans.Providers.Streams.Common.EventSequenceTokenV2(1_000_000));
         Assert.True(cursor.MoveNext());
         Assert.Equal(0, cursor.GetCurrent(out _)!.GetEvents<int>().Single().Item1);
+    }
+
+    [Fact]
+    public async Task Events_that_share_an_item_have_their_own_tokens()
+    {
+        const int Count = EventPack.MaxBatches + 50;
+        var (stream, tokens, rewound) = (Stream<int>("events"), new ConcurrentQueue<StreamSequenceToken>(), new ConcurrentQueue<int>());
+        await stream.OnNextBatchAsync([]);
+        await stream.SubscribeAsync((_, token) => Add(tokens, token!));
+        await Task.WhenAll(Enumerable.Range(0, Count).Select(number => stream.OnNextAsync(number)));
+        await UntilAsync("all have arrived", () => tokens.Count >= Count);
+        Assert.Equal(tokens.Select(token => token.SequenceNumber).Distinct().Order(), tokens.Select(token => token.SequenceNumber));
+
+        await stream.SubscribeAsync((number, _) => Add(rewound, number), tokens.ElementAt(Count - 70));
+        await UntilAsync("the last has arrived again", () => rewound.Contains(Count - 1));
+        Assert.Equal(Enumerable.Range(Count - 70, 70), rewound);
+    }
+
+    [Fact]
+    public async Task Old_events_expire_only_when_they_are_delivered()
+    {
+        var (stream, open, seen) = (Stream<int>("brief"), new TaskCompletionSource(), new ConcurrentQueue<int>());
+        var log = silo.Services(0).GetRequiredKeyedService<EventLogs>("brief").Open(0);
+        await stream.SubscribeAsync(async (number, _) =>
+        {
+            await (number == 1 ? open.Task : Task.CompletedTask);
+            seen.Enqueue(number);
+        });
+        await stream.OnNextAsync(0);
+        await stream.OnNextAsync(1);
+        var expiry = DateTimeOffset.UtcNow + Brief;
+        await Wait.UntilAsync("both are old, and the first is gone", async () => DateTimeOffset.UtcNow > expiry && await FirstAsync() > 0);
+        await stream.OnNextAsync(2);
+        Assert.Equal(1, await FirstAsync());
+
+        open.SetResult();
+        await Wait.UntilAsync("all are gone", async () => await FirstAsync() == 3);
+        Assert.Equal([0, 1, 2], seen);
+
+        async Task<long> FirstAsync() => (await log.ReadAsync(0, 0, 1, ReadConsistency.Linearizable, Cancelled)).Extent.FirstOffset;
+    }
+
+    [Fact]
+    public async Task A_stream_that_the_agent_drops_before_its_events_were_read_is_announced_again()
+    {
+        var (log, reader, stream) = await CreateReaderAsync(takesSeveral: false, events: 2);
+        var second = new Orleans.Providers.Streams.Common.EventSequenceTokenV2(EventPack.PositionOf(1));
+        var other = EventBatch.Encode<int>(StreamId.Create("orders", "other"), [0], null, Serializer);
+        await log.AppendAsync([EventPack.Encode([other])], null, Cancelled);
+        await reader.ReadAsync([], Cancelled);
+        reader.Open(stream, second).Dispose();
+
+        var news = new List<IBatchContainer>();
+        await reader.ReadAsync(news, Cancelled);
+        Assert.Equal((stream, second), (Assert.Single(news).StreamId, news[0].SequenceToken));
+    }
+
+    [Fact]
+    public async Task A_queue_cannot_be_moved_or_imported_and_is_not_exported()
+    {
+        await Stream<int>("sharded").OnNextAsync(1);
+        var (services, move) = (silo.Services(0), new MoveRequest { Action = MoveAction.Start, Name = "states/orders", Shards = 3 });
+        var unmoved = await Assert.ThrowsAsync<ArgumentException>(() => services.GetRequiredService<MoveCommands>().AnswerAsync(move, Cancelled));
+        Assert.Contains("'streams/sharded' has its events", unmoved.Message, StringComparison.Ordinal);
+
+        var reader = await services.GetRequiredService<StateListing>().OpenAsync(Cancelled);
+        using MemoryStream all = new(), one = new();
+        var export = new EntryExport(reader, services);
+        Assert.Equal(0, await export.WriteAsync(new() { Form = DataForm.Export, GrainType = "sys.stream" }, all, Cancelled));
+        Assert.Equal(1, await export.WriteAsync(new() { Form = DataForm.Get, Grain = "sys.stream/sharded/layout" }, one, Cancelled));
+        var import = new ImportRequest { Lines = Google.Protobuf.ByteString.CopyFrom(one.ToArray()) };
+        var refused = await Assert.ThrowsAsync<ArgumentException>(() => new LineDecoder(reader.Map, import, 1 << 20, services).DecodeAsync(Cancelled));
+        Assert.Contains("is a queue of a stream provider", refused.Message, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -163,11 +242,10 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
     private async Task<(Replication.Groups.Collections.OffsetLog, EventReader, StreamId)> CreateReaderAsync(bool takesSeveral, int events)
     {
         var (log, stream) = (new EventLogs(_key, silo.Services(0)).Open(0), StreamId.Create("orders", _key));
-        var serializer = silo.Services(0).GetRequiredService<Serialization.Serializer>();
         for (var i = 0; i < events; i++)
-            await log.AppendAsync([EventBatch.Encode<int>(stream, [i], null, serializer)], null, Cancelled);
+            await log.AppendAsync([EventPack.Encode([EventBatch.Encode<int>(stream, [i], null, Serializer)])], null, Cancelled);
         var logger = Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance;
-        var reader = new EventReader(_key, log, TimeSpan.Zero, serializer, TimeProvider.System, logger) { TakesSeveral = takesSeveral };
+        var reader = new EventReader(_key, log, TimeSpan.Zero, Serializer, TimeProvider.System, logger) { TakesSeveral = takesSeveral };
         await reader.ReadAsync([], Cancelled);
         return (log, reader, stream);
     }
@@ -178,6 +256,7 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
         .AddRaftStreams("events", options => options.CheckpointInterval = Interval)
         .AddRaftStreams("sharded", options => options.Group = "orders")
         .AddRaftStreams("small", options => (options.MaxQueueBytes, options.CheckpointInterval) = (4096, Interval))
+        .AddRaftStreams("brief", options => (options.Queues, options.Retention, options.CheckpointInterval) = (1, Brief, Interval))
         .AddRaftStreams("several")
         .Services.Configure<StreamPullingAgentOptions>("several", options => options.BatchContainerBatchSize = 8));
 
