@@ -8,6 +8,9 @@ internal sealed class UsageCache(DataUsage usage, IHostApplicationLifetime lifet
 {
     private const int MaxRows = 12;
 
+    /// <summary>A smaller table without grains gets no row of its own. Each cluster has several for its own records.</summary>
+    private const int MinTableBytes = 1 << 20;
+
     /// <summary>The pause is at least this many times as long as the measurement, so that large data costs at most 1 % of the time.</summary>
     private const int PauseFactor = 100;
 
@@ -47,8 +50,9 @@ internal sealed class UsageCache(DataUsage usage, IHostApplicationLifetime lifet
             }
 
             var rows = (await measuring.ConfigureAwait(false)).Rows;
-            List<UsageLine> lines = [.. rows.Take(MaxRows).Select(row => new UsageLine(row.GrainType, row.Provider, row.Entries, row.Bytes))];
-            if (rows.Skip(MaxRows).ToList() is { Count: > 0 } rest)
+            var shown = rows.Where(row => row.GrainType.Length > 0 || row.Bytes >= MinTableBytes).Take(MaxRows).ToList();
+            var lines = shown.ConvertAll(row => new UsageLine(row.GrainType, row.Provider, row.Entries, row.Bytes));
+            if (rows.Where(row => !shown.Contains(row)).ToList() is { Count: > 0 } rest)
                 lines.Add(new("", "all others", rest.Sum(row => row.Entries), rest.Sum(row => row.Bytes)));
             _last = new(time.GetUtcNow(), null, lines, rows.Sum(row => row.Bytes));
             _pause = TimeSpan.FromTicks(Math.Max(MinPause.Ticks, time.GetElapsedTime(began).Ticks * PauseFactor));

@@ -98,7 +98,7 @@ const sections = {
       return el("div", "write",
         el("div", "heading", el("span", "", write.name), el("b", "", millis(total))),
         el("div", "bar", stages.map((stage, i) => sized(stage, write.seconds[i] / total))),
-        el("div", "legend", stages.map((stage, i) => el("span", `key ${stage}`, `${stage} ${millis(write.seconds[i])}`))));
+        el("div", "legend stages", stages.map((stage, i) => el("div", "", el("span", `key ${stage}`, stage), el("p", "", millis(write.seconds[i]))))));
     })],
 
   groups: view => view.groups.length > 0 && [

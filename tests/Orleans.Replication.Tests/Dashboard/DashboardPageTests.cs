@@ -11,6 +11,8 @@ public sealed class DashboardPageTests
 {
     private const string Markup = "<img src=x onerror=alert(1)></td>&amp;";
 
+    private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
+
     [Fact]
     [Trait("Takes", "long")]
     public async Task Names_stay_text_and_the_page_fits_a_phone_and_reports_a_lost_connection()
@@ -42,8 +44,13 @@ public sealed class DashboardPageTests
         await using var browser = await Browser.StartAsync();
         await using var silos = new WebSilos(3);
         await silos.StartAsync("shop-0", "shop-1", "shop-2");
-        foreach (var (type, count, bytes) in new[] { ("order", 240, 900), ("cart", 130, 700), ("customer", 90, 400), ("stock", 60, 150) })
+        foreach (var (type, count, bytes) in new[] { ("order", 2400, 900), ("cart", 1300, 700), ("customer", 900, 400), ("stock", 600, 150) })
             await WriteAsync(silos, type, count, bytes);
+
+        // Otherwise, the time of a write would be that of the start.
+        var group = silos[0].Services.GetRequiredService<IReplicationGroup>();
+        for (var i = 0; i < 800; i++)
+            await group.GetState(new StateReference<int>(GrainId.Create("counter", $"{i}"), "count")).WriteAsync(i, cancellationToken: Cancelled);
         await browser.OpenAsync(WebSilos.PageOf(silos[0]));
         await browser.WaitForAsync("#usage", "customer");
         await browser.WaitForAsync("#backup", "1 kept");
@@ -75,7 +82,7 @@ public sealed class DashboardPageTests
         var shown = browser.WaitForAsync(".map .arriving", "+");
         var added = silos[3].Services.GetRequiredService<IReplicationHost>().PeerId;
         for (var leaves = true; await Task.WhenAny(shown, Task.Delay(TimeSpan.FromSeconds(20))) != shown; leaves = !leaves)
-            await silos[0].Services.GetRequiredService<ShardBalancer>().SetLeavingAsync(added, leaves, TestContext.Current.CancellationToken);
+            await silos[0].Services.GetRequiredService<ShardBalancer>().SetLeavingAsync(added, leaves, Cancelled);
         await shown;
     }
 

@@ -39,7 +39,7 @@ internal sealed class WebSilos(int voters, string environment = "Development") :
                 ["Orleans:Replication:Discovery"] = string.Join(", ", _ports[..voters].Select(port => $"localhost:{port}")),
                 ["Orleans:Replication:Voters"] = $"{voters}",
                 ["Orleans:Replication:ClusterSecret"] = "what the silos of this test share",
-                ["Orleans:Replication:Backups:Folder"] = _folder.Sub("backups"),
+                ["Orleans:Replication:Backups:Folder"] = Environment.GetEnvironmentVariable("DASHBOARD_BACKUPS") ?? _folder.Sub("backups"),
                 [$"Orleans:Replication:Shards:{ShardSilos.Set}:Count"] = "12",
             });
         }
