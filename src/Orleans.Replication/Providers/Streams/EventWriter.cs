@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using Orleans.Replication.Groups.Collections;
 
@@ -12,9 +13,13 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
     /// <summary>What a waiting batch costs in memory, besides its bytes.</summary>
     private const int OverheadBytes = 128;
 
+    /// <summary>A small part of the time of a command, and too short for a timer.</summary>
+    private static readonly TimeSpan MaxGatherTime = TimeSpan.FromMicroseconds(300);
+
     private readonly Lock _lock = new();
     private readonly Queue<Waiting> _waiting = [];
     private long _waitingBytes;
+    private int _expected;
     private bool _isWriting;
 
     /// <summary>Waits until a majority has an encoded <see cref="EventBatch"/>.</summary>
@@ -49,8 +54,23 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
             await WriteAsync(batch).ConfigureAwait(false);
 
             // Lets the producers of this batch add their next events first. Otherwise each would wait for two commands.
-            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            var began = Stopwatch.GetTimestamp();
+            while (IsWorthWaiting() && Stopwatch.GetElapsedTime(began) < MaxGatherTime)
+                await Task.Yield();
         }
+    }
+
+    /// <summary>Notes how many events will wait if the producers of a batch publish again at once.</summary>
+    private void Expect(List<Waiting> batch)
+    {
+        lock (_lock)
+            _expected = Math.Min(_waiting.Count + batch.Count, EventPack.MaxBatches);
+    }
+
+    private bool IsWorthWaiting()
+    {
+        lock (_lock)
+            return _expected > 1 && _waiting.Count < _expected && _waitingBytes < CommandBytes;
     }
 
     private List<Waiting> Take()
@@ -66,7 +86,7 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
                 _waitingBytes -= next.Bytes;
             }
 
-            _isWriting = batch.Count > 0;
+            (_isWriting, _expected) = (batch.Count > 0, 0);
         }
 
         return batch;
@@ -79,6 +99,7 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
         {
             var item = EventPack.Encode(batch.ConvertAll(waiting => waiting.Item));
             await log.AppendAsync([item], rules, CancellationToken.None).ConfigureAwait(false);
+            Expect(batch);
             batch.ForEach(waiting => waiting.SetResult());
         }
         catch (Exception error) when (batch.Count > 1 && error is ArgumentException or OperationRejectedException)
