@@ -50,7 +50,11 @@ public sealed class DashboardPageTests
         // Otherwise, the time of a write would be that of the start.
         var group = silos[0].Services.GetRequiredService<IReplicationGroup>();
         for (var i = 0; i < 800; i++)
-            await group.GetState(new StateReference<int>(GrainId.Create("counter", $"{i}"), "count")).WriteAsync(i, cancellationToken: Cancelled);
+        {
+            var state = group.GetState(new StateReference<int>(GrainId.Create("counter", $"{i}"), "count"));
+            await state.WriteAsync(i, cancellationToken: Cancelled);
+        }
+
         await browser.OpenAsync(WebSilos.PageOf(silos[0]));
         await browser.WaitForAsync("#usage", "customer");
         await browser.WaitForAsync("#backup", "1 kept");

@@ -218,7 +218,8 @@ internal sealed partial class EventReader(
         }
     }
 
-    [LoggerMessage(Level = LogLevel.Error, Message = "Item {Offset} of a queue of stream provider '{Provider}' has malformed events. They are skipped.")]
+    [LoggerMessage(Level = LogLevel.Error,
+        Message = "Item {Offset} of a queue of stream provider '{Provider}' has malformed events. They are skipped.")]
     private partial void LogMalformed(Exception error, long offset, string provider);
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "Could not save a checkpoint of stream provider '{Provider}'. Retrying.")]

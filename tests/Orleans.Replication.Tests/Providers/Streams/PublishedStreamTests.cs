@@ -210,7 +210,8 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
     {
         await Stream<int>("sharded").OnNextAsync(1);
         var (services, move) = (silo.Services(0), new MoveRequest { Action = MoveAction.Start, Name = "states/orders", Shards = 3 });
-        var unmoved = await Assert.ThrowsAsync<ArgumentException>(() => services.GetRequiredService<MoveCommands>().AnswerAsync(move, Cancelled));
+        var unmoved = await Assert.ThrowsAsync<ArgumentException>(
+            () => services.GetRequiredService<MoveCommands>().AnswerAsync(move, Cancelled));
         Assert.Contains("'streams/sharded' has its events", unmoved.Message, StringComparison.Ordinal);
 
         var reader = await services.GetRequiredService<StateListing>().OpenAsync(Cancelled);
@@ -219,7 +220,8 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
         Assert.Equal(0, await export.WriteAsync(new() { Form = DataForm.Export, GrainType = "sys.stream" }, all, Cancelled));
         Assert.Equal(1, await export.WriteAsync(new() { Form = DataForm.Get, Grain = "sys.stream/sharded/layout" }, one, Cancelled));
         var import = new ImportRequest { Lines = Google.Protobuf.ByteString.CopyFrom(one.ToArray()) };
-        var refused = await Assert.ThrowsAsync<ArgumentException>(() => new LineDecoder(reader.Map, import, 1 << 20, services).DecodeAsync(Cancelled));
+        var refused = await Assert.ThrowsAsync<ArgumentException>(
+            () => new LineDecoder(reader.Map, import, 1 << 20, services).DecodeAsync(Cancelled));
         Assert.Contains("is a queue of a stream provider", refused.Message, StringComparison.Ordinal);
     }
 
