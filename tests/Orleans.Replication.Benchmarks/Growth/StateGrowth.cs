@@ -10,8 +10,9 @@ namespace Orleans.Replication.Benchmarks.Growth;
 /// </summary>
 internal sealed class StateGrowth(int[] counts, int rounds, TimeSpan roundTime)
 {
-    /// <summary>Six silos on few cores need this long to compile their optimized code.</summary>
-    private const int WarmUpRounds = 4;
+    /// <summary>Six silos on few cores need this long to compile their optimized code. Reads share most of it with writes.</summary>
+    private const int WriteWarmUpRounds = 8;
+    private const int ReadWarmUpRounds = 4;
 
     /// <summary>Measures, and prints a table.</summary>
     /// <exception cref="InvalidOperationException">A call has failed.</exception>
@@ -30,8 +31,8 @@ internal sealed class StateGrowth(int[] counts, int rounds, TimeSpan roundTime)
                     $"filled {count} states in {Stopwatch.GetElapsedTime(began).TotalSeconds:F0} s: {await grown[0].GetMemoryAsync()}");
             }
 
-            var writes = await CompareAsync(grown.ConvertAll(states => states.Writes), cancellationToken);
-            var reads = await CompareAsync(grown.ConvertAll(states => states.Reads), cancellationToken);
+            var writes = await CompareAsync(grown.ConvertAll(states => states.Writes), WriteWarmUpRounds, cancellationToken);
+            var reads = await CompareAsync(grown.ConvertAll(states => states.Reads), ReadWarmUpRounds, cancellationToken);
             var memory = await Task.WhenAll(grown.Select(states => states.GetMemoryAsync()));
             List<Result> results = [.. counts.Select((count, i) => new Result(count, writes[i], reads[i], memory[i]))];
             Write(results);
@@ -64,10 +65,10 @@ internal sealed class StateGrowth(int[] counts, int rounds, TimeSpan roundTime)
     }
 
     /// <summary>A ratio is the median of the rounds, beside the first number of states.</summary>
-    private async Task<List<Rate>> CompareAsync(List<ClosedLoop> loops, CancellationToken cancellationToken)
+    private async Task<List<Rate>> CompareAsync(List<ClosedLoop> loops, int warmUpRounds, CancellationToken cancellationToken)
     {
         var measured = loops.ConvertAll(_ => new List<LoadRound>());
-        for (var round = 0; round < WarmUpRounds + rounds; round++)
+        for (var round = 0; round < warmUpRounds + rounds; round++)
         {
             for (var turn = 0; turn < loops.Count; turn++)
             {
@@ -77,7 +78,7 @@ internal sealed class StateGrowth(int[] counts, int rounds, TimeSpan roundTime)
                     throw new InvalidOperationException($"{one.Errors} calls with {loops[i].Name} have failed: {one.FirstError}");
                 await Console.Error.WriteLineAsync(
                     $"{loops[i].Name}: {one.OpsPerSecond:F0} calls/s, {one.ServerCpuMicrosecondsPerOp:F0} µs of the silos for each");
-                if (round >= WarmUpRounds)
+                if (round >= warmUpRounds)
                     measured[i].Add(one);
             }
         }
