@@ -1,3 +1,5 @@
+using System.Diagnostics;
+using System.Threading.Channels;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -11,6 +13,15 @@ using Orleans.Runtime.Placement;
 //   meet: prints "met" when three silos are active, and a grain on each has answered;
 //   read WRITER…: prints "stored WRITER NUMBER" for each.
 const int Writers = 16;
+var commands = Channel.CreateUnbounded<string>();
+new Thread(() =>
+{
+    while (Console.ReadLine() is { } line)
+        commands.Writer.TryWrite(line);
+    Process.GetCurrentProcess().Kill(); // The drill has ended. A silo without its majority would wait for ever.
+})
+{ IsBackground = true }.Start();
+
 var builder = Host.CreateEmptyApplicationBuilder(null);
 builder.Configuration.AddCommandLine(args);
 builder.Logging.SetMinimumLevel(LogLevel.Warning).AddSimpleConsole(console => console.TimestampFormat = "HH:mm:ss.fff ");
@@ -26,7 +37,7 @@ await host.StartAsync();
 var pause = Steady();
 for (var i = 0; i < Writers; i++)
     _ = WriteAsync($"{builder.Configuration["name"]}.{i}");
-while (Console.ReadLine()?.Split(' ') is [var command, .. var writers])
+while ((await commands.Reader.ReadAsync()).Split(' ') is [var command, .. var writers])
 {
     pause = command switch { "fast" => TimeSpan.Zero, "steady" => Steady(), _ => pause };
     if (command == "meet")
