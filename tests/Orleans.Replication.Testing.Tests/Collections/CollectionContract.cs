@@ -141,6 +141,20 @@ public abstract class CollectionContract(IReplicationGroup group) : IDisposable
     }
 
     [Fact]
+    public async Task An_integer_is_not_read_as_a_fraction_and_the_error_names_its_key()
+    {
+        var fractions = Dictionary<string, double>();
+        await Scores.SetAsync("whole", 1);
+        await fractions.SetManyAsync([new("half", 0.5), new("zero", 0)]);
+
+        var error = await Assert.ThrowsAsync<ReplicationConfigurationException>(async () => await fractions.GetRangeAsync());
+        await fractions.SetAsync("whole", 1);
+
+        Assert.Contains("'whole'", error.Message, StringComparison.Ordinal);
+        Assert.Equal([0.5, 1, 0], (await fractions.GetRangeAsync()).Items.Select(item => item.Value));
+    }
+
+    [Fact]
     public async Task A_log_is_read_from_any_offset_and_trimmed_by_offset_number_and_size()
     {
         Assert.Equal(0, await Log.AppendManyAsync(Enumerable.Range(0, 9).Select(i => $"{i}")));

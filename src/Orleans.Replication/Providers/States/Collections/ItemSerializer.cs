@@ -4,6 +4,7 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
+using Orleans.Serialization.WireProtocol;
 
 namespace Orleans.Replication.Providers.States.Collections;
 
@@ -12,6 +13,9 @@ namespace Orleans.Replication.Providers.States.Collections;
 /// <param name="header">The key of the collection's header, for errors.</param>
 internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header)
 {
+    private static readonly bool IsFraction = (Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T)) is var type
+        && (type == typeof(double) || type == typeof(float) || type == typeof(decimal));
+
     private StateSerializer<T> States => field ??= services.GetRequiredService<StateSerializer<T>>();
 
     /// <exception cref="ArgumentException">The value is nested too deeply.</exception>
@@ -38,7 +42,11 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
             // The leader does not check the values, because a log can have any bytes.
             var body = StateFormat.Body(new(value));
             Nesting.Check(body.FirstSpan, "An item of", header);
-            return States.DeserializeBody(body);
+
+            // Orleans would take the bits of a small integer for those of a Half, and return another number.
+            return IsFraction && body.FirstSpan is [var tag, ..] && new Tag(tag).WireType == WireType.VarInt
+                ? throw new UnreadableStateException($"It is an integer, and cannot be read as {typeof(T)}.")
+                : States.DeserializeBody(body);
         }
         catch (Exception error) when (error is UnreadableStateException or ArgumentException or CodecNotFoundException)
         {
@@ -47,9 +55,19 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
         }
     }
 
-    public DictionaryItem<TKey, T> Deserialize<TKey>(in StoredItem item) => new(
-        KeyCodec.Decode<TKey>(item.Key),
-        Deserialize(item.Value),
-        item.Version,
-        item.Expiry == SweepTime.Never ? null : new DateTimeOffset(item.Expiry, TimeSpan.Zero));
+    public DictionaryItem<TKey, T> Deserialize<TKey>(in StoredItem item)
+    {
+        var key = KeyCodec.Decode<TKey>(item.Key);
+        DateTimeOffset? expiry = item.Expiry == SweepTime.Never ? null : new DateTimeOffset(item.Expiry, TimeSpan.Zero);
+        try
+        {
+            return new(key, Deserialize(item.Value), item.Version, expiry);
+        }
+        catch (ReplicationConfigurationException error)
+        {
+            throw new ReplicationConfigurationException(
+                $"{error.Message} It has the key '{key}'. Read it with the type that wrote it, or replace or remove it.",
+                error.InnerException);
+        }
+    }
 }
