@@ -20,13 +20,25 @@ internal sealed partial class Autopilot(
     {
         if (!options.AutoAdmit && !options.ReplaceDeadVoters)
             return;
-        while (true)
+
+        // A member can be added and removed between two checks. Its old request must not add it again.
+        var known = engine.Configuration;
+        void ForgetFormer() => waiting.Remove(Interlocked.Exchange(ref known, engine.Configuration).Configuration);
+        engine.ConfigurationChanged += ForgetFormer;
+        try
         {
-            await Task.Delay(options.MaxElectionTimeout, time, cancellationToken).ConfigureAwait(false);
-            if (Look() is not { } step)
-                _refused.Clear();
-            else if (!await TryAsync(step, cancellationToken).ConfigureAwait(false))
-                _refused.Add(step.Id);
+            while (true)
+            {
+                await Task.Delay(options.MaxElectionTimeout, time, cancellationToken).ConfigureAwait(false);
+                if (Look() is not { } step)
+                    _refused.Clear();
+                else if (!await TryAsync(step, cancellationToken).ConfigureAwait(false))
+                    _refused.Add(step.Id);
+            }
+        }
+        finally
+        {
+            engine.ConfigurationChanged -= ForgetFormer;
         }
     }
 

@@ -35,6 +35,19 @@ public sealed class AutopilotTests
     }
 
     [Fact]
+    public async Task A_join_request_ends_when_its_member_is_added_and_removed_between_two_checks()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, Replacing);
+        var (leader, peer) = (cluster.Members[0].Group, TestMember.Peer("passing"));
+        Assert.True(leader.RegisterJoinRequest(peer));
+
+        await leader.AddLearnerAsync(peer);
+        await leader.RemoveAsync(peer.Id);
+
+        await Eventually.TrueAsync("the request to end", () => leader.GetStatus().Waiting.Count == 0);
+    }
+
+    [Fact]
     public async Task An_old_join_request_does_not_add_a_removed_member_again()
     {
         await using var cluster = await TestCluster.StartAsync(1, Admitting);
