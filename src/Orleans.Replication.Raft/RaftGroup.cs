@@ -198,7 +198,9 @@ public sealed partial class RaftGroup
                 $"The disks of group '{Name}' are nearly full. Nothing was written. Delete data or add space, then retry. Reads and deletions still work.");
         }
 
-        return replica.Proposer.ProposeAsync(command, cancellationToken, caller);
+        return replica.Versions.MustFollow
+            ? replica.Versions.FollowAndProposeAsync(command, caller, cancellationToken)
+            : replica.Proposer.ProposeAsync(command, cancellationToken, caller);
     }
 
     /// <summary>

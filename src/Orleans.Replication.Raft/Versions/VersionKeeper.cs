@@ -42,6 +42,9 @@ internal sealed partial class VersionKeeper(
     /// <summary>True while the version of a new group is about to rise without a hold time.</summary>
     public bool RisesAtOnce => IsBehind && !_hasSeenOlder && isNew();
 
+    /// <summary>True while this group has not followed a rise of the group that decides the version.</summary>
+    public bool MustFollow => IsBehind && options.FollowedVersion?.Invoke() > table.Current;
+
     private bool IsBehind => table.Current < options.NewestVersion;
 
     private bool Leads => !engine.Leadership.IsCancellationRequested;
@@ -79,6 +82,26 @@ internal sealed partial class VersionKeeper(
         }
 
         return await ProposeAsync(options.NewestVersion, cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// Follows a rise, and then proposes a command. The command may need the new version, and its caller cannot know that this
+    /// group is a moment late.
+    /// </summary>
+    public async ValueTask<CommandResult> FollowAndProposeAsync(
+        Command command, CallerNumber? caller, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await RaiseAsync(membersOnly: true, cancellationToken).ConfigureAwait(false);
+        }
+        catch (RaftException e)
+        {
+            // The caller needs the outcome of its own command.
+            LogRetry(e, options.Name);
+        }
+
+        return await proposer.ProposeAsync(command, cancellationToken, caller).ConfigureAwait(false);
     }
 
     /// <returns>True if there is nothing more to do.</returns>

@@ -30,6 +30,21 @@ public sealed class ClusterVersionTests
     }
 
     [Fact]
+    public async Task A_group_follows_a_rise_before_its_next_command()
+    {
+        var followed = Old;
+        await using var cluster = await TestCluster.StartAsync(1, options => Configure(options) with { FollowedVersion = () => followed });
+        await RestartAsync(cluster, New, [.. cluster.Members]);
+        await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "before"));
+        Assert.Equal(Old, cluster.Leader.Group.ClusterVersion);
+
+        followed = New;
+        await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "after"));
+
+        Assert.Equal(New, cluster.Leader.Group.ClusterVersion);
+    }
+
+    [Fact]
     public async Task The_version_stays_after_the_last_upgrade_and_nothing_new_is_stored()
     {
         using var backups = new BackupFolder();
