@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Text;
 using System.Text.Json;
 using Orleans.Runtime;
 
@@ -152,7 +153,7 @@ internal sealed class LineFields
         }
 
         return text.IndexOf('/', StringComparison.Ordinal) is > 0 and var slash
-            ? GrainId.Create(GrainType.Create(text[..slash]), IdSpan.Create(text[(slash + 1)..]))
+            ? new GrainId(new GrainType(Encoding.UTF8.GetBytes(text[..slash])), IdSpan.Create(text[(slash + 1)..]))
             : throw new FormatException($"'{text}' is not a grain id. Write the type, a slash and the key, such as \"cart/42\".");
     }
 }

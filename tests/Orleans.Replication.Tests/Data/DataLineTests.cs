@@ -22,6 +22,14 @@ public sealed class DataLineTests
             Assert.Equal(entry, Assert.IsType<RecordLine>(DataLine.Parse(written.ToArray())).Id);
         });
 
+    [Fact]
+    public void A_grain_id_of_white_space_is_read()
+    {
+        var line = Assert.IsType<RecordLine>(DataLine.Parse("""{"grain":" / "}"""u8.ToArray()));
+
+        Assert.Equal(new GrainId(new GrainType([32]), new IdSpan([32])), line.Id.Grain);
+    }
+
     [Theory]
     [InlineData("""{"provider":"p","grain":"a/b","grainHex":"61/62","name":"n","parts":1,"etag":"7","cleared":false,"value":[1],"base64":"AA=="}""")]
     [InlineData("""{"end":true,"entries":2,"counter":"1042","time":"2030-01-31T12:00:00+01:00"}""")]
