@@ -114,7 +114,7 @@ internal sealed partial class MoveCoordinator(
         {
             await SetGatesAsync(_layout.Sources, MoveRules.SourceGate(name, move), either.Token).ConfigureAwait(false);
             var reports = await AwaitReportsAsync(MoveRules.MaySwitch, either.Token).ConfigureAwait(false);
-            var floor = reports.Max(report => report!.Counter) + MoveRules.VersionMargin;
+            var floor = reports.Max(report => MoveRules.CounterAbove(report!.Counter, report.TimeTicks));
             var raise = LoadTable.Raise(floor, new(reports.Max(report => report!.TimeTicks), TimeSpan.Zero));
             await ForEachAsync(_layout.Targets, group => group.ProposeAsync(raise, either.Token).AsTask(), either.Token)
                 .ConfigureAwait(false);

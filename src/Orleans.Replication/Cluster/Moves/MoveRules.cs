@@ -17,11 +17,10 @@ namespace Orleans.Replication.Cluster.Moves;
 /// </remarks>
 internal static class MoveRules
 {
-    /// <summary>
-    /// How far the target's counter is raised above the source's. The source goes on counting for its other data, and callers
-    /// may see these versions until they learn of the switch.
-    /// </summary>
-    public const long VersionMargin = 1L << 30;
+    private const long LargestMargin = 1L << 30;
+
+    /// <summary>The commands of some minutes at the highest rate, and the microseconds of 4 seconds.</summary>
+    private const long SmallestMargin = 1L << 22;
 
     private const int FewRecords = 1000;
     private const int FewBytes = 4 << 20;
@@ -30,6 +29,19 @@ internal static class MoveRules
     private const int MaxStalledRounds = 5;
 
     private static readonly TimeSpan FirstHoldLimit = TimeSpan.FromSeconds(2);
+
+    /// <summary>
+    /// Returns the counter to which the target is raised. The source goes on counting for its other data, and callers may see
+    /// these versions until they learn of the switch. So there is a margin.
+    /// </summary>
+    /// <remarks>
+    /// The margin does not pass the microseconds since 1970, where a restore continues (SAFETY 21). The counter of a group that
+    /// was restored a short time ago is close to them.
+    /// </remarks>
+    /// <param name="counter">The counter of a source.</param>
+    /// <param name="timeTicks">Its time.</param>
+    public static long CounterAbove(long counter, long timeTicks) => Math.Clamp(
+        (timeTicks - DateTime.UnixEpoch.Ticks) / TimeSpan.TicksPerMicrosecond, counter + SmallestMargin, counter + LargestMargin);
 
     /// <summary>Returns the gate of the source groups; null while the move does not control it.</summary>
     public static Gate? SourceGate(string name, DataMove move) => move.Phase switch

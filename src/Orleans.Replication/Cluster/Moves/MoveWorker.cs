@@ -180,7 +180,7 @@ internal sealed class MoveWorker(MoveLayout layout, int source, RaftGroup replic
         ];
         if (pin.Position.Commands > _raisedTo)
         {
-            var counter = pin.Position.Commands + MoveRules.VersionMargin;
+            var counter = MoveRules.CounterAbove(pin.Position.Commands, pin.Position.Time.UtcTicks);
             await Task.WhenAll(loads.Select(load => load.RaiseAsync(counter, pin.Position.Time, cancellationToken).AsTask()))
                 .ConfigureAwait(false);
             _raisedTo = counter;

@@ -17,6 +17,17 @@ public sealed class MoveRulesTests
         Entry("grain/cart/items", "states/orders", "cart"), Entry("grain/user/name", Storage, "user"),
     ]);
 
+    [Fact]
+    public void A_move_raises_no_counter_above_that_of_a_later_restore()
+    {
+        var now = new DateTimeOffset(2030, 1, 1, 0, 0, 0, TimeSpan.Zero);
+        var restored = now.AddSeconds(-30).ToUnixTimeMilliseconds() * 1000;
+
+        Assert.Equal(7 + (1L << 30), MoveRules.CounterAbove(7, now.UtcTicks));
+        Assert.Equal(now.ToUnixTimeMilliseconds() * 1000, MoveRules.CounterAbove(restored, now.UtcTicks));
+        Assert.InRange(MoveRules.CounterAbove(restored, timeTicks: 0) - restored, 1_000_000, 5_000_000);
+    }
+
     [Theory]
     [InlineData(Storage, "", 16, "default-16", 16)]
     [InlineData("journals/j", "", 8, "orders-8", 8)]
