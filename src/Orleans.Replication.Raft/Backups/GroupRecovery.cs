@@ -36,7 +36,7 @@ internal sealed class GroupRecovery(HeldFolder folder, IReadOnlyList<string> clu
 
             // The former group must be out of reach before the folder has a snapshot that this group has never committed.
             if (!members.IsRecovering)
-                members = Leave(members, Math.Max(log.Vote?.Term ?? 0, members.FirstTerm) + 1, last);
+                members = Leave(members, folder.DataDirectory, Math.Max(log.Vote?.Term ?? 0, members.FirstTerm) + 1, last);
             members.Write(folder.Members);
             Directory.CreateDirectory(folder.Snapshots);
             DurableFile.RenameFolder(snapshot, Path.Combine(folder.Snapshots, (last + 1).ToString("D20", CultureInfo.InvariantCulture)));
@@ -75,9 +75,10 @@ internal sealed class GroupRecovery(HeldFolder folder, IReadOnlyList<string> clu
         return (members, voters);
     }
 
-    private MembersFile Leave(MembersFile members, long term, long last) => members with
+    /// <summary>Returns the members file that takes the survivor out of its former group.</summary>
+    public static MembersFile Leave(MembersFile members, string dataDirectory, long term, long last) => members with
     {
-        Origin = FolderOrigin.Create(folder.DataDirectory, members.Incarnation ?? string.Empty),
+        Origin = FolderOrigin.Create(dataDirectory, members.Incarnation ?? string.Empty),
         HasServed = false,
         Voters = [members.Member],
         Addresses = null,

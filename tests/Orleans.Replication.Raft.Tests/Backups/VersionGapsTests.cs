@@ -99,21 +99,13 @@ public sealed class VersionGapsTests
         var lost = await RestoreTests.WriteAsync(voter);
         await voter.StopAsync();
 
-        // As if a first run had ended after it had left the former group.
+        // As if a first run had ended after it had left the former group. The learner may not have been admitted yet.
         var file = Path.Combine(BackupFolder.GroupOf(learner.Folder), "members");
-        var before = MembersFile.Read(file)!;
-        (before with
-        {
-            IsRecovering = true,
-            Incarnation = "new",
-            Voters = [learner.Id],
-            Addresses = null,
-            RecoveredAt = last,
-            FirstTerm = 9,
-        }).Write(file);
+        var left = GroupRecovery.Leave(MembersFile.Read(file)! with { Admitted = false }, learner.Folder, term: 9, last);
+        left.Write(file);
         await using var alone = new TestMember(cluster.Network, learner.Id, [TestMember.Peer(learner.Id)], learner.Folder, options => options);
         Assert.Contains("Run it again", (await Assert.ThrowsAsync<RaftStorageException>(() => alone.StartAsync())).Message, StringComparison.Ordinal);
-        Assert.Equal("new", RaftGroupFolder.Recover(learner.Folder, "default", acceptDataLoss: true).Incarnation);
+        Assert.Equal(left.Incarnation, RaftGroupFolder.Recover(learner.Folder, "default", acceptDataLoss: true).Incarnation);
         Assert.Empty(RaftGroupFolder.Verify(learner.Folder, "default").Problems);
 
         await using var recovered = new TestMember(cluster.Network, learner.Id, [TestMember.Peer(learner.Id)], learner.Folder, options => options);
