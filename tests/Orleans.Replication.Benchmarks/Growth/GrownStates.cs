@@ -84,5 +84,7 @@ internal sealed class GrownStates : IAsyncDisposable
             Random.Shared.NextBytes(fresh);
             return new(call(grains[lane % grains.Length], Random.Shared.Next(count), fresh));
         }
+
+        public ValueTask<RuntimeCounters?> ReadCountersAsync(CancellationToken cancellationToken) => cluster.ReadCountersAsync(cancellationToken);
     }
 }

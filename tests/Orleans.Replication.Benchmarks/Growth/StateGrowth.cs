@@ -10,10 +10,6 @@ namespace Orleans.Replication.Benchmarks.Growth;
 /// </summary>
 internal sealed class StateGrowth(int[] counts, int rounds, TimeSpan roundTime)
 {
-    /// <summary>Six silos on few cores need this long to compile their optimized code. Reads share most of it with writes.</summary>
-    private const int WriteWarmUpRounds = 8;
-    private const int ReadWarmUpRounds = 4;
-
     /// <summary>Measures, and prints a table.</summary>
     /// <exception cref="InvalidOperationException">A call has failed.</exception>
     public async Task<List<Result>> RunAsync(string folder, CancellationToken cancellationToken)
@@ -31,8 +27,8 @@ internal sealed class StateGrowth(int[] counts, int rounds, TimeSpan roundTime)
                     $"filled {count} states in {Stopwatch.GetElapsedTime(began).TotalSeconds:F0} s: {await grown[0].GetMemoryAsync()}");
             }
 
-            var writes = await CompareAsync(grown.ConvertAll(states => states.Writes), WriteWarmUpRounds, cancellationToken);
-            var reads = await CompareAsync(grown.ConvertAll(states => states.Reads), ReadWarmUpRounds, cancellationToken);
+            var writes = await CompareAsync(grown.ConvertAll(states => states.Writes), cancellationToken);
+            var reads = await CompareAsync(grown.ConvertAll(states => states.Reads), cancellationToken);
             var memory = await Task.WhenAll(grown.Select(states => states.GetMemoryAsync()));
             List<Result> results = [.. counts.Select((count, i) => new Result(count, writes[i], reads[i], memory[i]))];
             Write(results);
@@ -65,10 +61,12 @@ internal sealed class StateGrowth(int[] counts, int rounds, TimeSpan roundTime)
     }
 
     /// <summary>A ratio is the median of the rounds, beside the first number of states.</summary>
-    private async Task<List<Rate>> CompareAsync(List<ClosedLoop> loops, int warmUpRounds, CancellationToken cancellationToken)
+    private async Task<List<Rate>> CompareAsync(List<ClosedLoop> loops, CancellationToken cancellationToken)
     {
         var measured = loops.ConvertAll(_ => new List<LoadRound>());
-        for (var round = 0; round < warmUpRounds + rounds; round++)
+        foreach (var loop in Enumerable.Reverse(loops))
+            await loop.WarmUpAsync(GrownStates.Callers, cancellationToken);
+        for (var round = 0; round < rounds; round++)
         {
             for (var turn = 0; turn < loops.Count; turn++)
             {
@@ -78,8 +76,7 @@ internal sealed class StateGrowth(int[] counts, int rounds, TimeSpan roundTime)
                     throw new InvalidOperationException($"{one.Errors} calls with {loops[i].Name} have failed: {one.FirstError}");
                 await Console.Error.WriteLineAsync(
                     $"{loops[i].Name}: {one.OpsPerSecond:F0} calls/s, {one.ServerCpuMicrosecondsPerOp:F0} µs of the silos for each");
-                if (round >= warmUpRounds)
-                    measured[i].Add(one);
+                measured[i].Add(one);
             }
         }
 

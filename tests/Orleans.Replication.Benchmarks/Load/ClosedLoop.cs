@@ -90,6 +90,7 @@ internal sealed class ClosedLoop(ILoadTarget target, LoadSettings settings) : IL
             BusiestServerCpuMicrosecondsPerOp = busiest.TotalMicroseconds / calls,
             ClientCpuMicrosecondsPerOp = used.Client.TotalMicroseconds / calls,
             PoolItemsPerOp = counters?.PoolItems / (double)calls,
+            CompiledMethods = counters?.CompiledMethods ?? 0,
             AllocatedKiBPerOp = counters?.AllocatedBytes / 1024d / calls,
         };
     }

@@ -38,4 +38,7 @@ internal sealed record LoadRound
 
     /// <summary>Managed memory that the silos allocated, per call; null where the servers are not silos.</summary>
     public double? AllocatedKiBPerOp { get; init; }
+
+    /// <summary>Methods that the silos compiled during the round; 0 where the servers are not silos.</summary>
+    public long CompiledMethods { get; init; }
 }

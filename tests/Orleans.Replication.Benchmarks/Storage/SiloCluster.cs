@@ -62,6 +62,15 @@ internal sealed class SiloCluster : IAsyncDisposable
         return new GrainTarget(name, this, call is null ? (key, value) => grains[key].Put(value) : (key, value) => call(grains[key], value));
     }
 
+    /// <summary>Returns the sum for all silos.</summary>
+    public async ValueTask<RuntimeCounters?> ReadCountersAsync(CancellationToken cancellationToken)
+    {
+        var sum = default(RuntimeCounters);
+        foreach (var silo in _silos)
+            sum += await silo.ReadCountersAsync(cancellationToken);
+        return sum;
+    }
+
     public async ValueTask DisposeAsync()
     {
         await _client.StopAsync();
@@ -80,12 +89,6 @@ internal sealed class SiloCluster : IAsyncDisposable
 
         public ValueTask PutAsync(int lane, int key, byte[] value, CancellationToken cancellationToken) => new(call(key, value));
 
-        public async ValueTask<RuntimeCounters?> ReadCountersAsync(CancellationToken cancellationToken)
-        {
-            var sum = default(RuntimeCounters);
-            foreach (var silo in cluster._silos)
-                sum += await silo.ReadCountersAsync(cancellationToken);
-            return sum;
-        }
+        public ValueTask<RuntimeCounters?> ReadCountersAsync(CancellationToken cancellationToken) => cluster.ReadCountersAsync(cancellationToken);
     }
 }

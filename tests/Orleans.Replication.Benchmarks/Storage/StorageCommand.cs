@@ -11,7 +11,7 @@ namespace Orleans.Replication.Benchmarks.Storage;
 /// </summary>
 internal sealed class StorageCommand : Command
 {
-    private readonly Option<bool> _quick = new("--quick") { Description = "Three short rounds: about two minutes, for a first look." };
+    private readonly Option<bool> _quick = new("--quick") { Description = "Three short rounds, for a first look." };
     private readonly Option<int[]> _callers = new("--callers") { Description = "Numbers of concurrent callers.", AllowMultipleArgumentsPerToken = true, DefaultValueFactory = _ => [1, 16, 64, 256] };
     private readonly Option<int?> _rounds = new("--rounds") { Description = "Rounds of each measurement." };
     private readonly Option<double?> _seconds = new("--seconds") { Description = "Seconds of a round." };
@@ -55,12 +55,13 @@ internal sealed class StorageCommand : Command
         var work = _work.Empty(arguments);
         var fsyncMs = DiskProbe.MedianFsyncMs(work.FullName);
         var plan = Plan(arguments);
+        Func<string, bool> isWanted = arguments.GetRequiredValue(_parts).Contains;
         await using var systems = new StorageSystems(work.FullName, new LoadSettings(), Console.Error);
         var comparisons = arguments.GetRequiredValue(_settings) is { Length: > 0 } settings ? await systems.CompareSettingsAsync(settings, cancellationToken)
-            : arguments.GetValue(_against) is { } other ? await systems.CompareBuildsAsync(other.FullName, cancellationToken)
+            : arguments.GetValue(_against) is { } other ? await systems.CompareBuildsAsync(other.FullName, isWanted, cancellationToken)
             : arguments.GetValue(_shards) is > 0 and var shards ? await systems.CompareShardsAsync(shards, cancellationToken)
             : arguments.GetValue(_kommander) is { } program ? await systems.CompareKommanderAsync(program.FullName, cancellationToken)
-            : await systems.CompareSystemsAsync(arguments.GetRequiredValue(_parts).Contains, cancellationToken);
+            : await systems.CompareSystemsAsync(isWanted, cancellationToken);
 
         var measurements = await new StorageRounds(plan, comparisons, work.FullName, Console.Error).RunAsync(cancellationToken);
         StorageReport.WriteTable(AnsiConsole.Console, measurements);
@@ -76,13 +77,12 @@ internal sealed class StorageCommand : Command
 
     private StoragePlan Plan(ParseResult arguments)
     {
-        var (rounds, seconds, warmUp) = arguments.GetValue(_quick) ? (3, 1, 4) : (5, 2, 10);
+        var (rounds, seconds) = arguments.GetValue(_quick) ? (3, 1) : (5, 2);
         return new()
         {
             Callers = arguments.GetRequiredValue(_callers),
             Rounds = arguments.GetValue(_rounds) ?? rounds,
             RoundTime = TimeSpan.FromSeconds(arguments.GetValue(_seconds) ?? seconds),
-            WarmUpTime = TimeSpan.FromSeconds(warmUp),
         };
     }
 }

@@ -13,9 +13,6 @@ internal sealed record StoragePlan
 
     /// <summary>The measured time of a round.</summary>
     public required TimeSpan RoundTime { get; init; }
-
-    /// <summary>The time under load of each system before the first round: code is compiled, connections are open.</summary>
-    public required TimeSpan WarmUpTime { get; init; }
 }
 
 /// <summary>One operation, on the systems that are compared. The first is the one that the others are compared with.</summary>
@@ -42,23 +39,38 @@ internal sealed class StorageRounds(StoragePlan plan, IReadOnlyList<StorageCompa
 {
     private bool _countsWrites = true;
 
+    /// <summary>
+    /// Measures one operation after the other. So the work that an operation leaves behind, such as merging files, delays its
+    /// own rounds and not those of the others.
+    /// </summary>
     public async Task<IReadOnlyList<StorageMeasurement>> RunAsync(CancellationToken cancellationToken)
     {
-        var warm = new HashSet<int>();
-        foreach (var (system, most) in comparisons.SelectMany(one => one.Systems.Select(system => (system, one.MaxCallers))))
+        List<StorageMeasurement> measurements = [];
+        foreach (var comparison in comparisons)
+        {
+            await WarmUpAsync(comparison, cancellationToken);
+            measurements.AddRange(await CompareAsync(comparison, cancellationToken));
+        }
+
+        return measurements;
+    }
+
+    private async Task WarmUpAsync(StorageComparison comparison, CancellationToken cancellationToken)
+    {
+        foreach (var system in comparison.Systems)
         {
             await progress.WriteLineAsync($"Filling and warming up {system.Name} …");
             await system.FillAsync(cancellationToken);
-
-            // Processes that another operation has warmed up need less time.
-            var time = warm.IsSupersetOf(system.ProcessIds) ? plan.WarmUpTime / 4 : plan.WarmUpTime;
-            warm.UnionWith(system.ProcessIds);
-            await system.RunAsync(Math.Min(64, most), time, cancellationToken);
+            await system.WarmUpAsync(Math.Min(64, comparison.MaxCallers), cancellationToken);
         }
+    }
 
-        var measurements = comparisons
-            .SelectMany(comparison => plan.Callers.Where(callers => callers <= comparison.MaxCallers).Select(callers => comparison.Systems
-                .Select(system => (System: system, Measurement: new StorageMeasurement(comparison.Operation, callers, system.Name))).ToArray()))
+    private async Task<IEnumerable<StorageMeasurement>> CompareAsync(StorageComparison comparison, CancellationToken cancellationToken)
+    {
+        var measurements = plan.Callers.Where(callers => callers <= comparison.MaxCallers)
+            .Select(callers => comparison.Systems
+                .Select(system => (System: system, Measurement: new StorageMeasurement(comparison.Operation, callers, system.Name)))
+                .ToArray())
             .ToArray();
         foreach (var (system, measurement) in measurements.SelectMany(group => group))
             await CountWritesAsync(system, measurement, cancellationToken);
@@ -73,7 +85,7 @@ internal sealed class StorageRounds(StoragePlan plan, IReadOnlyList<StorageCompa
             }
         }
 
-        return [.. measurements.SelectMany(group => group).Select(pair => pair.Measurement)];
+        return measurements.SelectMany(group => group).Select(pair => pair.Measurement);
     }
 
     private async Task MeasureAsync((ILoadedSystem System, StorageMeasurement Measurement) pair, CancellationToken cancellationToken)

@@ -51,28 +51,14 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
             writes.Add(cluster.Target<IStoredGrain>("PostgreSQL", load.Keys));
         }
 
-        // The writes come first, so that the reads find states.
         List<StorageComparison> comparisons = [Compare(Write, writes)];
-        if (isWanted("reads"))
-            comparisons.Add(Beside("grain storage read", load, (grain, _) => grain.Load()));
-        if (isWanted("new-keys"))
-            comparisons.Add(Beside("write of a new key", load, (grain, value) => grain.PutNew(value)));
-        foreach (var (kib, keys, callers) in isWanted("sizes") ? Sizes : [])
-        {
-            var large = load with { ValueBytes = kib << 10, Keys = keys };
-            comparisons.Add(Beside($"write of {kib} KiB", large, call: null, firstKey: kib * load.Keys) with { MaxCallers = callers });
-        }
-
         if (isWanted("etcd") && await FindAsync("etcd", "etcd", "etcd-server") is { } etcd)
         {
             var members = Keep(new EtcdTarget(Keep(await EtcdCluster.StartAsync(etcd, Path.Combine(folder, "etcd"), cancellationToken))));
             comparisons.Add(Compare(Apply, [pair[0].Silos.Target<IAppliedGrain>(ThisLibrary, load.Keys), members]));
         }
 
-        return comparisons;
-
-        StorageComparison Beside(string operation, LoadSettings settings, Func<IStoredGrain, byte[], Task>? call, int firstKey = 0) =>
-            new(operation, [.. pair.Select(system => new ClosedLoop(system.Silos.Target(system.Name, settings.Keys, call, firstKey), settings))]);
+        return [.. comparisons, .. CompareOtherCalls(pair, isWanted)];
     }
 
     /// <summary>This library with default settings beside the same with one environment variable each.</summary>
@@ -93,18 +79,20 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
 
     /// <summary>This build beside another one.</summary>
     /// <param name="program">This program, built from another commit.</param>
+    /// <param name="isWanted">Selects the parts of <see cref="Parts"/>.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
-    public async Task<IReadOnlyList<StorageComparison>> CompareBuildsAsync(string program, CancellationToken cancellationToken)
+    public async Task<IReadOnlyList<StorageComparison>> CompareBuildsAsync(
+        string program, Func<string, bool> isWanted, CancellationToken cancellationToken)
     {
-        var targets = new List<ILoadTarget>();
+        List<(string Name, SiloCluster Silos)> pair = [];
         foreach (var (name, build) in ((string, string?)[])[("this build", null), ("other build", program)])
         {
             var plan = BenchSilo.Plan(Path.Combine(folder, name), 3).Select(silo => silo with { Program = build });
-            var silos = Keep(await SiloCluster.StartAsync([.. plan], Defaults, () => [], cancellationToken));
-            targets.Add(silos.Target<IStoredGrain>(name, load.Keys));
+            pair.Add((name, Keep(await SiloCluster.StartAsync([.. plan], Defaults, () => [], cancellationToken))));
         }
 
-        return [Compare(Write, targets)];
+        var writes = pair.ConvertAll(system => system.Silos.Target<IStoredGrain>(system.Name, load.Keys));
+        return [Compare(Write, writes), .. CompareOtherCalls(pair, isWanted)];
     }
 
     /// <summary>A group beside a shard set, on the same three silos.</summary>
@@ -193,6 +181,23 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
         if (path is null)
             await progress.WriteLineAsync($"{system} is left out: '{program}' is not installed (apt-get install {package}).");
         return path;
+    }
+
+    /// <summary>Reads, new keys and large values. They follow the small writes, so that the reads find states.</summary>
+    private IEnumerable<StorageComparison> CompareOtherCalls(List<(string Name, SiloCluster Silos)> pair, Func<string, bool> isWanted)
+    {
+        if (isWanted("reads"))
+            yield return Beside("grain storage read", load, (grain, _) => grain.Load());
+        if (isWanted("new-keys"))
+            yield return Beside("write of a new key", load, (grain, value) => grain.PutNew(value));
+        foreach (var (kib, keys, callers) in isWanted("sizes") ? Sizes : [])
+        {
+            var large = load with { ValueBytes = kib << 10, Keys = keys };
+            yield return Beside($"write of {kib} KiB", large, call: null, firstKey: kib * load.Keys) with { MaxCallers = callers };
+        }
+
+        StorageComparison Beside(string operation, LoadSettings settings, Func<IStoredGrain, byte[], Task>? call, int firstKey = 0) =>
+            new(operation, [.. pair.Select(one => new ClosedLoop(one.Silos.Target(one.Name, settings.Keys, call, firstKey), settings))]);
     }
 
     private StorageComparison Compare(string operation, IEnumerable<ILoadTarget> targets) => new(operation, [.. targets.Select(target => new ClosedLoop(target, load))]);

@@ -1,0 +1,23 @@
+namespace Orleans.Replication.Benchmarks.Load;
+
+/// <summary>
+/// Puts load on a system until its silos have compiled their optimized code. With several silos on few cores, that takes half
+/// a minute, and until then the rate is a fraction of the final one.
+/// </summary>
+internal static class WarmUp
+{
+    private const int MaxSteps = 45;
+    private const int FewMethods = 150;
+
+    private static readonly TimeSpan Step = TimeSpan.FromSeconds(2);
+
+    public static async Task WarmUpAsync(this ILoadedSystem system, int callers, CancellationToken cancellationToken)
+    {
+        for (var step = 0; step < MaxSteps; step++)
+        {
+            var round = await system.RunAsync(callers, Step, cancellationToken);
+            if (step > 0 && round.CompiledMethods <= FewMethods)
+                return;
+        }
+    }
+}
