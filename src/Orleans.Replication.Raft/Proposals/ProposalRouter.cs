@@ -297,7 +297,8 @@ internal sealed class ProposalRouter(
 /// </summary>
 internal sealed class ForwardedProposals
 {
-    private readonly TaskCompletionSource<GroupResponse> _answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    /// <summary>The thread that completes this also sends the answer. That never blocks, and saves a thread switch.</summary>
+    private readonly TaskCompletionSource<GroupResponse> _answer = new();
     private readonly long _deadline;
     private int _open;
     private int _accepted;

@@ -4,11 +4,11 @@ namespace Orleans.Replication.Raft.Wire;
 
 /// <summary>A request that waits for its answer. The result is null if the request has failed. Its connection guards its state.</summary>
 /// <remarks>
-/// The answer arrives on the thread that receives the messages of all groups. Only the senders of entries and heartbeats continue on
-/// that thread, because they never block.
+/// The answer arrives on the thread that receives the messages of all groups. Only the senders of entries, heartbeats, proposals and
+/// requests for a read index continue on that thread, because they never block.
 /// </remarks>
 internal sealed class PendingRequest(ChannelRequest request) : TaskCompletionSource<ChannelResponse?>(
-    request.Raft is { Append: not null } or { Heartbeats: not null }
+    request.Raft is { Append: not null } or { Heartbeats: not null } || request.Group is { Propose: not null } or { ReadIndex: not null }
         ? TaskCreationOptions.None
         : TaskCreationOptions.RunContinuationsAsynchronously)
 {
