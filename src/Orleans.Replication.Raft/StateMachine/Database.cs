@@ -22,6 +22,9 @@ internal sealed class Database
     /// <summary>A write buffer grows in steps of this size. With RocksDB's default of 1 MiB, 256 almost empty databases would use up <see cref="DatabaseMemory.WriteBufferBytes"/>.</summary>
     private const ulong ArenaBlockBytes = 64 << 10;
 
+    /// <summary>New files are merged when there are this many. With RocksDB's default of 4, merging costs twice as much.</summary>
+    private const int FilesBeforeMerge = 8;
+
     /// <summary>The files that one database keeps open. They hold about 16 GiB; others are opened when they are read.</summary>
     private const int MaxOpenFiles = 256;
 
@@ -63,6 +66,7 @@ internal sealed class Database
             .SetBlockBasedTableFactory(Blocks)
             .SetMaxFileOpeningThreads(1)
             .SetMaxOpenFiles(MaxOpenFiles)
+            .SetLevel0FileNumCompactionTrigger(FilesBeforeMerge)
             .SetKeepLogFileNum(2)
             .SetDisableAutoCompactions(mayCompact ? 0 : 1)
 
