@@ -154,6 +154,27 @@ public abstract class CollectionContract(IReplicationGroup group) : IDisposable
         Assert.Equal([0.5, 1, 0], (await fractions.GetRangeAsync()).Items.Select(item => item.Value));
     }
 
+    [Theory]
+    [InlineData(1)]
+    [InlineData(int.MaxValue)]
+    [InlineData(1L << 60)]
+    public async Task A_number_is_not_read_as_another_kind_of_number(long number)
+    {
+        var (signed, unsigned, fractions) = (Dictionary<string, long?>(), Dictionary<string, ulong>(), Dictionary<string, double>());
+        await signed.SetManyAsync([new("signed", number), new("none", null)]);
+        await unsigned.SetAsync("unsigned", (ulong)number);
+        await fractions.SetAsync("fraction", number);
+        await Scores.SetAsync("small", -7);
+
+        await Assert.ThrowsAsync<ReplicationConfigurationException>(async () => await fractions.TryGetValueAsync("signed"));
+        await Assert.ThrowsAsync<ReplicationConfigurationException>(async () => await unsigned.TryGetValueAsync("signed"));
+        await Assert.ThrowsAsync<ReplicationConfigurationException>(async () => await signed.TryGetValueAsync("unsigned"));
+        await Assert.ThrowsAsync<ReplicationConfigurationException>(async () => await signed.TryGetValueAsync("fraction"));
+        Assert.Equal(number, (await signed.TryGetValueAsync("signed"))?.Value);
+        Assert.Equal(-7, (await signed.TryGetValueAsync("small"))?.Value);
+        Assert.Null((await signed.TryGetValueAsync("none"))!.Value.Value);
+    }
+
     [Fact]
     public async Task A_log_is_read_from_any_offset_and_trimmed_by_offset_number_and_size()
     {

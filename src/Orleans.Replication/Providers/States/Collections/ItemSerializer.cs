@@ -13,10 +13,12 @@ namespace Orleans.Replication.Providers.States.Collections;
 /// <param name="header">The key of the collection's header, for errors.</param>
 internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header)
 {
-    private static readonly bool IsFraction = (Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T)) is var type
-        && (type == typeof(double) || type == typeof(float) || type == typeof(decimal));
+    private static readonly string? Number = KindOfNumber(Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T));
 
     private StateSerializer<T> States => field ??= services.GetRequiredService<StateSerializer<T>>();
+
+    /// <summary>Writes a number with its type. Without that, Orleans would read its bits as any other kind of number.</summary>
+    private StateSerializer<object?> Typed => field ??= services.GetRequiredService<StateSerializer<object?>>();
 
     /// <exception cref="ArgumentException">The value is nested too deeply.</exception>
     /// <exception cref="ReplicationConfigurationException">Orleans cannot serialize the value.</exception>
@@ -25,7 +27,10 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
         try
         {
             var record = new FieldWriter();
-            States.Serialize(value, record, header);
+            if (Number is null)
+                States.Serialize(value, record, header);
+            else
+                Typed.Serialize(value, record, header);
             return record.ToArray();
         }
         catch (CodecNotFoundException error)
@@ -42,11 +47,13 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
             // The leader does not check the values, because a log can have any bytes.
             var body = StateFormat.Body(new(value));
             Nesting.Check(body.FirstSpan, "An item of", header);
+            if (Number is not null && body.FirstSpan is [var tag, ..] && new Tag(tag).SchemaType == SchemaType.WellKnown
+                && Typed.DeserializeBody(body)?.GetType() is { } type && KindOfNumber(type) is { } stored && stored != Number)
+            {
+                throw new UnreadableStateException($"It is {stored}, and cannot be read as {typeof(T)}.");
+            }
 
-            // Orleans would take the bits of a small integer for those of a Half, and return another number.
-            return IsFraction && body.FirstSpan is [var tag, ..] && new Tag(tag).WireType == WireType.VarInt
-                ? throw new UnreadableStateException($"It is an integer, and cannot be read as {typeof(T)}.")
-                : States.DeserializeBody(body);
+            return States.DeserializeBody(body);
         }
         catch (Exception error) when (error is UnreadableStateException or ArgumentException or CodecNotFoundException)
         {
@@ -70,4 +77,12 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
                 error.InnerException);
         }
     }
+
+    private static string? KindOfNumber(Type type) => type.IsEnum ? null : Type.GetTypeCode(type) switch
+    {
+        TypeCode.SByte or TypeCode.Int16 or TypeCode.Int32 or TypeCode.Int64 => "an integer with a sign",
+        TypeCode.Byte or TypeCode.UInt16 or TypeCode.UInt32 or TypeCode.UInt64 => "an integer without a sign",
+        TypeCode.Single or TypeCode.Double or TypeCode.Decimal => "a fraction",
+        _ => null,
+    };
 }
