@@ -151,11 +151,13 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     /// <exception cref="NotLeaderException">This member has not started this term as the leader, or the log contains entries of another leader.</exception>
     public long Append(long term, ReadOnlySpan<byte> payload)
     {
+        var copy = GC.AllocateUninitializedArray<byte>(payload.Length);
+        payload.CopyTo(copy);
         lock (_log.Gate)
         {
             if (_lastTerm != term || _ledTerm != term || _pausedTerm == term)
                 throw new NotLeaderException();
-            return Put(term, payload);
+            return Put(term, copy);
         }
     }
 
@@ -223,7 +225,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     /// </summary>
     /// <param name="term">The term of the leader.</param>
     /// <param name="previous">The entry before the new ones. If it is equal to the leader's, all earlier entries are equal, too.</param>
-    /// <param name="entries">The new entries. The log may contain some of them already.</param>
+    /// <param name="entries">The new entries. The log may contain some of them already. It keeps their bytes.</param>
     /// <param name="committed">The leader's commit index.</param>
     /// <param name="token">Cancels the wait for the disk.</param>
     /// <returns>False if nothing was appended: the previous entry is missing or differs, or this member is in another term. It may be about to vote in a later one.</returns>
@@ -377,7 +379,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     public bool IsInMemory(long index)
     {
         lock (_log.Gate)
-            return _records.Find(index) is not { Bytes: null };
+            return _records.Find(index) is not { Payload: null };
     }
 
     /// <summary>Reads entries for one message: at least one if there is one, and not more than fit.</summary>
@@ -545,7 +547,7 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         }
 
         for (; known < received.Count; known++)
-            Put(received[known].Term, received[known].Payload.Span);
+            Put(received[known].Term, received[known].Payload);
     }
 
     private bool Contains(long index, long term)
@@ -559,11 +561,11 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
             : throw new DivergedLogException($"Entry {index} is committed here with term {TermOf(index)}, but the leader's entry has term {term}. This replica's log is damaged (SAFETY S2).");
     }
 
-    private long Put(long term, ReadOnlySpan<byte> payload)
+    private long Put(long term, ReadOnlyMemory<byte> payload)
     {
         var record = new LogRecord(LogRecordKind.Entry, _records.Id, _last + 1, term, _committed, payload);
         Write(record);
-        Learn(record.Index, record.Bytes.AsMemory(LogRecord.HeaderBytes, payload.Length));
+        Learn(record.Index, payload);
         _lastTerm = term;
         Volatile.Write(ref _last, record.Index);
         return record.Index;

@@ -31,12 +31,11 @@ internal sealed class LogRecord
     public const int HeaderBytes = 48;
     private const int ChecksumOffset = HeaderBytes - sizeof(ulong);
 
-    public LogRecord(LogRecordKind kind, long group, long index, long term, long committed, ReadOnlySpan<byte> payload)
-    {
-        (Kind, Group, Index, Term, Committed, PayloadBytes) = (kind, group, index, term, committed, payload.Length);
-        Bytes = Encode(payload);
-        BinaryPrimitives.WriteUInt64LittleEndian(Bytes.AsSpan(ChecksumOffset), Checksum(Bytes, payload.Length));
-    }
+    private static readonly byte[] Padding = new byte[7];
+
+    /// <summary>Creates a record that keeps <paramref name="payload"/>. These bytes must never change.</summary>
+    public LogRecord(LogRecordKind kind, long group, long index, long term, long committed, ReadOnlyMemory<byte> payload) =>
+        (Kind, Group, Index, Term, Committed, PayloadBytes, Payload) = (kind, group, index, term, committed, payload.Length, payload);
 
     private LogRecord(ReadOnlySpan<byte> header)
     {
@@ -65,8 +64,8 @@ internal sealed class LogRecord
     /// <summary>The size of the record in the log, in bytes.</summary>
     public int Size => (HeaderBytes + PayloadBytes + 7) & ~7;
 
-    /// <summary>The complete record; null if it is only on disk.</summary>
-    public byte[]? Bytes { get; set; }
+    /// <summary>The payload; null if it is only on disk.</summary>
+    public ReadOnlyMemory<byte>? Payload { get; set; }
 
     /// <summary>The segment that contains the record; null until the record is flushed.</summary>
     public LogSegment? Segment { get; set; }
@@ -94,7 +93,7 @@ internal sealed class LogRecord
         var payloadBytes = BinaryPrimitives.ReadInt32LittleEndian(source[4..]);
         if (payloadBytes < 0 || payloadBytes > source.Length - HeaderBytes)
             return null;
-        var isWhole = Checksum(source, payloadBytes) == BinaryPrimitives.ReadUInt64LittleEndian(source[ChecksumOffset..]);
+        var isWhole = Checksum(source, source.Slice(HeaderBytes, payloadBytes)) == BinaryPrimitives.ReadUInt64LittleEndian(source[ChecksumOffset..]);
         return new LogRecord(source) { IsDamaged = !isWhole };
     }
 
@@ -118,24 +117,32 @@ internal sealed class LogRecord
         }
     }
 
-    /// <summary>Encodes a record that can no longer be read, so that it can be copied to another segment. The copy keeps the header, and is still detected as damaged.</summary>
-    public byte[] EncodeAsDamaged() => Encode(default);
-
-    private byte[] Encode(ReadOnlySpan<byte> payload)
+    /// <summary>Adds the bytes of the record to a list, without copying a payload that is in memory.</summary>
+    /// <remarks>A record that can no longer be read keeps its header, and is still detected as damaged.</remarks>
+    public void Encode(List<ReadOnlyMemory<byte>> parts)
     {
-        var bytes = GC.AllocateUninitializedArray<byte>(Size);
-        bytes.AsSpan(0, HeaderBytes).Clear();
-        bytes.AsSpan(HeaderBytes + payload.Length).Clear();
+        if (Payload is not { } payload)
+        {
+            parts.Add(ReadBack(Segment!, Offset) ?? WriteHeader(new byte[Size]));
+            return;
+        }
+
+        var header = WriteHeader(new byte[HeaderBytes]);
+        BinaryPrimitives.WriteUInt64LittleEndian(header.AsSpan(ChecksumOffset), Checksum(header, payload.Span));
+        parts.AddRange(header, payload, Padding.AsMemory(0, Size - HeaderBytes - PayloadBytes));
+    }
+
+    private byte[] WriteHeader(byte[] bytes)
+    {
         bytes[0] = (byte)Kind;
         BinaryPrimitives.WriteInt32LittleEndian(bytes.AsSpan(4), PayloadBytes);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(8), Group);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(16), Index);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(24), Term);
         BinaryPrimitives.WriteInt64LittleEndian(bytes.AsSpan(32), Committed);
-        payload.CopyTo(bytes.AsSpan(HeaderBytes));
         return bytes;
     }
 
-    private static ulong Checksum(ReadOnlySpan<byte> record, int payloadBytes) =>
-        XxHash3.HashToUInt64(record.Slice(HeaderBytes, payloadBytes), (long)XxHash3.HashToUInt64(record[..ChecksumOffset]));
+    private static ulong Checksum(ReadOnlySpan<byte> header, ReadOnlySpan<byte> payload) =>
+        XxHash3.HashToUInt64(payload, (long)XxHash3.HashToUInt64(header[..ChecksumOffset]));
 }

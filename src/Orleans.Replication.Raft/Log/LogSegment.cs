@@ -95,40 +95,40 @@ internal sealed class LogSegment(ILogFile file, long number, long salt)
     }
 
     /// <summary>Appends a batch, and flushes it.</summary>
-    /// <param name="records">The encoded records.</param>
-    /// <param name="buffer">Joins small records into one write. Larger ones are written without a copy.</param>
-    public void WriteBatch(List<byte[]> records, Span<byte> buffer)
+    /// <param name="parts">The bytes of the records.</param>
+    /// <param name="buffer">Joins small parts into one write. Larger ones are written without a copy.</param>
+    public void WriteBatch(List<ReadOnlyMemory<byte>> parts, Span<byte> buffer)
     {
         var hash = _hash ??= new XxHash3(salt);
         hash.Reset();
         var length = 0;
-        foreach (var record in records)
+        foreach (var part in parts)
         {
-            hash.Append(record);
-            length += record.Length;
+            hash.Append(part.Span);
+            length += part.Length;
         }
 
         BinaryPrimitives.WriteInt64LittleEndian(buffer, length);
         BinaryPrimitives.WriteUInt64LittleEndian(buffer[8..], hash.GetCurrentHashAsUInt64());
         BinaryPrimitives.WriteUInt64LittleEndian(buffer[16..], XxHash3.HashToUInt64(buffer[..16], salt ^ End));
         var (offset, used) = (End, BatchHeaderBytes);
-        foreach (var record in records)
+        foreach (var part in parts)
         {
-            if (used > 0 && used + record.Length > buffer.Length)
+            if (used > 0 && used + part.Length > buffer.Length)
             {
                 file.Write(buffer[..used], offset);
                 (offset, used) = (offset + used, 0);
             }
 
-            if (record.Length > buffer.Length)
+            if (part.Length > buffer.Length)
             {
-                file.Write(record, offset);
-                offset += record.Length;
+                file.Write(part.Span, offset);
+                offset += part.Length;
             }
             else
             {
-                record.CopyTo(buffer[used..]);
-                used += record.Length;
+                part.Span.CopyTo(buffer[used..]);
+                used += part.Length;
             }
         }
 

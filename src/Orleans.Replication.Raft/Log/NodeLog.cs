@@ -32,7 +32,7 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
     private readonly Dictionary<long, GroupRecords> _groups;
     private readonly Queue<LogRecord> _cached = [];
     private readonly List<(LogRecord Record, int Offset)> _batch = [];
-    private readonly List<byte[]> _encoded = [];
+    private readonly List<ReadOnlyMemory<byte>> _encoded = [];
     private readonly byte[] _buffer = new byte[BufferBytes];
     private readonly IWriterThread? _writer;
     private int _used = LogSegment.BatchHeaderBytes;
@@ -151,8 +151,8 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
             {
                 if (record.IsDropped)
                     return null;
-                if (record.Bytes is { } bytes)
-                    return bytes.AsMemory(LogRecord.HeaderBytes, record.PayloadBytes);
+                if (record.Payload is { } payload)
+                    return payload;
                 (segment, offset) = (record.Segment!, record.Offset);
             }
 
@@ -268,10 +268,9 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
             UseNextSegment();
         }
 
-        var bytes = record.Bytes ?? record.ReadBack(record.Segment!, record.Offset) ?? record.EncodeAsDamaged();
-        _encoded.Add(bytes);
+        record.Encode(_encoded);
         _batch.Add((record, Current.End + _used));
-        _used += bytes.Length;
+        _used += record.Size;
     }
 
     private void Flush()
@@ -292,7 +291,7 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
             }
 
             for (; _cachedBytes > MaxCachedBytes && _cached.Peek().Flushed.IsCompletedSuccessfully; _cachedBytes -= _cached.Dequeue().Size)
-                _cached.Peek().Bytes = null;
+                _cached.Peek().Payload = null;
         }
 
         _batch.Clear();

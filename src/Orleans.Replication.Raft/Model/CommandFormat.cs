@@ -77,8 +77,9 @@ internal readonly struct CommandFormat
     {
         var tableLength = Encoding.UTF8.GetByteCount(command.Table);
         var expected = command.ExpectedVersion is { } version ? (ulong)version + 1 : 0;
-        var buffer = new byte[FixedBytes + Varint.BytesOf(floor) + Varint.BytesOf((ulong)tableLength) + tableLength + Varint.BytesOf((ulong)command.Key.Length) + command.Key.Length
-            + Varint.BytesOf(expected) + Varint.BytesOf((ulong)command.Payload.Length) + command.Payload.Length];
+        var buffer = GC.AllocateUninitializedArray<byte>(FixedBytes + Varint.BytesOf(floor)
+            + Varint.BytesOf((ulong)tableLength) + tableLength + Varint.BytesOf((ulong)command.Key.Length) + command.Key.Length
+            + Varint.BytesOf(expected) + Varint.BytesOf((ulong)command.Payload.Length) + command.Payload.Length);
         buffer[0] = (byte)kind;
         BinaryPrimitives.WriteUInt64LittleEndian(buffer.AsSpan(1), session);
         BinaryPrimitives.WriteUInt64LittleEndian(buffer.AsSpan(9), sequence);

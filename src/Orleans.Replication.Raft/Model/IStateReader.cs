@@ -36,7 +36,9 @@ public readonly record struct StateRecord
     internal StateRecord(StoredValue stored) => (_stored, Version) = (stored, RecordFormat.VersionOf(stored));
 
     /// <summary>The record's value, as one immutable buffer. A large value may be stored as a difference to another value; then the first call builds the buffer.</summary>
-    public ReadOnlyMemory<byte> Value => _stored is null ? _value : RecordFormat.Decode(_stored.Whole()).Value;
+    public ReadOnlyMemory<byte> Value => _stored is null ? _value
+        : _stored.IsBorrowed ? Pieces.First
+        : RecordFormat.Decode(_stored.Whole()).Value;
 
     /// <summary>The record's value as a sequence of the buffers in which it is stored. Does not copy.</summary>
     public ReadOnlySequence<byte> Pieces => _stored is null ? new(_value) : RecordFormat.ValueOf(_stored);

@@ -15,6 +15,9 @@ internal sealed class StoredValue(ReadOnlySequence<byte> bytes)
     /// <summary>The length in bytes.</summary>
     public long Length => bytes.Length;
 
+    /// <summary>True if the value points into a larger buffer, which stays in memory with it (<see cref="RecordFormat.Borrow"/>).</summary>
+    public bool IsBorrowed { get; init; }
+
     /// <summary>Creates a value from one buffer.</summary>
     public static implicit operator StoredValue?(byte[]? whole) => whole is null ? null : new(new ReadOnlySequence<byte>(whole));
 
@@ -25,15 +28,23 @@ internal sealed class StoredValue(ReadOnlySequence<byte> bytes)
 /// <summary>The format of a record on disk: its version as i64, then its value.</summary>
 internal static class RecordFormat
 {
+    /// <summary>A smaller value is copied faster than it is borrowed.</summary>
+    public const int MinBorrowedBytes = 2 << 10;
+
     private const int HeadBytes = sizeof(long);
 
-    /// <summary>Encodes a record. The value shares memory with a similar value, if this saves enough memory.</summary>
-    public static StoredValue Encode(long version, ReadOnlySpan<byte> value, in ReadOnlySequence<byte> similar)
+    /// <summary>Encodes a record without copying its value. The bytes must never change.</summary>
+    public static StoredValue Borrow(long version, ReadOnlyMemory<byte> value)
     {
-        var head = new byte[HeadBytes];
-        BinaryPrimitives.WriteInt64LittleEndian(head, version);
-        return SharedPieces.TryShare(head, value, similar) is { } shared ? new StoredValue(shared) : Encode(version, value);
+        var first = new ValueSegment(HeadOf(version), 0);
+        return new(new ReadOnlySequence<byte>(first, 0, first.Append(value), value.Length)) { IsBorrowed = true };
     }
+
+    /// <summary>Encodes a record. The value shares memory with a similar value, if this saves enough memory.</summary>
+    public static StoredValue Encode(long version, ReadOnlySpan<byte> value, in ReadOnlySequence<byte> similar) =>
+        value.Length >= SharedPieces.MinBytes && SharedPieces.TryShare(HeadOf(version), value, similar) is { } shared
+            ? new StoredValue(shared)
+            : Encode(version, value);
 
     public static StoredValue Encode(long version, ReadOnlySpan<byte> value)
     {
@@ -59,6 +70,13 @@ internal static class RecordFormat
 
     public static StateRecord Decode(ReadOnlyMemory<byte> encoded) =>
         new(encoded[HeadBytes..], BinaryPrimitives.ReadInt64LittleEndian(encoded.Span));
+
+    private static byte[] HeadOf(long version)
+    {
+        var head = new byte[HeadBytes];
+        BinaryPrimitives.WriteInt64LittleEndian(head, version);
+        return head;
+    }
 }
 
 /// <summary>
@@ -162,7 +180,7 @@ internal static class SharedPieces
         {
             var own = GC.AllocateUninitializedArray<byte>(_own);
             var used = 0;
-            var first = new Segment(head, 0);
+            var first = new ValueSegment(head, 0);
             var last = first;
             foreach (var (start, count, shared) in _pieces)
             {
@@ -180,20 +198,17 @@ internal static class SharedPieces
             return new(first, 0, last, last.Memory.Length);
         }
     }
+}
 
-    private sealed class Segment : ReadOnlySequenceSegment<byte>
+/// <summary>One buffer of a <see cref="StoredValue"/>.</summary>
+internal sealed class ValueSegment : ReadOnlySequenceSegment<byte>
+{
+    public ValueSegment(ReadOnlyMemory<byte> memory, long start) => (Memory, RunningIndex) = (memory, start);
+
+    public ValueSegment Append(ReadOnlyMemory<byte> memory)
     {
-        public Segment(ReadOnlyMemory<byte> memory, long start)
-        {
-            Memory = memory;
-            RunningIndex = start;
-        }
-
-        public Segment Append(ReadOnlyMemory<byte> memory)
-        {
-            var next = new Segment(memory, RunningIndex + Memory.Length);
-            Next = next;
-            return next;
-        }
+        var next = new ValueSegment(memory, RunningIndex + Memory.Length);
+        Next = next;
+        return next;
     }
 }

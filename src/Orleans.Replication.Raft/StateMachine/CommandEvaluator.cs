@@ -187,7 +187,7 @@ internal sealed class CommandEvaluator : IOtherTables
         if (isLoad && !_tablesByName.TryGetValue(command.Key.Span, out table))
             return Failed($"The leader has no table '{Encoding.UTF8.GetString(command.Key.Span)}'. Register the same tables on every member.");
         var state = table.State;
-        state.Begin(_commands);
+        state.Begin(_commands, table.Table is IBorrowingTable ? command.Payload : default);
         try
         {
             if (isLoad)

@@ -32,6 +32,9 @@ internal sealed class EntryApplier
 
     /// <summary>The number of records that the current entry has cleared.</summary>
     private int _clears;
+
+    /// <summary>True if records point into the current entry.</summary>
+    private bool _isLent;
     private VersionGaps _gaps = VersionGaps.None;
 
     public EntryApplier(RaftGroupOptions options, SettingsTable settings, VersionTable versions, StateStore store)
@@ -59,6 +62,7 @@ internal sealed class EntryApplier
     public long MaxBuiltBytes { get; init; } = Math.Min(HeapBudget.HeapBytes / 16, 128 << 20);
 
     /// <summary>Stores the effects of a committed entry. Skips an entry that the state already contains.</summary>
+    /// <remarks>The bytes of the entry must never change, because records may point into them.</remarks>
     /// <exception cref="LogFormatException">The entry cannot be read. Nothing was stored.</exception>
     public void Apply(long index, long term, ReadOnlyMemory<byte> entry)
     {
@@ -98,7 +102,7 @@ internal sealed class EntryApplier
         }
 
         var lastCommands = commands == position.Commands ? position.LastCommands : new EntryId(index, term);
-        Commit(new AppliedPosition(index, term, commands, time) { LastCommands = lastCommands }, isRaised);
+        Commit(new AppliedPosition(index, term, commands, time) { LastCommands = lastCommands }, isRaised, _isLent ? entry.Length : 0);
         NotifyProposer();
     }
 
@@ -145,8 +149,8 @@ internal sealed class EntryApplier
         {
             var change = EffectFormat.ReadChange(ref cursor, effect.Kind);
             var key = StateKeys.Record((change.Table.IsEmpty ? effect.Table : change.Table).Span, change.Key.Span);
-            var value = Store(change, key, change.KeptVersion == 0 ? commandIndex : change.KeptVersion);
             var owner = change.Table.IsEmpty ? table : _tablesByName.TryGetValue(change.Table.Span, out var other) ? other : null;
+            var value = Store(change, key, change.KeptVersion == 0 ? commandIndex : change.KeptVersion, owner is IBorrowingTable);
             owner?.Changed(new RecordChange
             {
                 Key = change.Key.Span,
@@ -163,20 +167,24 @@ internal sealed class EntryApplier
 
     /// <summary>Adds a change to the batch, or to the deferred records. A key is never in both.</summary>
     /// <returns>The new record; null if it was deleted.</returns>
-    private StoredValue? Store(in EffectChange change, byte[] key, long version)
+    private StoredValue? Store(in EffectChange change, byte[] key, long version, bool mayBorrow)
     {
         if (change is { PreviousVersion: > 0, Kind: not EffectFormat.Difference, Bytes.Length: <= MaxClearedBytes })
             NoteCleared(key, change.PreviousVersion);
 
+        var borrows = mayBorrow && change is { Kind: EffectFormat.Value, Bytes.Length: >= RecordFormat.MinBorrowedBytes };
+        _isLent |= borrows;
+
         // A whole value can share memory with the former one. That saves nothing if the former one must be read from disk.
         var found = change.Kind == EffectFormat.Difference ? Find(key)
-            : change.Bytes.Length >= SharedPieces.MinBytes ? FindInMemory(key)
+            : !borrows && change.Bytes.Length >= SharedPieces.MinBytes ? FindInMemory(key)
             : null;
         var before = found is null ? default : RecordFormat.ValueOf(found);
         var value = change.Kind switch
         {
             EffectFormat.Deleted => null,
             EffectFormat.Difference => Join(change, before, version),
+            _ when borrows => RecordFormat.Borrow(version, change.Bytes),
             _ => RecordFormat.Encode(version, change.Bytes.Span, before),
         };
 
@@ -236,13 +244,14 @@ internal sealed class EntryApplier
     /// <summary>Stores the changes of an entry. Notifies the tables and the watches after the changes can be read.</summary>
     /// <param name="position">The position after the entry.</param>
     /// <param name="isRaised">True if versions were skipped. The tables have not seen the changes with these versions.</param>
-    private void Commit(in AppliedPosition position, bool isRaised = false)
+    /// <param name="lentBytes">The size of the entry, if records point into it.</param>
+    private void Commit(in AppliedPosition position, bool isRaised = false, int lentBytes = 0)
     {
         var isDeferred = _deferred.Keys.Count > 0;
         if (isDeferred)
             _store.Commit(_batch, _deferred, position);
         else
-            _store.Commit(_batch, position);
+            _store.Commit(_batch, position, lentBytes);
         foreach (var collector in _store.Watches.Collectors)
             collector.Add(_batch.Keys.Concat(_deferred.Keys));
         if (isRaised)
@@ -258,7 +267,7 @@ internal sealed class EntryApplier
 
         _batch.Clear();
         _deferred.Clear();
-        (_builtBytes, _clears) = (0, 0);
+        (_builtBytes, _clears, _isLent) = (0, 0, false);
     }
 
     private void ReloadTables()

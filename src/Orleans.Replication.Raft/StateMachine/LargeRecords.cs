@@ -60,7 +60,7 @@ internal sealed class LargeRecords
                 // Only a record that is read again and again is worth its memory.
                 if (entry.IsUsed && value is { Length: >= MinBytes } && _share.HasRoomFor(value.Length - entry.Value.Length))
                 {
-                    _entries[key] = new Entry(value);
+                    _entries[key] = new Entry(value.IsBorrowed ? new(new(value.Whole())) : value);
                     Count(value.Length - entry.Value.Length);
                 }
                 else

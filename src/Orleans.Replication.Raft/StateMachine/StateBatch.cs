@@ -109,9 +109,11 @@ internal sealed class PendingChanges
         StateKeys.IsResult(key) ? _results.TryGet(key, out value) : _bySpan.TryGetValue(key, out value);
 
     /// <summary>Adds the changes of an entry.</summary>
-    public void Add(Dictionary<byte[], StoredValue?> changes)
+    /// <param name="lentBytes">The size of the entry, if values point into it. It counts instead of these values.</param>
+    public void Add(Dictionary<byte[], StoredValue?> changes, int lentBytes = 0)
     {
         _entries++;
+        _bytes += lentBytes;
         foreach (var (key, value) in changes)
         {
             if (StateKeys.IsResult(key))
@@ -121,14 +123,16 @@ internal sealed class PendingChanges
             }
 
             if (_values.TryGetValue(key, out var before))
-                _bytes -= before?.Length ?? 0;
+                _bytes -= OwnBytes(before);
             else
                 _bytes += key.Length + OverheadBytes;
-            _bytes += value?.Length ?? 0;
+            _bytes += OwnBytes(value);
             _values[key] = value;
         }
 
         _share.Set(Bytes);
+
+        static long OwnBytes(StoredValue? value) => value is { IsBorrowed: false } ? value.Length : 0;
     }
 
     /// <summary>Copies all changes into a batch of the database. The changes can still be read here until <see cref="Clear"/>.</summary>

@@ -165,14 +165,15 @@ internal sealed class StateStore : IDisposable
     public IEnumerable<KeyValuePair<byte[], byte[]>> ScanRange(ReadOnlyMemory<byte> first, ReadOnlyMemory<byte> end) => Read(database => database.ScanRange(first, end));
 
     /// <summary>Stores the changes of a log entry, their hash and the entry's position atomically.</summary>
-    public void Commit(StateBatch batch, in AppliedPosition position)
+    /// <param name="lentBytes">The size of the entry, if records point into it.</param>
+    public void Commit(StateBatch batch, in AppliedPosition position, int lentBytes = 0)
     {
         lock (_giving)
         {
             Digests.Advance(position, batch);
             foreach (var point in _points)
                 point.Note(batch.Keys);
-            _pending.Add(batch.Changes);
+            _pending.Add(batch.Changes, lentBytes);
             if (batch.TryGet(StateKeys.Configuration, out var configuration))
                 ConfigurationIndex = AppliedConfiguration.IndexOf(configuration);
             Position = position;

@@ -115,6 +115,7 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
     private readonly Dictionary<byte[], StoredValue?> _before = new(ByteKeyComparer.Instance);
     private long _commandIndex;
     private long _heldBytes;
+    private ReadOnlyMemory<byte> _lent;
 
     /// <summary>The last record that the command has read from the store. Most commands read their record two or three times.</summary>
     private (byte[]? Key, StoredValue? Value) _lastRead;
@@ -129,9 +130,11 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
     public IReadOnlyCollection<KeyValuePair<byte[], StoredValue?>> Changes => _before;
 
     /// <summary>Starts a command. Its index becomes the version of the records that it writes.</summary>
-    public void Begin(long commandIndex)
+    /// <param name="commandIndex">The index.</param>
+    /// <param name="lent">The command's payload, if records may point into it (<see cref="IBorrowingTable"/>).</param>
+    public void Begin(long commandIndex, ReadOnlyMemory<byte> lent = default)
     {
-        (_commandIndex, _heldBytes, _lastRead) = (commandIndex, 0, default);
+        (_commandIndex, _heldBytes, _lastRead, _lent) = (commandIndex, 0, default, lent);
         _before.Clear();
     }
 
@@ -173,7 +176,9 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
         }
 
         _before.TryAdd(full, current);
-        batch.Set(full, current is null ? RecordFormat.Encode(version, value) : RecordFormat.Encode(version, value, RecordFormat.ValueOf(current)));
+        batch.Set(full, value.Length >= RecordFormat.MinBorrowedBytes && value == _lent.Span ? RecordFormat.Borrow(version, _lent)
+            : current is null ? RecordFormat.Encode(version, value)
+            : RecordFormat.Encode(version, value, RecordFormat.ValueOf(current)));
     }
 
     public void Delete(ReadOnlySpan<byte> key)

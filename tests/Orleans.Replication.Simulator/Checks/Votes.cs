@@ -32,14 +32,10 @@ internal readonly record struct Vote(long Log, long Term, ClusterMemberId Candid
         for (; bytes.IndexOf(Start) is >= 0 and var at && bytes.Length - at >= Bytes; bytes = bytes[(at + Start.Length)..])
         {
             var record = bytes.Slice(at, Bytes);
-            var (log, term, committed) = (Number(record, 1), Number(record, 3), Number(record, 4));
-            var candidate = record.Slice(LogRecord.HeaderBytes, ClusterMemberId.Size);
 
             // Other data can begin with the same bytes, but has no matching checksum.
-            if (record.SequenceEqual(new LogRecord(LogRecordKind.Vote, log, 0, term, committed, candidate).Bytes))
-                found.Add(new(log, term, new ClusterMemberId(candidate)));
+            if (LogRecord.Decode(record) is { IsDamaged: false } vote)
+                found.Add(new(vote.Group, vote.Term, new ClusterMemberId(record.Slice(LogRecord.HeaderBytes, ClusterMemberId.Size))));
         }
-
-        static long Number(ReadOnlySpan<byte> record, int place) => BitConverter.ToInt64(record[(place * sizeof(long))..]);
     }
 }

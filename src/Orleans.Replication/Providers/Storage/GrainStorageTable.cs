@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 
@@ -11,7 +12,7 @@ namespace Orleans.Replication.Providers.Storage;
 /// The states of ordinary grains, one record for each state. One table serves all storage providers of a group, because all replicas must have the same tables, even while the configurations of the
 /// silos are different.
 /// </summary>
-internal sealed class GrainStorageTable() : ProviderTable<GrainRecord>(TableName), IRemoteTable
+internal sealed class GrainStorageTable() : ProviderTable<GrainRecord>(TableName), IRemoteTable, IBorrowingTable
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "grain-storage";
