@@ -23,7 +23,7 @@ internal sealed class Database
     private const ulong ArenaBlockBytes = 64 << 10;
 
     /// <summary>New files are merged when there are this many. With RocksDB's default of 4, merging costs twice as much.</summary>
-    private const int FilesBeforeMerge = 8;
+    public const int FilesBeforeMerge = 8;
 
     /// <summary>The files that one database keeps open. They hold about 16 GiB; others are opened when they are read.</summary>
     private const int MaxOpenFiles = 256;

@@ -221,8 +221,9 @@ public sealed class StateStoreTests
         }).WaitAsync(TimeSpan.FromSeconds(30));
     }
 
-    /// <summary>The number of files at which RocksDB starts a merge: 4.</summary>
-    private static List<byte[]> LargeValues() => [.. Enumerable.Range(1, 4).Select(_ => RandomNumberGenerator.GetBytes(6 << 20))];
+    /// <summary>As many as RocksDB needs files to start a merge.</summary>
+    private static List<byte[]> LargeValues() =>
+        [.. Enumerable.Range(1, Database.FilesBeforeMerge).Select(_ => RandomNumberGenerator.GetBytes(3 << 20))];
 
     /// <summary>Writes one file for each value. Leaves enough space for the last file, but not for a merge.</summary>
     private static async Task FailMergeAsync(StateStore state, SmallDisk disk, List<byte[]> values)
@@ -235,6 +236,7 @@ public sealed class StateStoreTests
         }
 
         await Eventually.TrueAsync("a merge to fail", () => HasStoppedMerging(state));
+        await Eventually.TrueAsync("its unfinished file to be deleted", () => DiskSpace.FreeIn(disk.Folder) > 8 << 20);
     }
 
     /// <summary>The keys overlap with those of the other files. Otherwise no merge would be necessary.</summary>
