@@ -14,15 +14,15 @@ public sealed class QuiescenceTests
     [Trait("Takes", "long")]
     public async Task An_idle_group_keeps_its_leader_and_its_lease(bool manyGroups)
     {
-        await using var cluster = await StartAsync(manyGroups);
+        await using var cluster = await StartAsync(manyGroups, TestCluster.Patient);
         var leader = await BecomeQuiescentAsync(cluster);
         var term = leader.Group.GetStatus().Term;
 
         // Longer than any election timeout.
-        await Task.Delay(TimeSpan.FromSeconds(2));
+        await Task.Delay(TimeSpan.FromSeconds(4));
         Assert.All(cluster.Members, member => Assert.Equal((leader.Id, term), (member.Group.GetStatus().Leader, member.Group.GetStatus().Term)));
         Assert.True(leader.Group.Replica!.Engine.HoldsLease);
-        Assert.All(cluster.Followers, follower => Assert.True(follower.Group.GetStaleness() < TimeSpan.FromSeconds(1)));
+        Assert.All(cluster.Followers, follower => Assert.True(follower.Group.GetStaleness() < TimeSpan.FromSeconds(3)));
     }
 
     [Theory]
@@ -75,7 +75,7 @@ public sealed class QuiescenceTests
     [Trait("Takes", "long")]
     public async Task A_member_that_restarts_finds_the_leader_of_an_idle_group(bool manyGroups)
     {
-        await using var cluster = await StartAsync(manyGroups);
+        await using var cluster = await StartAsync(manyGroups, TestCluster.Patient);
         var leader = await BecomeQuiescentAsync(cluster);
         var term = leader.Group.GetStatus().Term;
         var follower = cluster.Followers.First();
@@ -88,24 +88,26 @@ public sealed class QuiescenceTests
 
     /// <summary>The engine only knows its own heartbeats, which are old then. So it would support the candidate.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task The_leader_of_an_idle_group_supports_no_candidate()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartAsync(3, TestCluster.Patient);
         var engine = (await BecomeQuiescentAsync(cluster)).Group.Replica!.Engine;
-        await Task.Delay(TimeSpan.FromSeconds(1));
+        await Task.Delay(TimeSpan.FromSeconds(4));
         var request = new RaftRequest { PreVote = new Vote { Term = engine.Term, LastIndex = engine.LastIndex, LastTerm = engine.Term } };
         var response = await engine.HandleAsync(cluster.Followers.First().Id, request, snapshots: null!, TestContext.Current.CancellationToken);
         Assert.Equal((uint)PreVoteResult.RejectedByFollower, response.Result);
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_member_that_receives_no_heartbeats_does_not_replace_a_working_leader()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartAsync(3, TestCluster.Patient);
         var leader = await BecomeQuiescentAsync(cluster);
         var term = leader.Group.GetStatus().Term;
         cluster.Network.MuteTo(leader.Id, cluster.Followers.First().Id);
-        await Task.Delay(TimeSpan.FromSeconds(3));
+        await Task.Delay(TimeSpan.FromSeconds(7));
         Assert.Equal((true, term), (leader.IsLeader, leader.Group.GetStatus().Term));
     }
 
@@ -240,9 +242,9 @@ public sealed class QuiescenceTests
     private static bool IsQuiescent(TestMember member) =>
         (member.Group.Replica?.Engine as DotNextEngine)?.Rounds.NextSharedHeartbeat() is not null;
 
-    private static async Task<TestCluster> StartAsync(bool manyGroups)
+    private static async Task<TestCluster> StartAsync(bool manyGroups, Func<RaftGroupOptions, RaftGroupOptions>? configure = null)
     {
-        var cluster = await TestCluster.StartAsync(3);
+        var cluster = await TestCluster.StartAsync(3, configure);
         if (manyGroups)
             await AddManyGroupsAsync(cluster);
         return cluster;

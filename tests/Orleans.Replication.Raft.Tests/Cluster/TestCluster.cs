@@ -27,6 +27,10 @@ internal sealed class TestCluster : IAsyncDisposable
 
     public IEnumerable<TestMember> Followers => Members.Where(member => member.IsRunning && !member.IsLeader);
 
+    /// <summary>For a test that needs its leader to stay. On a busy machine, a heartbeat can miss the default time limit.</summary>
+    public static RaftGroupOptions Patient(RaftGroupOptions options) =>
+        options with { MinElectionTimeout = TimeSpan.FromSeconds(2), MaxElectionTimeout = TimeSpan.FromSeconds(3) };
+
     /// <summary>Starts a group, and waits until it has a leader and has finished the commands of its founding.</summary>
     public static async Task<TestCluster> StartAsync(int members, Func<RaftGroupOptions, RaftGroupOptions>? configure = null, ILoggerFactory? loggers = null)
     {

@@ -72,7 +72,7 @@ public sealed class LeaderPriorityTests
     private static async Task<TestCluster> StartAsync(params int[] priorities)
     {
         var next = -1;
-        var cluster = new TestCluster(priorities.Length, options => options with
+        var cluster = new TestCluster(priorities.Length, options => TestCluster.Patient(options) with
         {
             LeaderPriority = Interlocked.Increment(ref next) is var i && i < priorities.Length ? priorities[i] : 50,
             LeaderPriorityCheckInterval = Interval,

@@ -321,7 +321,7 @@ public sealed class MembershipTests
     [Fact]
     public async Task Late_answers_from_before_a_removal_do_not_count_after_it()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartAsync(3, TestCluster.Patient);
         var (leader, member) = (cluster.Leader, cluster.Followers.First());
         await using var load = new WriteLoad(cluster, writers: 1);
         await load.SomeWritesAsync();

@@ -10,7 +10,7 @@ public sealed class OverloadTests
     {
         const int Queue = 64;
         const int MaxBytes = 128 << 10;
-        await using var cluster = await TestCluster.StartAsync(3, options => options with
+        await using var cluster = await TestCluster.StartAsync(3, options => TestCluster.Patient(options) with
         {
             MaxQueuedProposals = Queue,
             MaxQueuedBytes = MaxBytes,

@@ -52,16 +52,15 @@ public sealed class StalenessTests
         await Eventually.TrueAsync("all to be up to date", () => cluster.Members.All(member => member.Group.GetStaleness() < 30 * Second));
 
         foreach (var member in cluster.Members)
-        {
             cluster.Network.Isolate(member.Id, cluster.Ids);
-            ((SteppedClock)member.Time).Step(3600 * Second);
-        }
 
-        // A message that was being processed may still count.
-        await Eventually.TrueAsync("the connections to be gone", () => cluster.Members.All(member => member.Group.GetStatus().Leader is null || member.Group.GetStaleness() >= 3600 * Second));
-        foreach (var member in cluster.Members)
-            ((SteppedClock)member.Time).Step(3600 * Second);
-        Assert.All(cluster.Members, member => Assert.True(member.Group.GetStaleness() is null || member.Group.GetStaleness() >= 3600 * Second));
+        // A message that was being processed may still count, so one step may not be enough.
+        await Eventually.TrueAsync("all to be an hour old", () =>
+        {
+            foreach (var member in cluster.Members)
+                ((SteppedClock)member.Time).Step(3600 * Second);
+            return cluster.Members.All(member => member.Group.GetStaleness() is not { } age || age >= 3600 * Second);
+        });
 
         cluster.Network.Heal();
         await cluster.WaitForLeaderAsync();
