@@ -3,10 +3,10 @@
 #   build/bench.sh [storage] [--quick] [--parts NAME...] [--picture docs/storage.svg] [--json FILE]
 #                                                         a durable write of 256 bytes at 1, 16, 64 and 256 callers: Orleans' grain storage on this library, on Redis
 #                                                         (appendfsync always) and on PostgreSQL; ApplyAsync beside a put into a three-member etcd; also reads,
-#                                                         new keys, larger values and Redis with replicas. About 15 minutes, 6 with --quick. Systems that are not installed are left out:
+#                                                         new keys, larger values and Redis with replicas. About 15 minutes, 8 with --quick. Systems that are not installed are left out:
 #                                                         apt-get install redis-server postgresql etcd-server linux-perf (which counts synchronous writes)
 #   build/bench.sh storage --settings NAME=VALUE ...      the same grain storage write on silos with one environment variable each, beside silos with the defaults
-#   build/bench.sh against COMMIT [--quick]               the same grain storage write on silos of this checkout beside silos of a commit
+#   build/bench.sh against COMMIT [--quick]               the same calls of grain storage on silos of this checkout beside silos of a commit
 #   build/bench.sh shards [--quick] [--json FILE]         the same grain storage write on a set of 16 shards beside one group, on the same three silos
 #   build/bench.sh kommander [--quick] [--json FILE]      16 Raft groups without Orleans beside 16 partitions of Kommander (NuGet): proposals of 256 bytes, and the start
 #   build/bench.sh clustering [--rounds N] [--json FILE]  three silos with the membership table in their Raft group beside the same in PostgreSQL: cold start, rolling
