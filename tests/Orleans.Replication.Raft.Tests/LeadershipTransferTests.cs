@@ -111,6 +111,7 @@ public sealed class LeadershipTransferTests
 
     /// <summary>All clocks stand still. So the promises to the old leader do not end, and its lease would not end either.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task The_successor_gets_a_lease_only_when_the_old_leader_has_none_even_if_the_old_leader_still_leads()
     {
         await using var cluster = await StartWithStoppedClocksAsync();

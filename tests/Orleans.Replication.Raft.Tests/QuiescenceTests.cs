@@ -28,6 +28,7 @@ public sealed class QuiescenceTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "long")]
     public async Task An_idle_group_wakes_with_a_read_or_a_write(bool manyGroups)
     {
         await using var cluster = await StartAsync(manyGroups);

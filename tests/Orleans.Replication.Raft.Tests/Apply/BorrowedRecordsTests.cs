@@ -61,7 +61,8 @@ public sealed class BorrowedRecordsTests : IDisposable
 
     private static byte[] ValueOf(byte fill) => [.. Enumerable.Repeat(fill, RecordBytes)];
 
-    private byte[] Put(byte key, byte fill) => CommandFormat.EncodeApply(1, ++_sequence, floor: 1, new("blobs", new[] { key }, ValueOf(fill)));
+    private byte[] Put(byte key, byte fill) =>
+        CommandFormat.EncodeApply(1, ++_sequence, floor: 1, new("blobs", new[] { key }, ValueOf(fill)));
 
     [MethodImpl(MethodImplOptions.NoInlining)]
     private void ReadAll(int lastKey)

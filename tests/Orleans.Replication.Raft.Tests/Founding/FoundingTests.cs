@@ -33,6 +33,7 @@ public sealed class FoundingTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "long")]
     public async Task A_wiped_voter_and_a_voter_without_entries_do_not_found_a_second_group(bool lostToo)
     {
         await using var cluster = await TestCluster.StartAsync(3);

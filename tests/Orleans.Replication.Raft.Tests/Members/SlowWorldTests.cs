@@ -12,6 +12,7 @@ public sealed class SlowWorldTests
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task With_slow_disks_a_leader_stays_and_a_lost_one_is_replaced()
     {
         await using var cluster = new TestCluster(3, options => options with { ProposalTimeout = 60 * Second });

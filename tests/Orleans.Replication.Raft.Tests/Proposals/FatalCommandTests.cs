@@ -7,6 +7,7 @@ namespace Orleans.Replication.Raft.Tests.Proposals;
 public sealed class FatalCommandTests
 {
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_command_is_not_sent_again_after_two_leaders_stopped_while_running_it()
     {
         using var end = new ManualResetEventSlim();

@@ -20,6 +20,7 @@ public sealed class HandshakeTests
 
     [Theory]
     [MemberData(nameof(Refusals))]
+    [Trait("Takes", "long")]
     public async Task An_invalid_Hello_is_refused_with_the_reason(string wrong, string reason)
     {
         await using var cluster = new TestCluster(3);
@@ -36,6 +37,7 @@ public sealed class HandshakeTests
     [Theory]
     [InlineData("raft")]
     [InlineData("group")]
+    [Trait("Takes", "long")]
     public async Task A_connection_without_a_Hello_is_closed(string protocol)
     {
         await using var cluster = new TestCluster(3);

@@ -31,6 +31,7 @@ public sealed class ClusterVersionTests
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Other_groups_and_shards_stay_at_the_version_of_default_also_if_they_are_new()
     {
         await using var cluster = await SiloCluster.CreateAsync(1, Configure);

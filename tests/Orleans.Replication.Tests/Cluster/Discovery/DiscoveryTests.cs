@@ -164,6 +164,7 @@ public sealed class DiscoveryTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_with_another_secret_reports_it_and_does_not_form_a_cluster()
     {
         await using var one = Create(0, _ports[0], _ports[..1], Secret, voters: 1);

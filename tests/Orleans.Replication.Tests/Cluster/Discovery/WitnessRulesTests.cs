@@ -72,6 +72,7 @@ public sealed class WitnessRulesTests
     [Theory]
     [InlineData(3)]
     [InlineData(5)]
+    [Trait("Takes", "long")]
     public void No_second_cluster_forms_when_disks_are_lost_and_a_silo_is_hidden(int voters)
     {
         var formed = Enumerable.Range(0, Runs).Count(seed => new World(seed, voters) { Losses = 1 + (seed % 4), Hides = true }.Run(2000));

@@ -33,6 +33,7 @@ public sealed class ShardSetTests
     private const int Shards = 8;
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Each_grain_of_a_shard_set_is_stored_in_its_shard_and_survives_the_loss_of_a_silo()
     {
         await using var cluster = await SiloCluster.CreateAsync(3, WithShards);
@@ -194,6 +195,7 @@ public sealed class ShardSetTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_new_shard_with_an_unusable_folder_does_not_delay_the_others()
     {
         using var folder = new TestFolder();

@@ -183,6 +183,7 @@ public sealed class StoreMoveTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_removed_reminder_does_not_come_back_and_late_changes_are_found()
     {
         await Task.WhenAll(_reminders.UpsertRow(Reminder(A)), _reminders.UpsertRow(Reminder(B)), _reminders.UpsertRow(Reminder(C)));

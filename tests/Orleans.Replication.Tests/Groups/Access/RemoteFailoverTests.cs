@@ -147,6 +147,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_transfer_that_takes_longer_than_the_request_timeout_succeeds()
     {
         await using var slow = await FakeMember.StartAsync(async (_, stream, cancellationToken) =>

@@ -21,6 +21,7 @@ public sealed class WaitingMessageTests(WaitingMessageTests.ClosedSilo silo) : I
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_without_a_replica_logs_that_the_silos_have_no_access_token()
     {
         var ports = FreePorts.Take(2);

@@ -7,6 +7,7 @@ namespace Orleans.Replication.Tests.Providers.Streams;
 public sealed class PubSubStoreTests
 {
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Subscriptions_survive_a_restart_of_the_silo_until_they_end()
     {
         await using var cluster = await TestSilos.CreateAsync(1, WithStreams);
