@@ -93,7 +93,8 @@ internal sealed class LogRecord
         var payloadBytes = BinaryPrimitives.ReadInt32LittleEndian(source[4..]);
         if (payloadBytes < 0 || payloadBytes > source.Length - HeaderBytes)
             return null;
-        var isWhole = Checksum(source, source.Slice(HeaderBytes, payloadBytes)) == BinaryPrimitives.ReadUInt64LittleEndian(source[ChecksumOffset..]);
+        var checksum = Checksum(source, source.Slice(HeaderBytes, payloadBytes));
+        var isWhole = checksum == BinaryPrimitives.ReadUInt64LittleEndian(source[ChecksumOffset..]);
         return new LogRecord(source) { IsDamaged = !isWhole };
     }
 

@@ -19,7 +19,10 @@ internal sealed class Database
     /// <summary>The size of one write buffer. A database has a second one while the first is flushed.</summary>
     private const ulong WriteBufferBytes = 32 << 20;
 
-    /// <summary>A write buffer grows in steps of this size. With RocksDB's default of 1 MiB, 256 almost empty databases would use up <see cref="DatabaseMemory.WriteBufferBytes"/>.</summary>
+    /// <summary>
+    /// A write buffer grows in steps of this size. With RocksDB's default of 1 MiB, 256 almost empty databases would
+    /// use up <see cref="DatabaseMemory.WriteBufferBytes"/>.
+    /// </summary>
     private const ulong ArenaBlockBytes = 64 << 10;
 
     /// <summary>New files are merged when there are this many. With RocksDB's default of 4, merging costs twice as much.</summary>
@@ -38,7 +41,8 @@ internal sealed class Database
     private static readonly BlockBasedTableOptions Blocks = CreateBlocks();
 
     /// <summary>Flushes the database with the largest buffer. By default, RocksDB flushes the one that writes. Then idle databases would keep the memory, and the others would write many small files.</summary>
-    private static readonly IntPtr WriteBuffers = Native.Instance.rocksdb_write_buffer_manager_create_with_policy(Memory.WriteBufferBytes, allow_stall: 0, (int)WriteBufferManagerFlushPolicy.LargestAcrossDbs);
+    private static readonly IntPtr WriteBuffers = Native.Instance.rocksdb_write_buffer_manager_create_with_policy(
+        Memory.WriteBufferBytes, allow_stall: 0, (int)WriteBufferManagerFlushPolicy.LargestAcrossDbs);
 
     private static readonly WriteOptions Unlogged = new WriteOptions().DisableWal(1);
 

@@ -85,6 +85,7 @@ internal sealed class GrownStates : IAsyncDisposable
             return new(call(grains[lane % grains.Length], Random.Shared.Next(count), fresh));
         }
 
-        public ValueTask<RuntimeCounters?> ReadCountersAsync(CancellationToken cancellationToken) => cluster.ReadCountersAsync(cancellationToken);
+        public ValueTask<RuntimeCounters?> ReadCountersAsync(CancellationToken cancellationToken) =>
+            cluster.ReadCountersAsync(cancellationToken);
     }
 }

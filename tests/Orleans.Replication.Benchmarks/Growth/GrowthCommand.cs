@@ -14,7 +14,12 @@ internal sealed class GrowthCommand : Command
     private readonly Option<int> _rounds = new("--rounds") { Description = "Rounds of each operation and size.", DefaultValueFactory = _ => 7 };
     private readonly Option<int> _calls = new("--calls") { Description = "Calls in a round of a collection.", DefaultValueFactory = _ => 60 };
     private readonly Option<double> _seconds = new("--seconds") { Description = "The time of a round of states.", DefaultValueFactory = _ => 1.5 };
-    private readonly Argument<int[]> _sizes = new("sizes") { Description = "Numbers of items.", DefaultValueFactory = _ => [10_000, 100_000, 1_000_000] };
+    private readonly Argument<int[]> _sizes = new("sizes")
+    {
+        Description = "Numbers of items.",
+        DefaultValueFactory = _ => [10_000, 100_000, 1_000_000],
+    };
+
     private readonly Option<int[]> _states = new("--states")
     {
         Description = "Numbers of grain states.",

@@ -89,6 +89,7 @@ internal sealed class SiloCluster : IAsyncDisposable
 
         public ValueTask PutAsync(int lane, int key, byte[] value, CancellationToken cancellationToken) => new(call(key, value));
 
-        public ValueTask<RuntimeCounters?> ReadCountersAsync(CancellationToken cancellationToken) => cluster.ReadCountersAsync(cancellationToken);
+        public ValueTask<RuntimeCounters?> ReadCountersAsync(CancellationToken cancellationToken) =>
+            cluster.ReadCountersAsync(cancellationToken);
     }
 }
