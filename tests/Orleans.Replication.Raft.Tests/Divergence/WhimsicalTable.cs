@@ -14,10 +14,12 @@ internal sealed class WhimsicalTable(Func<StateStore?> state, Func<byte?> whim) 
     /// <summary>Runs on the thread that applies log entries, so it may write to the state.</summary>
     public void Applied(long lastCommand)
     {
-        if (lastCommand == 0 || state() is not { } damaged || whim() is not { } value)
+        // The damage waits for the record. Otherwise it would hit a member that is behind at an earlier entry than the others.
+        byte[] key = [.. StateKeys.Table(Name), .. "key"u8];
+        if (state() is not { } damaged || damaged.Get(key) is null || whim() is not { } value)
             return;
         var batch = new StateBatch();
-        batch.Set([.. StateKeys.Table(Name), .. "key"u8], RecordFormat.Encode(lastCommand, [value]));
+        batch.Set(key, RecordFormat.Encode(lastCommand, [value]));
         damaged.Commit(batch, damaged.Position);
     }
 }
