@@ -134,6 +134,7 @@ public sealed class RestoreTests
         using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(3));
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => knows.Group.WaitForLeaderAsync(patience.Token));
         await gone.StartAsync();
+        await restored.WaitForLeaderAsync();
         Assert.Equal("on two", await knows.ReadLinearizableAsync("key"));
         Assert.Equal("on two", await behind.ReadLinearizableAsync("key"));
     }

@@ -116,7 +116,9 @@ public sealed class LowDiskTests
     {
         using var disks = new Disks(1);
         Assert.SkipUnless(disks.AreMounted, CannotMount);
-        await using var cluster = await StartWithoutReserveAsync(disks[0]);
+
+        // After a probe, the member would replace the large snapshot by itself.
+        await using var cluster = await StartWithoutReserveAsync(disks[0], probeInterval: TimeSpan.FromMinutes(1));
         var group = cluster.Leader.Group;
         for (var i = 0; i < 100; i++)
             await group.ProposeAsync(Value(i));
@@ -159,9 +161,12 @@ public sealed class LowDiskTests
     }
 
     /// <summary>Starts a member that writes nothing by itself. With a reserve, it would append entries and take snapshots while the test is still filling the disk.</summary>
-    private static async Task<TestCluster> StartWithoutReserveAsync(SmallDisk disk)
+    private static async Task<TestCluster> StartWithoutReserveAsync(SmallDisk disk, TimeSpan? probeInterval = null)
     {
-        var cluster = new TestCluster(1, options => Probing(options) with { MinFreeDiskBytes = 0 }, folderOf: _ => disk.Folder);
+        var cluster = new TestCluster(
+            1,
+            options => Probing(options) with { MinFreeDiskBytes = 0, DiskProbeInterval = probeInterval ?? Probing(options).DiskProbeInterval },
+            folderOf: _ => disk.Folder);
         await cluster.Members[0].StartAsync();
         await cluster.WaitForSettingsAsync();
         return cluster;
