@@ -25,7 +25,7 @@ internal sealed class Database
     /// </summary>
     private const ulong ArenaBlockBytes = 64 << 10;
 
-    /// <summary>New files are merged when there are this many. With RocksDB's default of 4, merging costs twice as much.</summary>
+    /// <summary>New files are merged when there are this many. With RocksDB's default of 4, that happens twice as often.</summary>
     public const int FilesBeforeMerge = 8;
 
     /// <summary>The files that one database keeps open. They hold about 16 GiB; others are opened when they are read.</summary>

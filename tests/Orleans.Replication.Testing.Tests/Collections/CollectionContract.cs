@@ -165,7 +165,9 @@ public abstract class CollectionContract(IReplicationGroup group) : IDisposable
         await unsigned.SetAsync("unsigned", (ulong)number);
         await fractions.SetAsync("fraction", number);
         await Scores.SetAsync("small", -7);
+        await Dictionary<string, DayOfWeek>().SetAsync("enum", DayOfWeek.Friday);
 
+        await Assert.ThrowsAsync<ReplicationConfigurationException>(async () => await fractions.TryGetValueAsync("enum"));
         await Assert.ThrowsAsync<ReplicationConfigurationException>(async () => await fractions.TryGetValueAsync("signed"));
         await Assert.ThrowsAsync<ReplicationConfigurationException>(async () => await unsigned.TryGetValueAsync("signed"));
         await Assert.ThrowsAsync<ReplicationConfigurationException>(async () => await signed.TryGetValueAsync("unsigned"));

@@ -1,3 +1,4 @@
+using System.Buffers;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.States;
@@ -13,6 +14,8 @@ namespace Orleans.Replication.Providers.States.Collections;
 /// <param name="header">The key of the collection's header, for errors.</param>
 internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header)
 {
+    private const string Fraction = "a fraction";
+
     private static readonly string? Number = KindOfNumber(Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T));
 
     private StateSerializer<T> States => field ??= services.GetRequiredService<StateSerializer<T>>();
@@ -47,13 +50,9 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
             // The leader does not check the values, because a log can have any bytes.
             var body = StateFormat.Body(new(value));
             Nesting.Check(body.FirstSpan, "An item of", header);
-            if (Number is not null && body.FirstSpan is [var tag, ..] && new Tag(tag).SchemaType == SchemaType.WellKnown
-                && Typed.DeserializeBody(body)?.GetType() is { } type && KindOfNumber(type) is { } stored && stored != Number)
-            {
-                throw new UnreadableStateException($"It is {stored}, and cannot be read as {typeof(T)}.");
-            }
-
-            return States.DeserializeBody(body);
+            return Number is not null && KindOfStored(body) is { } stored && stored != Number
+                ? throw new UnreadableStateException($"It is {stored}, and cannot be read as {typeof(T)}.")
+                : States.DeserializeBody(body);
         }
         catch (Exception error) when (error is UnreadableStateException or ArgumentException or CodecNotFoundException)
         {
@@ -82,7 +81,15 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
     {
         TypeCode.SByte or TypeCode.Int16 or TypeCode.Int32 or TypeCode.Int64 => "an integer with a sign",
         TypeCode.Byte or TypeCode.UInt16 or TypeCode.UInt32 or TypeCode.UInt64 => "an integer without a sign",
-        TypeCode.Single or TypeCode.Double or TypeCode.Decimal => "a fraction",
+        TypeCode.Single or TypeCode.Double or TypeCode.Decimal => Fraction,
+        _ => null,
+    };
+
+    /// <summary>An enum is stored without its type. It is only known not to be a fraction.</summary>
+    private string? KindOfStored(in ReadOnlySequence<byte> body) => body.FirstSpan is not [var first, ..] ? null : new Tag(first) switch
+    {
+        { SchemaType: SchemaType.WellKnown } => Typed.DeserializeBody(body) is { } value ? KindOfNumber(value.GetType()) : null,
+        { WireType: WireType.VarInt } when Number == Fraction => "an integer",
         _ => null,
     };
 }
