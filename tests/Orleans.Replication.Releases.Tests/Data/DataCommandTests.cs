@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using System.Globalization;
 using System.Text;
 using System.Text.Json.Nodes;
@@ -105,6 +106,11 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
         await target.Add("new");
 
         Assert.Equal("3 edited 4 cleared", await target.Read());
+
+        // The imported dictionary may still have cleared items to free. That sweep changes its etag.
+        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(2));
+        while ((await _sharded.LinesAsync("shelf")).Exists(AwaitsSweep))
+            await Task.Delay(50, patience.Token);
         var listed = await _sharded.Get<IStateListing>().ListAsync(GrainType.Create("shelf")).ToListAsync();
         Assert.Equal(["jobs", "notes"], listed.Select(state => state.Name).Order());
         foreach (var state in listed)
@@ -360,6 +366,10 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
         var usage = JsonNode.Parse(await _sharded.SucceedAsync("usage", "--json"))!["data"]!.AsArray();
         Assert.All(usage.Where(row => (string?)row!["grainType"] == "events"), row => Assert.InRange((long)row!["bytes"]!, 0, 100_000));
     }
+
+    /// <summary>After its format byte, the header of a collection has the time of its next sweep; 1 means at once.</summary>
+    private static bool AwaitsSweep(JsonObject line) => line["parts"] is not null
+        && BinaryPrimitives.ReadInt64BigEndian(Convert.FromBase64String((string)line["base64"]!).AsSpan(1)) == 1;
 
     private static long VersionOf(JsonObject line) => long.Parse((string?)line["etag"] ?? "0", CultureInfo.InvariantCulture);
 
