@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Text;
 using Orleans.Replication.Nemesis.Http;
 using Orleans.Replication.Nemesis.Processes;
+using Orleans.Replication.Nemesis.Workloads;
 
 namespace Orleans.Replication.Nemesis.Formation;
 
@@ -81,7 +82,11 @@ public sealed class FormationTests(ITestOutputHelper output) : IDisposable
         await silos[2].StartAsync();
         await KeyValueCluster.WaitUntilReadyAsync(silos, Cancelled);
         foreach (var silo in silos)
-            Assert.Equal("value", Encoding.UTF8.GetString((await silo.Client.GetAsync("key", Cancelled)).Value!));
+        {
+            var value = await Patiently.ReadAsync([silo], first: 0, (client, token) => client.GetAsync("key", token), Cancelled);
+            Assert.Equal("value", Encoding.UTF8.GetString(value));
+        }
+
         await DisposeAsync(silos);
     }
 

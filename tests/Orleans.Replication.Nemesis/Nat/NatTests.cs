@@ -16,7 +16,7 @@ public sealed class NatTests(ITestOutputHelper output)
 
     private static readonly string[] Names = ["home1", "home2", Cloud];
 
-    /// <summary>The time for the homes to find a direct connection, and the time without the silo in the cloud.</summary>
+    /// <summary>The time in which some homes must find no direct connection, and the time without the silo in the cloud.</summary>
     private static readonly TimeSpan Watch = TimeSpan.FromSeconds(15);
 
     /// <summary>The time for three processes to become a cluster. On a busy machine, each needs a minute to start.</summary>
@@ -60,7 +60,8 @@ public sealed class NatTests(ITestOutputHelper output)
             // An attempt that fails may also have a connection for a moment.
             const int Enough = 20;
             var direct = 0;
-            while (direct < Enough && Stopwatch.GetElapsedTime(began) < formed + Watch)
+            var limit = formed + (becomesDirect ? Eventually.StartLimit : Watch);
+            while (direct < Enough && Stopwatch.GetElapsedTime(began) < limit)
             {
                 direct = network.IsDirect() ? direct + 1 : 0;
                 await Task.Delay(100, Cancelled);

@@ -41,7 +41,10 @@ public sealed class StalledDiskTests
         await File.WriteAllTextAsync(stall, "", Cancelled);
         var write = silo.Client.PutAsync("key", [1], Cancelled);
         await RequireAsync(silo, live: 503, progress: 503);
-        Assert.Contains($"The disk of '{cluster.DataOf(silo)}'", silo.LogTail(), StringComparison.Ordinal);
+        await Eventually.PollAsync(
+            _ => Task.FromResult(silo.LogTail(int.MaxValue).Contains($"The disk of '{cluster.DataOf(silo)}'", StringComparison.Ordinal)),
+            "the log to name the disk",
+            Cancelled);
 
         File.Delete(stall);
         await write;

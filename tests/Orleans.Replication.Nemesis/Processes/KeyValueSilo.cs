@@ -92,7 +92,7 @@ internal sealed class KeyValueSilo : IAsyncDisposable
     public void Resume() => Running.Resume();
 
     /// <summary>The end of what its processes wrote.</summary>
-    public string LogTail() => Running.LogTail();
+    public string LogTail(int lines = 30) => Running.LogTail(lines);
 
     public async ValueTask DisposeAsync()
     {

@@ -29,7 +29,10 @@ internal sealed class RegisterClients(TestCluster cluster, History history, int 
         foreach (var key in history.Keys.ToList())
         {
             foreach (var member in cluster.Members)
-                Assert.True(await ReadAsync(member.Group, member.Id, key) || await ReadAsync(member.Group, member.Id, key), $"{member.Id} does not answer.");
+            {
+                await Processes.Eventually.HoldsAsync(
+                    _ => ReadAsync(member.Group, member.Id, key), $"{member.Id} to answer", TestContext.Current.CancellationToken);
+            }
         }
     }
 

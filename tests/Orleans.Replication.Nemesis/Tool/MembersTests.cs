@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Text.Json;
 using Orleans.Replication.Nemesis.Processes;
 
@@ -20,18 +21,18 @@ public sealed class MembersTests(OperatedSilo fixture) : IClassFixture<OperatedS
         Assert.Equal("learner", await RoleAsync(silo.PeerId));
 
         // Asked again with more in mind, it goes on from there.
-        Assert.Contains("is a voter of group 'default'", (await ToolRun.StartAsync(["members", "add", silo.Address, .. Remote])).Done().Output, StringComparison.Ordinal);
+        Assert.Contains("is a voter of group 'default'", (await ChangeAsync("add", silo.Address)).Output, StringComparison.Ordinal);
         Assert.Equal("voter", await RoleAsync(silo.PeerId));
         await KeyValueCluster.WaitUntilReadyAsync([silo], Cancelled);
-        (await ToolRun.StartAsync(["members", "move", silo.Address, .. Remote])).Done();
-        (await ToolRun.StartAsync(["members", "demote", silo.PeerId, .. Remote])).Done();
+        await ChangeAsync("move", silo.Address);
+        await ChangeAsync("demote", silo.PeerId);
         Assert.Equal("learner", await RoleAsync(silo.PeerId));
         await Eventually.HoldsAsync(
             async _ => await ToolRun.StartAsync(["members", "promote", silo.PeerId, .. Remote]) is { ExitCode: not 4 } run && run.Done().ExitCode == 0,
             "the learner to be promoted", Cancelled);
         Assert.Equal("voter", await RoleAsync(silo.PeerId));
 
-        Assert.Contains("no longer a member of group 'default'", (await ToolRun.StartAsync(["members", "remove", silo.PeerId, .. Remote])).Done().Output, StringComparison.Ordinal);
+        Assert.Contains("no longer a member of group 'default'", (await ChangeAsync("remove", silo.PeerId)).Output, StringComparison.Ordinal);
         Assert.Null(await RoleAsync(silo.PeerId));
         (await ToolRun.StartAsync(["members", "remove", silo.PeerId, .. Remote])).Done();
     }
@@ -70,7 +71,11 @@ public sealed class MembersTests(OperatedSilo fixture) : IClassFixture<OperatedS
 
         // A silo that does not run is a learner that nobody waits for, until it does.
         var absent = $"/ip4/127.0.0.1/tcp/{LoopbackPorts.Take(1)[0]}/p2p/{await Keygen.RunAsync(fixture["absent"], Cancelled)}";
-        await RequireAsync(4, "Repeat the command", "add", absent, "--timeout", "4");
+        var late = await RepeatWhileAsync(
+            run => run.ExitCode == 4 && !run.Errors.Contains("Repeat the command", StringComparison.Ordinal), // The tool has given up first.
+            ["add", absent, "--timeout", "4"]);
+        Assert.Equal(4, late.ExitCode);
+        Assert.Contains("Repeat the command", late.Errors, StringComparison.Ordinal);
         (await ToolRun.StartAsync(["members", "remove", absent[(absent.LastIndexOf('/') + 1)..], .. Remote])).Done();
         Assert.Single((await MembersAsync()).EnumerateArray());
     }
@@ -98,6 +103,21 @@ public sealed class MembersTests(OperatedSilo fixture) : IClassFixture<OperatedS
         var run = await ToolRun.StartAsync(["members", .. change, .. Remote]);
         Assert.True(exitCode == run.ExitCode, $"'members {string.Join(' ', change)}' ended with {run.ExitCode}: {run.Errors}{run.Output}");
         Assert.Contains(message, run.Errors, StringComparison.Ordinal);
+    }
+
+    /// <summary>Makes a change. Exit code 4 asks for a retry: the other silo may still be starting, or an election may run.</summary>
+    private async Task<ToolRun> ChangeAsync(params string[] change) => (await RepeatWhileAsync(run => run.ExitCode == 4, change)).Done();
+
+    /// <returns>The last run, also if the time is over.</returns>
+    private async Task<ToolRun> RepeatWhileAsync(Func<ToolRun, bool> isEarly, string[] change)
+    {
+        var waited = Stopwatch.StartNew();
+        while (true)
+        {
+            var run = await ToolRun.StartAsync(["members", .. change, .. Remote]);
+            if (!isEarly(run) || waited.Elapsed > Eventually.StartLimit)
+                return run;
+        }
     }
 
     private async Task<JsonElement> MembersAsync() => (await ToolRun.StartAsync(["members", .. Remote, "--json"])).Done().Json;

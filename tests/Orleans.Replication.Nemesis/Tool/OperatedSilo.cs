@@ -24,7 +24,7 @@ public class OperatedSilo : IAsyncLifetime
 
     internal string this[string name] => Path.Combine(_folder.FullName, name);
 
-    public async ValueTask InitializeAsync()
+    public virtual async ValueTask InitializeAsync()
     {
         var cancellationToken = TestContext.Current.CancellationToken;
         var ports = LoopbackPorts.Take(4);

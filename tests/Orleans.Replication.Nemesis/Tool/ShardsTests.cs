@@ -53,5 +53,17 @@ public sealed class ShardsTests(ShardsTests.SiloWithShards fixture) : IClassFixt
             ["Orleans__Replication__Shards__orders__Count"] = "3",
             ["Orleans__Replication__Shards__orders__Replicas"] = "1",
         };
+
+        /// <summary>The silo serves before its shards are founded, so this also waits for them.</summary>
+        public override async ValueTask InitializeAsync()
+        {
+            await base.InitializeAsync();
+            string[] status = ["status", "--at", Address, "--identity", Identity];
+            await Eventually.HoldsAsync(
+                async _ => (await ToolRun.StartAsync(status)).Output.Contains("3 of 3 shards", StringComparison.Ordinal),
+                "all shards to be ok",
+                TestContext.Current.CancellationToken,
+                Eventually.StartLimit);
+        }
     }
 }

@@ -9,6 +9,9 @@ internal sealed class EarlierBuild(string folder)
 
     private static readonly string Root = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "..", "..", "..", "..", ".."));
 
+    /// <summary>Drills run in parallel, and a second build would delete the folder of the first.</summary>
+    private static readonly Lazy<Task<EarlierBuild>> Build = new(() => BuildAsync(CancellationToken.None));
+
     public string KeyValue => Output("samples/KeyValue", "KeyValue.dll");
 
     public string Silo => Output("tests/Orleans.Replication.Nemesis.Silo", "Orleans.Replication.Nemesis.Silo.dll");
@@ -16,7 +19,9 @@ internal sealed class EarlierBuild(string folder)
     public string Tool => Output("src/Orleans.Replication.Cli", "orleans-replication.dll");
 
     /// <summary>Builds the commit, unless that was done before. Skips the test if this clone lacks the commit.</summary>
-    public static async Task<EarlierBuild> GetAsync(CancellationToken cancellationToken)
+    public static Task<EarlierBuild> GetAsync(CancellationToken cancellationToken) => Build.Value.WaitAsync(cancellationToken);
+
+    private static async Task<EarlierBuild> BuildAsync(CancellationToken cancellationToken)
     {
         var commit = NemesisSettings.EarlierCommit ?? File.ReadLines(Path.Combine(Root, "build", "releases.txt")).Last().Split(' ')[0];
         using var script = Process.Start(new ProcessStartInfo("bash", [Path.Combine(Root, "build", "build-release.sh"), commit])

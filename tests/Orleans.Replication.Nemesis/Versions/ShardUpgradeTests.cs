@@ -41,14 +41,21 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         await ReplaceAsync("upgrade", silos[2..], ShardedSilos.CurrentBuild);
         var held = await ReadVersionAsync(cluster, silos[0]);
         Assert.True(held.Current < held.Speaks, "The version has risen by itself.");
-        (await cluster.AskAsync(silos[0], ["backup", cluster["held.backup"]], earlier.Tool, Cancelled)).Done();
+
+        // Exit code 4 asks for a retry. A backup needs a leader, and an election may run.
+        await Eventually.HoldsAsync(
+            async token => await cluster.AskAsync(silos[0], ["backup", cluster["held.backup"]], earlier.Tool, token) is { ExitCode: not 4 } run
+                && run.Done().ExitCode == 0,
+            "a backup with the earlier tool",
+            Cancelled);
 
         await ReplaceAsync("going back", silos, earlier.Silo);
         await ReplaceAsync("second upgrade", silos, ShardedSilos.CurrentBuild);
         _pauses.Begin("rise");
         await Eventually.HoldsAsync(
             async token => (await cluster.AskAsync(silos[1], ["raise-version"], token)).ExitCode == 0, "the version to rise", Cancelled);
-        Assert.Equal((held.Speaks, held.Speaks), await ReadVersionAsync(cluster, silos[2]));
+        await Eventually.HoldsAsync(
+            async _ => await ReadVersionAsync(cluster, silos[2]) == (held.Speaks, held.Speaks), $"{silos[2]} to apply the rise", Cancelled);
         await writes.WaitForAsync(writes.AcknowledgedCount + 100, Cancelled);
         await stop.CancelAsync();
         await load;
@@ -86,13 +93,15 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         await silo.StopAsync(Cancelled);
         silo.Program = earlier.Silo;
         await silo.StartAsync();
-        await Eventually.HoldsAsync(() => !silo.IsRunning && Logged("start a newer release"), "the earlier release to refuse the folder", Cancelled);
+        await Eventually.HoldsAsync(
+            () => !silo.IsRunning && Logged("start a newer release"), "the earlier release to refuse the folder", Cancelled, Eventually.StartLimit);
 
         Directory.Move(data, data + "-kept");
         Directory.CreateDirectory(data);
         File.Copy(Path.Combine(data + "-kept", "identity.key"), Path.Combine(data, "identity.key"));
         await silo.StartAsync();
-        await Eventually.HoldsAsync(() => Logged(Reason, after: "start a newer release"), "the earlier release to log the refusal", Cancelled);
+        await Eventually.HoldsAsync(
+            () => Logged(Reason, after: "start a newer release"), "the earlier release to log the refusal", Cancelled, Eventually.StartLimit);
         silo.Kill();
         await Eventually.HoldsAsync(() => !silo.IsRunning, $"{silo} to end", Cancelled);
 
