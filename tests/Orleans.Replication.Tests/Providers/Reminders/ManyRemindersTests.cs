@@ -33,13 +33,20 @@ public sealed class ManyRemindersTests
 
         var table = member.CreateReminderTable(BulkTable.Service);
         await table.ReadRows(0, 1);
-        var expected = CountBetween(Range, 2 * Range);
-        var before = GC.GetTotalAllocatedBytes(precise: true);
-        var seen = (await table.ReadRows(Range, 2 * Range)).Reminders.Count;
-        var allocated = GC.GetTotalAllocatedBytes(precise: true) - before;
 
-        TestContext.Current.TestOutputHelper?.WriteLine($"{seen} of {Rows} rows, {allocated / 1024} KiB allocated.");
-        Assert.Equal(expected, seen);
+        // The count includes other tests, so it can only be too high. Each measurement reads another range.
+        var allocated = long.MaxValue;
+        for (var begin = Range; begin <= 5 * Range && allocated > MaxAllocatedBytes; begin += Range)
+        {
+            var expected = CountBetween(begin, begin + Range);
+            var before = GC.GetTotalAllocatedBytes(precise: true);
+            var seen = (await table.ReadRows(begin, begin + Range)).Reminders.Count;
+            allocated = GC.GetTotalAllocatedBytes(precise: true) - before;
+
+            TestContext.Current.TestOutputHelper?.WriteLine($"{seen} of {Rows} rows, {allocated / 1024} KiB allocated.");
+            Assert.Equal(expected, seen);
+        }
+
         Assert.InRange(allocated, 1, MaxAllocatedBytes);
     }
 

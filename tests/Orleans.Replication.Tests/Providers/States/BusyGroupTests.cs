@@ -1,4 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
+using Orleans.Hosting;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 
@@ -16,11 +18,18 @@ public sealed class BusyGroupTests
     public async Task Writes_are_refused_before_they_are_encoded_and_the_membership_table_is_still_written()
     {
         using var folder = new TestFolder();
-        await using var silo = await TestSilo.StartOneAsync(folder.Path, options =>
+        await using var silo = TestSilo.Create(builder =>
         {
-            options.MaxQueuedProposals = Queue;
-            options.ProposalTimeout = options.EvaluationTimeout = TimeSpan.FromMinutes(1);
+            // The silo's own heartbeat would overwrite the test's. It comes at a random time within this period.
+            builder.Configure<ClusterMembershipOptions>(options => options.IAmAliveTablePublishTimeout = TimeSpan.FromHours(10));
+            builder.UseRaftClustering().AddRaftReplication(options =>
+            {
+                options.DataDirectory = folder.Path;
+                options.MaxQueuedProposals = Queue;
+                options.ProposalTimeout = options.EvaluationTimeout = TimeSpan.FromMinutes(1);
+            });
         });
+        await silo.StartAsync(TestContext.Current.CancellationToken);
         var state = silo.Services.GetRequiredService<IReplicationGroup>().GetState(new StateReference<int>(GrainId.Create("busy", "a"), "s"));
         var membership = silo.Services.GetRequiredService<IMembershipTable>();
         var row = (await membership.ReadAllAsync(CancellationToken.None)).Members.Single().Item1;

@@ -247,7 +247,7 @@ public sealed class GrainStorageFailureTests
     {
         for (var attempt = 0; attempt < 10; attempt++)
         {
-            await Eventually.TrueAsync("the member to lead", () => leader.IsLeader);
+            await TransferBackAsync(group, leader);
             var (etag, exists) = (state.ETag, state.RecordExists);
             state.State = new("void", 2);
             cut();
@@ -256,17 +256,18 @@ public sealed class GrainStorageFailureTests
             if (error.OutcomeUnknown)
                 return;
             group.Network.Heal();
-            await TransferBackAsync(group, leader);
         }
         Assert.Fail("The leader noticed in each of ten attempts that it was cut off before it had taken the write.");
     }
 
-    private static async Task TransferBackAsync(TestGroup group, GroupMember leader)
+    private static Task TransferBackAsync(TestGroup group, GroupMember leader) => EventuallyAsync(async () =>
     {
         var current = await group.WaitForLeaderAsync();
         if (current != leader)
-            await EventuallyAsync(() => current.Group.TransferLeadershipAsync(leader.PeerId));
-    }
+            await current.Group.TransferLeadershipAsync(leader.PeerId);
+        if (!leader.IsLeader)
+            throw new RaftGrainStorageException("The member does not lead yet.");
+    });
 
     private static Task EventuallyReadAsync(GroupMember member, Func<GrainState<Deposit>, bool> condition) => EventuallyAsync(async () =>
     {
