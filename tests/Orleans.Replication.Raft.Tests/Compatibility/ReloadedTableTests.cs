@@ -139,7 +139,7 @@ public sealed class ReloadedTableTests
 
     private static async Task<int> CountAsync(TestMember member) => (await member.Group.ProposeAsync(Count)).Payload.Span[0];
 
-    private static async Task LeadAsync(TestCluster cluster, TestMember member)
+    internal static async Task LeadAsync(TestCluster cluster, TestMember member)
     {
         for (var attempt = 0; await cluster.WaitForLeaderAsync() != member; attempt++)
         {

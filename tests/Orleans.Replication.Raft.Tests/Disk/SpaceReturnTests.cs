@@ -12,9 +12,12 @@ public sealed class SpaceReturnTests
     [Fact]
     public async Task Deleted_records_leave_the_state_and_the_snapshot_without_another_write()
     {
-        await using var cluster = await StartWithDataAsync();
+        // A merge may begin after 21 deletions, which clear 4 MiB. The later ones are too few for a second merge.
+        // So the records that are left at that moment must fit into the limit, in the state and in the snapshot.
+        const int FewRecords = 25;
+        await using var cluster = await StartWithDataAsync(FewRecords);
         var member = cluster.Members[0];
-        for (var i = 1; i < Records; i++)
+        for (var i = 1; i < FewRecords; i++)
             await member.Group.ProposeAsync(KeyValueTable.Delete($"{i}"), Cancelled);
         await member.Group.TakeSnapshotAsync(Cancelled);
 
@@ -39,11 +42,11 @@ public sealed class SpaceReturnTests
         Assert.Equal("a short value", member.Read("7"));
     }
 
-    private static async Task<TestCluster> StartWithDataAsync()
+    private static async Task<TestCluster> StartWithDataAsync(int records = Records)
     {
         var cluster = await TestCluster.StartAsync(1, options => options with { DiskProbeInterval = TimeSpan.FromMilliseconds(50) });
         var group = cluster.Members[0].Group;
-        for (var i = 0; i < Records; i++)
+        for (var i = 0; i < records; i++)
             await group.ProposeAsync(KeyValueTable.Put($"{i}", Convert.ToBase64String(RandomNumberGenerator.GetBytes(150_000))), Cancelled);
         await group.TakeSnapshotAsync(Cancelled);
         return cluster;

@@ -265,6 +265,7 @@ public sealed class LeaseTests
         foreach (var member in cluster.Members)
             member.Time = new SteppedClock();
         await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
+        await cluster.WaitForSettingsAsync();
         await cluster.WaitForLeaderAsync();
         return cluster;
     }

@@ -79,6 +79,13 @@ public sealed class SnapshotsAndRoundsTests
     public async Task A_transfer_continues_with_its_snapshot_after_a_newer_one_and_an_interruption()
     {
         await using var cluster = await TestCluster.StartAsync(3, Slow);
+
+        // Another leader would send its own snapshot. The timeouts grow only now, so that the first election is short.
+        await cluster.Leader.Group.ChangeSettingsAsync(now => now with
+        {
+            MinElectionTimeout = TimeSpan.FromSeconds(2),
+            MaxElectionTimeout = TimeSpan.FromSeconds(3),
+        });
         var behind = await StartBehindAsync(cluster);
         await SomePartsAsync(behind);
         var leader = cluster.Leader;
