@@ -204,6 +204,7 @@ public sealed class LeadershipTransferTests
         foreach (var member in cluster.Members)
             member.Time = new SteppedClock();
         await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
+        await cluster.WaitForSettingsAsync();
         var leader = await cluster.WaitForLeaderAsync();
         foreach (var member in cluster.Members)
             ((SteppedClock)member.Time).Stop();

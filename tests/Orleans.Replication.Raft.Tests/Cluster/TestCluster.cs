@@ -41,6 +41,16 @@ internal sealed class TestCluster : IAsyncDisposable
         return cluster;
     }
 
+    /// <summary>Lengthens the election timeouts of a running group, so that a pause of the process does not replace its leader.</summary>
+    /// <remarks>Unlike <see cref="Patient"/>, this does not delay the first election. Followers may forget their leader for a moment.</remarks>
+    public async Task KeepLeaderAsync(params TestMember[] except)
+    {
+        var longer = await Leader.Group.ChangeSettingsAsync(
+            now => now with { MinElectionTimeout = TimeSpan.FromSeconds(1), MaxElectionTimeout = TimeSpan.FromSeconds(3) });
+        await Eventually.TrueAsync(
+            "the longer election timeouts", () => Members.Except(except).All(member => member.Group.Settings == longer));
+    }
+
     /// <summary>Starts a new process that knows some members, but is not a member yet.</summary>
     public async Task<TestMember> StartNewMemberAsync(params TestMember[] known)
     {

@@ -88,7 +88,7 @@ public sealed class AutopilotTests
         var fourth = await cluster.StartNewMemberAsync(leader);
         cluster.Members[2].Group.RegisterJoinRequest(TestMember.Peer(fourth.Id));
         await Eventually.TrueAsync("the fourth to be a learner", () => leader.Group.GetStatus().Members.Count == 4);
-        await Eventually.TrueAsync("it to have caught up", () => leader.Group.Replica!.Engine.IsCaughtUp(fourth.Id));
+        await Eventually.TrueAsync("it to have caught up", () => cluster.Leader.Group.Replica!.Engine.IsCaughtUp(fourth.Id));
         await load.SomeWritesAsync();
         await load.EndAsync();
         Assert.Equal(["member-1", "member-2", "member-3"], leader.Voters());
@@ -109,7 +109,7 @@ public sealed class AutopilotTests
         Assert.Equal(RaftMemberRole.Learner, leader.Group.GetStatus().Members.Single(member => member.Id == dead.Id).Role);
 
         await dead.StartAsync();
-        await Eventually.TrueAsync("the dead one to have caught up", () => leader.Group.Replica!.Engine.IsCaughtUp(dead.Id));
+        await Eventually.TrueAsync("the dead one to have caught up", () => cluster.Leader.Group.Replica!.Engine.IsCaughtUp(dead.Id));
         await load.SomeWritesAsync();
         await load.EndAsync();
         Assert.DoesNotContain(dead.Id, leader.Voters());
@@ -128,9 +128,9 @@ public sealed class AutopilotTests
         var spare = await cluster.StartNewMemberAsync(leader);
         await leader.Group.AddLearnerAsync(TestMember.Peer(spare.Id));
         await away.StopAsync();
-        await Eventually.TrueAsync("the leader to miss it", () => !leader.Group.Replica!.Engine.HasHeardFrom(away.Id));
+        await Eventually.TrueAsync("the leader to miss it", () => !cluster.Leader.Group.Replica!.Engine.HasHeardFrom(away.Id));
         await away.StartAsync();
-        await Eventually.TrueAsync("the leader to hear from it", () => leader.Group.Replica!.Engine.HasHeardFrom(away.Id));
+        await Eventually.TrueAsync("the leader to hear from it", () => cluster.Leader.Group.Replica!.Engine.HasHeardFrom(away.Id));
         Assert.Equal(["member-1", "member-2", "member-3"], leader.Voters());
     }
 

@@ -241,6 +241,7 @@ public sealed class MembershipTests
         var (leader, removed) = (cluster.Leader, cluster.Followers.First());
         cluster.Network.Isolate(removed.Id, cluster.Ids);
         await leader.Group.RemoveAsync(removed.Id).WaitAsync(Limit);
+        await cluster.KeepLeaderAsync(removed);
         var term = leader.Group.GetStatus().Term;
 
         // The member does not know of its removal. It has no leader, and requests votes until it is informed.

@@ -15,6 +15,19 @@ public sealed class PeerMemberTests : IAsyncLifetime
 {
     private const long Term = 5;
 
+    /// <summary>The time limits for messages that get no answer, and for all others.</summary>
+    private static readonly TimeSpan Short = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan Long = TimeSpan.FromSeconds(20);
+
+    private readonly RaftGroupOptions _options = new()
+    {
+        Voters = [],
+        Tables = [],
+        MinElectionTimeout = Long,
+        AppendTimeout = Long,
+        SnapshotBytesPerSecond = 64 << 10,
+    };
+
     private readonly TestNetwork _network = new();
     private readonly SteppedClock _clock = new();
     private readonly SnapshotSource _source = new();
@@ -29,12 +42,11 @@ public sealed class PeerMemberTests : IAsyncLifetime
         _peer = new ScriptedVoter(_network, ScriptedPeer.Id, ScriptedVoter.Accept);
         _log = await TestLog.OpenAsync(term: 1);
         await _log.BeginTermAsync(Term);
-        var options = new RaftGroupOptions { Voters = [], Tables = [], AppendTimeout = TimeSpan.FromMilliseconds(500), SnapshotBytesPerSecond = 64 << 10 };
-        var transfers = new SnapshotTransfers(options, _source.Snapshots, ScriptedPeer.Peer, Connect(), NullLogger.Instance, TimeProvider.System);
-        _lease = new LeaderLease(options, "me", _clock);
+        var transfers = new SnapshotTransfers(_options, _source.Snapshots, ScriptedPeer.Peer, Connect(), NullLogger.Instance, TimeProvider.System);
+        _lease = new LeaderLease(_options, "me", _clock);
         _lease.Begin(Term);
         PeerChannels channels = new(Connect(), Connect(), transfers);
-        _member = new PeerMember(ScriptedPeer.Peer, _owner, _owner, options, _log.Log, channels, _lease.Add(ScriptedPeer.Id), _clock);
+        _member = new PeerMember(ScriptedPeer.Peer, _owner, _owner, _options, _log.Log, channels, _lease.Add(ScriptedPeer.Id), _clock);
     }
 
     public async ValueTask DisposeAsync()
@@ -109,8 +121,10 @@ public sealed class PeerMemberTests : IAsyncLifetime
             lost.TrySetResult();
             return null;
         });
+        _options.AppendTimeout = Short;
         await BeatAsync(Term);
         await lost.Task;
+        _options.AppendTimeout = Long;
         Assert.Equal(0, _member.Progress.FlushedIndexIn(Term));
         _peer.Become(ScriptedVoter.Accept);
         while (_member.Progress.FlushedIndexIn(Term) < 2)
@@ -226,6 +240,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
         await BeatAsync(Term);
         await Eventually.TrueAsync("parts of the snapshot", () => _peer.Answers > 4);
         _peer.Become(request => request.Append is null ? ScriptedVoter.LackAllButSnapshots(request) : null);
+        _options.AppendTimeout = Short;
         await Assert.ThrowsAsync<MemberUnavailableException>(() => BeatAsync(Term));
     }
 

@@ -20,6 +20,7 @@ public sealed class SlowWorldTests
         foreach (var member in cluster.Members)
             member.Starting = node => node.Logs.OpenDisk = folder => Add(new FaultyDisk(new LogDisk(folder)));
         await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
+        await cluster.WaitForSettingsAsync();
         var leader = await cluster.WaitForLeaderAsync();
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "fast"));
         var term = leader.Group.GetStatus().Term;

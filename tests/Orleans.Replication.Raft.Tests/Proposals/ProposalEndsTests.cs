@@ -81,7 +81,11 @@ public sealed class ProposalEndsTests
         var crowd = Enumerable.Range(0, 50).Select(i => Task.Run(async () =>
         {
             while (!enough.IsCancellationRequested)
-                await Record.ExceptionAsync(() => group.ProposeAsync(KeyValueTable.Add("n")).AsTask());
+            {
+                // A stopped member refuses at once. These loops must not keep all threads of the pool, which other tests share.
+                if (await Record.ExceptionAsync(() => group.ProposeAsync(KeyValueTable.Add("n")).AsTask()) is not null)
+                    await Task.Delay(1);
+            }
         })).ToList();
         await Eventually.TrueAsync("some writes", () => leader.Table.Applied > 100);
         await leader.StopAsync();

@@ -19,6 +19,7 @@ public sealed class SlowLinkTests
     public async Task A_write_that_needs_longer_than_the_limit_crosses_each_link_once(int version)
     {
         await using var cluster = await TestCluster.StartAsync(3, options => Patient(options) with { NewestVersion = version });
+        await cluster.KeepLeaderAsync(); // The next leader would get the write again, and send it again.
         var delivered = 0L;
 
         // Each link needs about 3 s.
@@ -40,6 +41,7 @@ public sealed class SlowLinkTests
     {
         await using var cluster = await TestCluster.StartAsync(3, Patient);
         await Eventually.TrueAsync("the cluster version", () => cluster.Leader.Group.Replica!.Versions.Table.Current >= PieceSender.SinceVersion);
+        await cluster.KeepLeaderAsync();
         var delivered = new ConcurrentDictionary<TestConnection, int>();
         cluster.Network.Delivering = (connection, bytes) =>
         {
