@@ -90,7 +90,19 @@ public sealed class BackupSchedulerTests : IDisposable
         var other = silos[(taker + 1) % 3];
 
         // The new leader leaves the backup to its silo, for longer than the limit for silence.
-        await silos[taker].Group.TransferLeadershipAsync(other.Replication.PeerId, Cancelled);
+        await Wait.UntilAsync("another silo leads", async () =>
+        {
+            try
+            {
+                await silos[taker].Group.TransferLeadershipAsync(other.Replication.PeerId, Cancelled);
+            }
+            catch (GroupUnavailableException)
+            {
+                // An election runs, or the successor is behind.
+            }
+
+            return other.Group.Role == RaftRole.Leader;
+        });
         var versions = new HashSet<long>();
         await Wait.UntilAsync("the silo has renewed its claim eight times", () =>
         {

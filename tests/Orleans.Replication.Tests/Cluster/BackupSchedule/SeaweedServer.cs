@@ -92,5 +92,12 @@ internal sealed class SeaweedServer : IAsyncDisposable
             return await Record.ExceptionAsync(() => client.PutBucketAsync("backups"))
                 is null or AmazonServiceException { StatusCode: System.Net.HttpStatusCode.Conflict };
         });
+
+        // A bucket needs only the filer. An object also needs the volume server, which may register seconds later.
+        using var store = new S3BackupStore(CreateOptions());
+        var cancelled = TestContext.Current.CancellationToken;
+        await Wait.UntilAsync("SeaweedFS stores objects", async () =>
+            await Record.ExceptionAsync(() => store.WriteAsync("ready", new MemoryStream([1]), cancelled)) is null);
+        await store.DeleteAsync("ready", cancelled);
     }
 }

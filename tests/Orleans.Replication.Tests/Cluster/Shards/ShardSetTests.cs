@@ -123,7 +123,10 @@ public sealed class ShardSetTests
     public async Task Three_silos_elect_a_leader_for_each_of_64_shards()
     {
         const int many = 64;
-        await using var cluster = await SiloCluster.CreateAsync(3, silo => AddSet(silo, many));
+
+        // After this time, a silo starts without the replicas that are not open yet.
+        await using var cluster = await SiloCluster.CreateAsync(3, silo => AddSet(silo, many)
+            .AddRaftReplication(options => options.CatchUpTimeout = TimeSpan.FromMinutes(2)));
         for (var silo = 0; silo < cluster.Count; silo++)
         {
             var groups = cluster.Services(silo).GetRequiredService<IReplicationHost>().Groups;
