@@ -8,8 +8,11 @@ namespace Orleans.Replication.Raft.Membership;
 
 /// <summary>Changes the group's members on the leader. Only one member can be changed at a time. A change that was made already is not made again, so requests can be repeated.</summary>
 internal sealed class LeaderMembership(
-    RaftGroupOptions options, string localId, IConsensusEngine engine, GroupPeers peers, Func<string, System.Net.EndPoint> parseEndPoint)
+    RaftGroupOptions options, string localId, IConsensusEngine engine, GroupPeers peers, Func<string, System.Net.EndPoint> parseEndPoint,
+    TimeProvider time)
 {
+    private static readonly TimeSpan TransferDelay = TimeSpan.FromMilliseconds(200);
+
     /// <summary>1 during a change. A change may outlast the replica, so this is nothing that must be disposed of.</summary>
     private int _isChanging;
 
@@ -136,7 +139,24 @@ internal sealed class LeaderMembership(
     private async Task<bool> AnswersAsync(string voter, CancellationToken cancellationToken) =>
         voter == localId || (peers.TryGetValue(voter, out var channel) && await TryAskAsync(channel, cancellationToken).ConfigureAwait(false) is not null);
 
+    /// <summary>A successor may be slow for a moment. So this retries, and leaves the next leader time for the change.</summary>
     private async ValueTask StepDownAsync(CancellationToken cancellationToken)
+    {
+        for (var began = time.GetTimestamp(); !engine.Leadership.IsCancellationRequested;)
+        {
+            try
+            {
+                await TransferAsync(cancellationToken).ConfigureAwait(false);
+                return;
+            }
+            catch (MembershipChangeException) when (time.GetElapsedTime(began) + TransferDelay < options.ProposalTimeout / 3)
+            {
+                await Task.Delay(TransferDelay, time, cancellationToken).ConfigureAwait(false);
+            }
+        }
+    }
+
+    private async ValueTask TransferAsync(CancellationToken cancellationToken)
     {
         if (engine.FindSuccessor() is not { } successor)
             throw new MembershipChangeException(MembershipChangeRefusal.NoMajority, $"The leader of group '{options.Name}' cannot reach any voter that could replace it as the leader.");

@@ -108,7 +108,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         {
             QuarantinesBefore = folder.CountQuarantines(DivergenceWatch.IsReason),
         };
-        LeaderMembership = new LeaderMembership(options, node.Local.Id, Engine, Peers, node.ParseEndPoint);
+        LeaderMembership = new LeaderMembership(options, node.Local.Id, Engine, Peers, node.ParseEndPoint, time);
         Membership = new MembershipRequests(options, node.Local.Id, Engine, Peers, LeaderMembership, time);
         _admission = new Admission(node, options, folder, Engine, Reads.WaitAsync, Peers, _roster.Of, Membership, logger, time);
         _space = new SpaceReturn(options, Disk, State, _snapshotTaker, logger, checks);

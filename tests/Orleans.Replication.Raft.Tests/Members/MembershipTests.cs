@@ -148,6 +148,22 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    public async Task A_leader_is_removed_although_its_first_transfer_fails()
+    {
+        await using var cluster = await TestCluster.StartAsync(3);
+        await cluster.KeepLeaderAsync();
+        var removed = cluster.Leader;
+        cluster.Network.Mute(removed.Id, "raft");
+
+        var removal = removed.Group.RemoveAsync(removed.Id);
+        await Task.WhenAny(removal, Task.Delay(400));
+        cluster.Network.Heal();
+
+        await removal.WaitAsync(Limit);
+        await removed.WaitForRoleAsync(RaftRole.Removed);
+    }
+
+    [Fact]
     public async Task An_unreachable_member_can_be_removed()
     {
         await using var cluster = await TestCluster.StartAsync(3);
