@@ -125,10 +125,8 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         }
         else
         {
-            var expected = request.Overwrites
-                ? (await writer.FindAsync(place, cancellationToken).ConfigureAwait(false))?.Version
-                : request.Etag;
-            isWritten = await writer.ReplaceAsync(place, entry.Parts, entry.Head, expected ?? 0, cancellationToken)
+            long? expected = request.Overwrites ? null : request.Etag;
+            isWritten = await writer.ReplaceAsync(place, entry.Parts, entry.Head, expected, cancellationToken)
                 .ConfigureAwait(false);
         }
 

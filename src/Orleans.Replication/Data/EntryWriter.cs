@@ -19,6 +19,9 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
     /// <summary>A command deletes at most this many parts, so that it does not delay the group.</summary>
     private const int MaxDeleted = 4096;
 
+    /// <summary>Each command that frees space in a collection changes its head. A replacement outlasts this many.</summary>
+    private const int MaxAttempts = 16;
+
     /// <summary>The maximum size of the records of one command.</summary>
     public int MaxBytes => maxCommandBytes - CommandOverheadBytes;
 
@@ -46,20 +49,28 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
     /// <param name="place">The entry.</param>
     /// <param name="parts">The new parts.</param>
     /// <param name="head">The new head; null to leave the entry without one.</param>
-    /// <param name="expected">The version of the head; 0 if there must be none.</param>
+    /// <param name="expected">The version of the head; 0 if there must be none; null for any.</param>
     /// <param name="cancellationToken">Stops waiting. The change may still happen.</param>
-    /// <returns>False if the head has another version.</returns>
+    /// <returns>False if the head has another version, or if the grain writes it meanwhile.</returns>
     public async Task<bool> ReplaceAsync(
-        EntryPlace place, IReadOnlyList<LoadedRecord> parts, ReadOnlyMemory<byte>? head, long expected,
+        EntryPlace place, IReadOnlyList<LoadedRecord> parts, ReadOnlyMemory<byte>? head, long? expected,
         CancellationToken cancellationToken)
     {
-        // The parts change only together with their head, so the condition also covers these keys.
-        var former = await PartsOf(place, cancellationToken).Take(MaxDeleted + 1).ToListAsync(cancellationToken)
-            .ConfigureAwait(false);
-        List<LoadedRecord> all =
-            [.. former.Select(part => LoadedRecord.Delete(part.Key)), .. parts, new(place.Head, head, 0, expected)];
-        if (!place.Layout.IgnoresLooseParts || (former.Count <= MaxDeleted && all.Sum(record => (long)record.Bytes) <= MaxBytes))
-            return await TryWriteAsync(place, all, cancellationToken).ConfigureAwait(false);
+        for (var attempt = 1; ; attempt++)
+        {
+            // The parts change only together with their head, so the condition also covers these keys.
+            var version = expected ?? (await FindAsync(place, cancellationToken).ConfigureAwait(false))?.Version ?? 0;
+            var former = await PartsOf(place, cancellationToken).Take(MaxDeleted + 1).ToListAsync(cancellationToken)
+                .ConfigureAwait(false);
+            List<LoadedRecord> all =
+                [.. former.Select(part => LoadedRecord.Delete(part.Key)), .. parts, new(place.Head, head, 0, version)];
+            if (place.Layout.IgnoresLooseParts && (former.Count > MaxDeleted || all.Sum(record => (long)record.Bytes) > MaxBytes))
+                break;
+            if (await TryWriteAsync(place, all, cancellationToken).ConfigureAwait(false))
+                return true;
+            if (expected is not null || attempt == MaxAttempts)
+                return false;
+        }
 
         if (!await TryWriteAsync(place, [LoadedRecord.Delete(place.Head, expected)], cancellationToken).ConfigureAwait(false))
             return false;

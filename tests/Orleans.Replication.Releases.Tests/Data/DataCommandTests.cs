@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Diagnostics;
 using System.Globalization;
 using System.Text;
 using System.Text.Json.Nodes;
@@ -116,6 +117,28 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
         foreach (var state in listed)
             await _sharded.SucceedAsync("state", "delete", "shelf/shelf", state.Name, "--etag", $"{state.Version}");
         Assert.DoesNotContain("shelf", await _sharded.SucceedAsync("usage"), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task Overwrite_replaces_a_collection_while_its_cleared_items_are_freed()
+    {
+        const string Key = "swept";
+        var grain = _plain.Grains.GetGrain<IShelfGrain>(Key);
+        await grain.Add("one");
+        var file = await _plain.ExportAsync(Key);
+        await grain.Fill(20_000);
+        await grain.Clear();
+        await grain.Add("two");
+
+        // The import begins with the sweep, which changes the etag with each of its commands.
+        async Task<long> ETagAsync() => (await _plain.Get<IStateListing>().ListAsync(GrainType.Create("shelf"), Key)
+            .SingleAsync(state => state.Name == "notes")).Version;
+        var (before, waited) = (await ETagAsync(), Stopwatch.StartNew());
+        while (await ETagAsync() == before && waited.Elapsed < TimeSpan.FromSeconds(2))
+            await Task.Delay(1);
+        await _plain.SucceedAsync("import", file, "--overwrite");
+
+        Assert.Equal("1 one 1 one", await grain.Read());
     }
 
     [Fact]

@@ -178,6 +178,8 @@ public interface IShelfGrain : IGrainWithStringKey
 
     Task Clear();
 
+    Task Fill(int count);
+
     Task<string> Read();
 }
 
@@ -193,6 +195,12 @@ public sealed class ShelfGrain(
     }
 
     public Task Clear() => notes.ClearAsync().AsTask();
+
+    public async Task Fill(int count)
+    {
+        foreach (var some in Enumerable.Range(0, count).Chunk(200))
+            await notes.SetManyAsync(some.ToDictionary(number => $"{number:D200}", _ => new Note()));
+    }
 
     public async Task<string> Read() =>
         $"{await notes.CountAsync()} {(await notes.TryGetValueAsync("one"))?.Value.Text} {await jobs.CountAsync()} {(await jobs.PeekAsync()).Text}";
