@@ -121,7 +121,7 @@ internal sealed class CommandEvaluator : IOtherTables
 
     private string? RefuseVersion(IReplicatedTable table) => table is IVersionedTable { Layout: var layout } && layout > _versions.Current
         ? $"Table '{table.Name}' needs cluster version {layout}, and the cluster has version {_versions.Current}. "
-            + "Upgrade all silos, then run 'orleans-replication raise-version'."
+            + "In a new cluster, start all founders. Otherwise upgrade all silos, then run 'orleans-replication raise-version'."
         : null;
 
     private void Add(in CommandFormat command, string? refusal)

@@ -11,6 +11,21 @@ internal static class SiloScenarios
     }
 
     [Scenario]
+    public static async Task A_new_cluster_on_slow_disks_serves_with_the_newest_version(Simulation sim)
+    {
+        var cluster = new SiloCluster(sim, new());
+        foreach (var silo in cluster.Silos)
+            silo.Machine.Disk.FlushTime = Seconds(1.5);
+
+        await Task.WhenAll(cluster.Silos.Select(async silo =>
+        {
+            await silo.StartAsync();
+            var version = silo.Read(ReplicationGroups.Default, group => group.ClusterVersion);
+            sim.Require(version == ClusterVersions.Newest, $"{silo} serves with version {version}, and refuses collections.");
+        }));
+    }
+
+    [Scenario]
     public static async Task A_silo_with_a_changed_setting_that_starts_without_a_leader_never_answers(Simulation sim)
     {
         var cluster = new SiloCluster(sim, new() { Shards = 1 });

@@ -175,7 +175,10 @@ internal sealed partial class CatalogCheck(
         try
         {
             // A new cluster gets its catalog in a moment. Then founders that disagree are stopped before they serve.
-            for (var began = time.GetTimestamp(); Replica?.Replica?.Versions.RisesAtOnce == true && time.GetElapsedTime(began) < ShortWait / 2;)
+            // The first writes to collections need its version too. A slow rise is awaited longer than a missing founder.
+            var began = time.GetTimestamp();
+            while (Replica?.Replica?.Versions is { RisesAtOnce: true } versions
+                && time.GetElapsedTime(began) < (versions.Obstacles.Count == 0 ? limit : ShortWait) / 2)
                 await Task.Delay(RetryDelay / 5, time, either.Token).ConfigureAwait(false);
             while (true)
             {
