@@ -28,7 +28,7 @@ internal static class DatabaseCopy
             Copy(Path.Combine(source, manifest), target);
             DurableFile.WriteText(Path.Combine(target, "CURRENT"), manifest + "\n");
             foreach (var table in Directory.GetFiles(source, "*.sst"))
-                Copy(table, target);
+                CopyIfPresent(table, target);
         }
         finally
         {
@@ -41,11 +41,24 @@ internal static class DatabaseCopy
 
     private static void RequireRoom(string source)
     {
-        var needed = new DirectoryInfo(source).GetFiles("*.sst").Sum(file => file.Length) + SpareBytes;
+        var needed = new DirectoryInfo(source).GetFiles("*.sst").Sum(file => file.Exists ? file.Length : 0) + SpareBytes;
         if (DiskSpace.FreeIn(source) is { } free && free < needed)
         {
             throw new IOException(
                 $"No space left to copy the state without hard links: {free >> 10} KiB are free, and {needed >> 10} KiB are needed.");
+        }
+    }
+
+    /// <summary>RocksDB still deletes the obsolete files that it had chosen before deletions were disabled.</summary>
+    private static void CopyIfPresent(string table, string folder)
+    {
+        try
+        {
+            Copy(table, folder);
+        }
+        catch (FileNotFoundException)
+        {
+            // If the copy needed this file, it cannot be opened afterwards.
         }
     }
 
