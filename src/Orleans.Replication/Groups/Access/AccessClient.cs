@@ -499,7 +499,10 @@ internal sealed partial class AccessClient : IAsyncDisposable
             call.Cancelled.ThrowIfCancellationRequested();
             if (exchange is { MayBeReceived: true } && request.Propose is { } write)
                 OnAnswerLost(peer, write, error, failures);
-            failures.Add(peer, Explain(error));
+
+            // An attempt that the caller's own time limit has ended says less than the silo's earlier answer.
+            if (!call.Deadline.Token.IsCancellationRequested || !failures.Has(peer))
+                failures.Add(peer, Explain(error));
             Problem = $"{peer}: {Explain(error)}";
             LogFailed(error, peer);
             return null;

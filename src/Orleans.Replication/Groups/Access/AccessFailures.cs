@@ -49,6 +49,9 @@ internal sealed class AccessFailureList
     /// <summary>True when all failures are caused by the configuration of the caller or of the silos, so that a retry cannot succeed.</summary>
     public bool IsFinal => _last.Count > 0 && _last.Values.All(failure => AccessFailures.IsOfTheSilo(failure.Kind));
 
+    /// <summary>True if an earlier attempt on the silo has failed.</summary>
+    public bool Has(string peer) => _last.ContainsKey(peer);
+
     /// <summary>Adds the failure in a silo's answer.</summary>
     public void Add(string peer, Failure failure) => _last[peer] = (failure.Kind, failure.Message);
 

@@ -231,6 +231,28 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
     }
 
     [Fact]
+    [Trait("Takes", "long")]
+    public async Task The_error_keeps_a_refusal_when_the_time_limit_ends_the_next_attempt()
+    {
+        var waited = new System.Diagnostics.Stopwatch();
+        var busy = new AccessResponse { Failure = new Failure { Kind = FailureKind.Busy, Message = "Busy, it says." } };
+        await using var fake = await FakeMember.StartAsync((_, stream, cancellationToken) => waited.Elapsed.TotalSeconds < 8
+            ? FakeMember.SendAsync(stream, busy, cancellationToken)
+            : Task.Delay(Timeout.InfiniteTimeSpan, cancellationToken));
+        var services = await cluster.ConnectAsync(options =>
+        {
+            options.Seeds = [fake.Address];
+            (options.RequestTimeout, options.SilenceTimeout) = (TimeSpan.FromSeconds(9), TimeSpan.FromMinutes(1));
+        });
+        var state = services.GetRequiredService<IReplicationGroup>().GetState(_a);
+
+        waited.Start();
+        var error = await Assert.ThrowsAsync<ReplicationBusyException>(async () => await state.ReadAsync(cancellationToken: Cancelled));
+
+        Assert.Contains("Busy, it says.", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Nothing_is_written_when_no_silo_answers()
     {
         using var nobody = PeerIdentity.Generate();
