@@ -89,6 +89,7 @@ public sealed class FailoverTests
     public async Task Leadership_can_be_transferred_to_a_given_member()
     {
         await using var cluster = await TestCluster.StartAsync(3);
+        await cluster.KeepLeaderAsync();
         for (var i = 0; i < 3; i++)
         {
             var target = (await cluster.WaitForLeaderAsync()) is var leader ? cluster.Members.First(member => member != leader) : null;

@@ -1,6 +1,5 @@
 using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Raft.Tests.Cluster;
-using Orleans.Replication.Raft.Tests.Compatibility;
 
 namespace Orleans.Replication.Raft.Tests.Backups;
 
@@ -17,7 +16,7 @@ public sealed class HoldTests(HoldTests.Members members) : IClassFixture<HoldTes
         var follower = Cluster.Followers.First();
         await follower.Group.ProposeAsync(HoldTable.Begin("long", HoldTable.MaxLimit), Cancelled);
         var writes = Cluster.Members.Select(member => member.Group.ProposeAsync(KeyValueTable.Put(member.Id, "held"), Cancelled).AsTask()).ToList();
-        await ReloadedTableTests.LeadAsync(Cluster, follower);
+        await Cluster.MakeLeaderAsync(follower);
 
         // These commands keep the cluster alive. They reach the leader after the writes, or in one message with them.
         foreach (var member in Cluster.Members)

@@ -51,6 +51,23 @@ internal sealed class TestCluster : IAsyncDisposable
             "the longer election timeouts", () => Members.Except(except).All(member => member.Group.Settings == longer));
     }
 
+    /// <summary>Transfers leadership until a member leads. On a busy machine, a single transfer can fail.</summary>
+    public async Task MakeLeaderAsync(TestMember member)
+    {
+        for (var attempt = 0; await WaitForLeaderAsync() != member; attempt++)
+        {
+            try
+            {
+                await member.Group.TransferLeadershipAsync(member.Id);
+            }
+            catch (GroupUnavailableException) when (attempt < 50)
+            {
+                // The member has not caught up yet, or the leader has changed.
+                await Task.Delay(50);
+            }
+        }
+    }
+
     /// <summary>Starts a new process that knows some members, but is not a member yet.</summary>
     public async Task<TestMember> StartNewMemberAsync(params TestMember[] known)
     {

@@ -14,7 +14,7 @@ public sealed class ReloadedTableTests
         var total = 0;
         foreach (var member in cluster.Members)
         {
-            await LeadAsync(cluster, member);
+            await cluster.MakeLeaderAsync(member);
             for (var i = 0; i < 3; i++)
                 Assert.Equal(++total, await CountAsync(member));
         }
@@ -116,7 +116,7 @@ public sealed class ReloadedTableTests
         var total = 0;
         foreach (var member in cluster.Members.Concat(cluster.Members))
         {
-            await LeadAsync(cluster, member);
+            await cluster.MakeLeaderAsync(member);
             for (var i = 0; i < 10; i++)
                 Assert.Equal(++total, await CountAsync(member));
         }
@@ -138,21 +138,6 @@ public sealed class ReloadedTableTests
     private static TotalTable TableOf(TestMember member) => (TotalTable)member.Group.Tables[^1];
 
     private static async Task<int> CountAsync(TestMember member) => (await member.Group.ProposeAsync(Count)).Payload.Span[0];
-
-    internal static async Task LeadAsync(TestCluster cluster, TestMember member)
-    {
-        for (var attempt = 0; await cluster.WaitForLeaderAsync() != member; attempt++)
-        {
-            try
-            {
-                await member.Group.TransferLeadershipAsync(member.Id);
-            }
-            catch (GroupUnavailableException) when (attempt < 20)
-            {
-                // The member has not caught up yet, or the leader has changed.
-            }
-        }
-    }
 
     /// <summary>Counts in memory, and writes the count to a record without reading it.</summary>
     private sealed class TotalTable : IReplicatedTable

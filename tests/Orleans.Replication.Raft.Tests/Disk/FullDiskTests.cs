@@ -29,13 +29,7 @@ public sealed class FullDiskTests
         var member = cluster.Members[0];
         await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         await member.ReadLinearizableAsync("key");
-        if (member.IsLeader != leads)
-        {
-            var next = leads ? member : cluster.Members[1];
-            await Eventually.TrueAsync("the next leader to have everything", () => next.Group.GetStatus().AppliedIndex == cluster.Leader.Group.GetStatus().AppliedIndex);
-            await member.Group.TransferLeadershipAsync(next.Id);
-            await Eventually.TrueAsync("leadership to move", () => next.IsLeader);
-        }
+        await cluster.MakeLeaderAsync(leads ? member : cluster.Members[1]);
 
         disk.Fill();
         var others = cluster.Members.Skip(1).ToList();

@@ -46,12 +46,7 @@ public sealed class LowDiskTests
         using var disks = new Disks(2);
         Assert.SkipUnless(disks.AreMounted, CannotMount);
         await using var cluster = await StartAsync(disks);
-        if (cluster.Leader != cluster.Members[2])
-        {
-            await Eventually.TrueAsync("member 3 to have everything", () => cluster.Members[2].Group.GetStatus().AppliedIndex == cluster.Leader.Group.GetStatus().AppliedIndex);
-            await cluster.Leader.Group.TransferLeadershipAsync("member-3");
-            await Eventually.TrueAsync("member 3 to lead", () => cluster.Members[2].IsLeader);
-        }
+        await cluster.MakeLeaderAsync(cluster.Members[2]);
 
         disks[0].Fill(leave: 8 << 20);
         await Eventually.TrueAsync("the first alarm", () => cluster.Members[0].Group.GetStatus().DiskAlarm is not null);

@@ -41,6 +41,7 @@ public sealed class FatalCommandTests
         using var held = new SemaphoreSlim(0);
         var tables = new List<HoldingTable>();
         await using var cluster = await StartAsync(5, tables, end);
+        await cluster.KeepLeaderAsync();
         var learner = await AddLearnerAsync(cluster);
         var led = new HashSet<string> { learner.Id };
         tables.ForEach(table => table.Holding = () => held.Release());

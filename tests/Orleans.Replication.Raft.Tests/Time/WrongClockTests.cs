@@ -37,12 +37,7 @@ public sealed class WrongClockTests
 
         // All voters are needed to found the group, and two of them must agree on the time.
         await cluster.Members[2].StopAsync();
-        await cluster.WaitForLeaderAsync();
-        while (!cluster.Members[0].IsLeader)
-        {
-            await cluster.Leader.Group.TransferLeadershipAsync(cluster.Members[0].Id);
-            await cluster.WaitForLeaderAsync();
-        }
+        await cluster.MakeLeaderAsync(cluster.Members[0]);
 
         await cluster.Members[0].Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         AssertIsNow(cluster.Members[0].Group.Time);
