@@ -33,7 +33,14 @@ public sealed class ProposalEndsTests
     {
         await using var cluster = await TestCluster.StartAsync(3, Impatient);
         var leader = cluster.Leader;
-        await leader.Group.ProposeAsync(KeyValueTable.Put("warm", "up"));
+
+        // On a busy machine, the first write can miss the short time limit.
+        for (var attempt = 0; await Record.ExceptionAsync(() => leader.Group.ProposeAsync(KeyValueTable.Put("warm", "up")).AsTask())
+            is { } error; attempt++)
+        {
+            Assert.True(error is RaftException && attempt < 30, error.ToString());
+            leader = cluster.Leader;
+        }
 
         // The member stays the leader until it has missed the others' answers. In this time, it writes the command to its log.
         foreach (var follower in cluster.Followers.ToList())

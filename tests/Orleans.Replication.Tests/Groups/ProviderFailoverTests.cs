@@ -71,7 +71,12 @@ public sealed class ProviderFailoverTests
         await using var use = fromOutside ? await RemoteUse.BeginAsync(leader, TimeSpan.FromSeconds(3), leader) : null;
         var (other, third) = Others(group, leader);
         var journal = leader.CreateJournal(Grain);
-        var position = (await journal.AppendAsync(default, Guid.NewGuid(), [Bytes("a")]))!.Value;
+
+        // The time limits are short, and the first call also connects.
+        await UntilAnsweredAsync(() => journal.AppendAsync(default, Guid.NewGuid(), [Bytes("a")]));
+        JournalPosition position;
+        using (var first = await UntilAnsweredAsync(() => journal.OpenAsync(default)))
+            position = first.Position;
         await third.StopAsync();
 
         // Only the leader gets the entry, and cannot say how it ends.

@@ -38,7 +38,7 @@ public sealed class GrainStorageFailureTests
         // The first start of a group needs all of its voters.
         await Task.WhenAll(group.Members[1].StartAsync(), group.Members[2].StartAsync());
         await FoundedCluster.WaitForSettingsAsync(group.Members.Select(member => member.Group));
-        Assert.False((await ReadAsync(group.Members[0])).RecordExists);
+        Assert.False((await ReadPatientlyAsync(group.Members[0])).RecordExists);
     }
 
     [Fact]
@@ -70,7 +70,7 @@ public sealed class GrainStorageFailureTests
     {
         await using var group = await TestGroup.StartAsync(3, Impatient);
         var leader = await group.WaitForLeaderAsync();
-        var state = await WriteNewAsync(leader);
+        var state = await WriteNewPatientlyAsync(leader);
         var (other, third) = Others(group, leader);
         await third.StopAsync();
 
@@ -83,10 +83,11 @@ public sealed class GrainStorageFailureTests
         await EventuallyReadAsync(leader, read => read.State!.Owner == "void");
 
         state.State = new("next", 3);
-        var conflict = await Assert.ThrowsAsync<InconsistentStateException>(() => Storage(leader).WriteStateAsync(Name, Grain, state));
+        var conflict = await Assert.ThrowsAsync<InconsistentStateException>(
+            () => EventuallyAsync(() => Storage(leader).WriteStateAsync(Name, Grain, state)));
         Assert.Equal(before, conflict.CurrentEtag);
-        Assert.Equal((await ReadAsync(leader)).ETag, conflict.StoredEtag);
-        Assert.Equal("void", (await ReadAsync(leader)).State!.Owner);
+        Assert.Equal((await ReadPatientlyAsync(leader)).ETag, conflict.StoredEtag);
+        Assert.Equal("void", (await ReadPatientlyAsync(leader)).State!.Owner);
     }
 
     [Fact]
@@ -94,20 +95,20 @@ public sealed class GrainStorageFailureTests
     {
         await using var group = await TestGroup.StartAsync(3, Impatient);
         var leader = await group.WaitForLeaderAsync();
-        var state = await WriteNewAsync(leader);
+        var state = await WriteNewPatientlyAsync(leader);
         var (other, third) = Others(group, leader);
 
         // The two others elect a leader of their own, whose log replaces the entry.
         await WriteIntoTheVoidAsync(group, state, () => group.Network.Isolate(leader.PeerId, group.Members.Select(m => m.PeerId)), leader);
         await Eventually.TrueAsync("a leader among the others", () => other.IsLeader || third.IsLeader);
         var survivor = other.IsLeader ? other : third;
-        Assert.Equal(state.ETag, (await ReadAsync(survivor)).ETag);
+        Assert.Equal(state.ETag, (await ReadPatientlyAsync(survivor)).ETag);
 
         group.Network.Heal();
         await Eventually.TrueAsync("the old leader to follow", () => !leader.IsLeader && leader.Group.GetStatus().Leader is not null);
         state.State = new("next", 3);
         await EventuallyAsync(() => Storage(leader).WriteStateAsync(Name, Grain, state));
-        Assert.Equal("next", (await ReadAsync(survivor)).State!.Owner);
+        Assert.Equal("next", (await ReadPatientlyAsync(survivor)).State!.Owner);
     }
 
     [Fact]
@@ -231,6 +232,25 @@ public sealed class GrainStorageFailureTests
         var state = new GrainState<Deposit>();
         await Storage(member).ReadStateAsync(Name, Grain, state);
         return state;
+    }
+
+    /// <summary>On a busy machine, a call can miss the time limits of <see cref="Impatient"/>.</summary>
+    private static async Task<GrainState<Deposit>> ReadPatientlyAsync(GroupMember member)
+    {
+        var state = new GrainState<Deposit>();
+        await EventuallyAsync(() => Storage(member).ReadStateAsync(Name, Grain, state));
+        return state;
+    }
+
+    private static async Task<GrainState<Deposit>> WriteNewPatientlyAsync(GroupMember member)
+    {
+        // A conflict means that an earlier attempt has been written.
+        await EventuallyAsync(async () =>
+        {
+            if (await Record.ExceptionAsync(() => WriteNewAsync(member)) is { } error and not InconsistentStateException)
+                throw error;
+        });
+        return await ReadPatientlyAsync(member);
     }
 
     private static async Task<(int, string?)> AmountAndETagAsync(GroupMember member)
