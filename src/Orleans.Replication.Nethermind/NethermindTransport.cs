@@ -65,7 +65,7 @@ public sealed partial class NethermindTransport : ISiloTransport
         {
             throw new ReplicationConfigurationException(
                 "This silo is a relay (RelaysPeers) or listens at one (/p2p-circuit), but the transport over Nethermind.Libp2p "
-                + "has no relays. Give the silo a direct address, or remove UseNethermindLibp2p() from it.");
+                + "has no relays. Turn RelaysPeers off and listen only at direct addresses, or remove UseNethermindLibp2p().");
         }
 
         if (!await PeerVerification.IsDoneAsync(cancellationToken).ConfigureAwait(false))
@@ -154,8 +154,9 @@ public sealed partial class NethermindTransport : ISiloTransport
         if (!_options.Value.NetworkIsTrusted)
         {
             throw new ReplicationConfigurationException(
-                $"{problem} Reference a version that verifies them, or remove UseNethermindLibp2p(). If you trust every host of "
-                + $"the network, set {nameof(NethermindLibp2pOptions)}.{nameof(NethermindLibp2pOptions.NetworkIsTrusted)}.");
+                $"{problem} Reference Nethermind.Libp2p.Protocols.Noise, .Yamux and .Multistream in a version that has the "
+                + "library's commit 0d46a3e, or remove UseNethermindLibp2p(). If you trust every host of the network, set "
+                + "Orleans:NethermindLibp2p:NetworkIsTrusted to true.");
         }
 
         LogUnverified(problem);
