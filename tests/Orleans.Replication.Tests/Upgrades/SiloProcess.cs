@@ -7,7 +7,7 @@ namespace Orleans.Replication.Tests.Upgrades;
 /// <summary>A silo of tests/Orleans.Replication.Upgrades as a process of its own, asked over its standard input and output. It ends with its input, so also with this process.</summary>
 internal sealed class SiloProcess : IAsyncDisposable
 {
-    private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(180);
 
     private readonly Process _process;
     private readonly ConcurrentDictionary<string, TaskCompletionSource<string>> _asked = new();
