@@ -22,7 +22,7 @@ internal static class DatabaseCopy
             RequireRoom(source);
             PrivateFile.CreateFolder(target);
 
-            // The MANIFEST comes first. A table file is complete before the MANIFEST names it, and none is deleted now.
+            // The MANIFEST comes first. A table file is complete before the MANIFEST names it, and none that it needs is deleted now.
             // So the table files that exist afterwards include all that the copy needs.
             var manifest = File.ReadAllText(Path.Combine(source, "CURRENT")).TrimEnd('\n');
             Copy(Path.Combine(source, manifest), target);
