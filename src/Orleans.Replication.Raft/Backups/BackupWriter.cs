@@ -17,11 +17,11 @@ namespace Orleans.Replication.Raft.Backups;
 /// </summary>
 internal sealed class GroupBackup(
     GroupFolder folder, IReadOnlyList<string> voters, IReadOnlyList<IReplicatedTable> tables, VersionTable versions,
-    StateStore state, SnapshotStore snapshots, TimeProvider time)
+    StateStore state, string dataDirectory, TimeProvider time)
 {
     public async Task<RaftBackupInfo> WriteAsync(Stream destination, CancellationToken cancellationToken)
     {
-        var checkpoint = snapshots.BeginUnfinished();
+        var checkpoint = NewCopy();
         try
         {
             // RocksDB blocks until its memory table is on disk, so use a separate thread.
@@ -33,19 +33,19 @@ internal sealed class GroupBackup(
         }
         finally
         {
-            if (Directory.Exists(checkpoint))
-                Directory.Delete(checkpoint, recursive: true);
+            BackupCopies.Delete(checkpoint);
         }
     }
 
     /// <inheritdoc cref="RaftGroup.PinBackup"/>
     public PinnedBackup Pin(CancellationToken closing)
     {
-        // The next replica in this folder numbers its unfinished snapshots from 1 again.
-        var copy = $"{snapshots.BeginUnfinished()}-{Convert.ToHexStringLower(Platform.Current.RandomBytes(8))}";
+        var copy = NewCopy();
         var point = state.Mark();
         return new(point, Describe(point.Position), copy, closing);
     }
+
+    private string NewCopy() => BackupCopies.NewPath(dataDirectory, folder.Members.Group);
 
     private RaftBackupInfo Describe(AppliedPosition position) => new()
     {

@@ -1,5 +1,6 @@
 using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Raft.Backups;
 
@@ -7,7 +8,7 @@ namespace Orleans.Replication.Raft.Backups;
 /// <param name="point">The state. This object owns it.</param>
 /// <param name="info">The header.</param>
 /// <param name="folder">A new path for the copy of the state.</param>
-/// <param name="closing">Cancelled when the replica closes. Its folder may then be moved or deleted.</param>
+/// <param name="closing">Cancelled when the replica closes. After that, only a sealed backup can be written.</param>
 internal sealed class PinnedBackup(RewindPoint point, RaftBackupInfo info, string folder, CancellationToken closing) : IDisposable
 {
     private Task<ClusterBackupGroup>? _sealing;
@@ -32,12 +33,12 @@ internal sealed class PinnedBackup(RewindPoint point, RaftBackupInfo info, strin
     {
         var described = await SealAsync().ConfigureAwait(false);
         if (!Directory.Exists(folder) || BackupWriter.Measure(info, folder) != described.Bytes)
-            throw Closed();
+            throw Changed();
         using var writer = new BackupWriter(destination);
         await writer.WriteAsync(info, folder, cancellationToken).ConfigureAwait(false);
         if (writer.Bytes != described.Bytes)
-            throw Closed();
-        DeleteCopy();
+            throw Changed();
+        BackupCopies.Delete(folder);
     }
 
     /// <summary>Does not wait for a disk that hangs.</summary>
@@ -51,28 +52,15 @@ internal sealed class PinnedBackup(RewindPoint point, RaftBackupInfo info, strin
         void DeleteAfter(Task sealing)
         {
             _ = sealing.Exception;
-            DeleteCopy();
+            BackupCopies.Delete(folder);
         }
     }
 
     private void RequireOpen()
     {
         if (closing.IsCancellationRequested)
-            throw Closed();
+            throw new IOException($"The replica of group '{info.Group}' was closed or has moved during the backup.");
     }
 
-    private IOException Closed() => new($"The replica of group '{info.Group}' was closed or has moved during the backup.");
-
-    private void DeleteCopy()
-    {
-        try
-        {
-            if (Directory.Exists(folder))
-                Directory.Delete(folder, recursive: true);
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            // The next start of the replica deletes it.
-        }
-    }
+    private IOException Changed() => new($"'{folder}' was deleted or changed during the backup.");
 }

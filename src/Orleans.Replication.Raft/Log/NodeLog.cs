@@ -402,7 +402,13 @@ internal sealed class LogHolder(string dataDirectory, int segmentBytes) : IDispo
             {
                 var folder = PathOf(dataDirectory);
                 PrivateFile.CreateFolder(folder);
-                _lock ??= GroupFolder.TakeLock(folder);
+                if (_lock is null)
+                {
+                    // The lock proves that no other process is writing a backup. The log may need the space.
+                    _lock = GroupFolder.TakeLock(folder);
+                    BackupCopies.DeleteAll(dataDirectory);
+                }
+
                 _log?.Dispose();
                 _log = null;
                 _log = NodeLog.Open(OpenDisk(folder), (int)Math.Clamp(DiskSpace.SizeOf(folder) / MinSegmentsOnDisk, MinSegmentBytes, segmentBytes));

@@ -24,6 +24,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
 {
     private readonly CancellationTokenSource _stopping = new();
     private readonly GroupFolder _folder;
+    private readonly string _dataDirectory;
     private readonly NodeLog _nodeLog;
     private readonly GroupRecords _records;
     private readonly TimeProvider _time;
@@ -48,6 +49,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         var logger = loggers.CreateLogger("Orleans.Replication.Raft.Group");
         Stopping = _stopping.Token;
         _folder = folder;
+        _dataDirectory = node.DataDirectory;
         _time = time;
         _logger = logger;
         var (own, settings) = (options, new SettingsTable());
@@ -427,7 +429,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         await Peers.DisposeAsync().ConfigureAwait(false);
     }
 
-    private GroupBackup NewBackup() => new(_folder, Voters(), Options.Tables, Versions.Table, State, Snapshots, _time);
+    private GroupBackup NewBackup() => new(_folder, Voters(), Options.Tables, Versions.Table, State, _dataDirectory, _time);
 
     private IReadOnlyList<string> Voters() => [.. Engine.CommittedConfiguration.Configuration.Voters.Select(voter => voter.Id).Order(StringComparer.Ordinal)];
 

@@ -5,6 +5,7 @@ using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Data;
 
@@ -111,19 +112,26 @@ internal sealed class DataUsage(StateListing listing, IReplicationHost host, IOp
         foreach (var (file, path, kind) in files)
         {
             // A file may be deleted at any time. Exists reads the length too.
-            if (file.Exists && (path is not ["groups", var group, ..] || file.Extension is not (".sst" or ".blob")
+            if (file.Exists && (GroupOf(path) is not { } group || file.Extension is not (".sst" or ".blob")
                 || counted.Add((group, file.Name, file.Length))))
             {
                 reply.Files[kind] = reply.Files.GetValueOrDefault(kind) + file.Length;
             }
         }
 
+        static string? GroupOf(string[] path) => path switch
+        {
+            ["groups", var group, ..] => group,
+            [BackupCopies.FolderName, var copy, ..] => BackupCopies.GroupOf(copy),
+            _ => null,
+        };
+
         static string KindOf(string[] path) => path switch
         {
             ["log", _, ..] => "log",
             ["groups", var group, _, ..] when group.Contains(".before-", StringComparison.Ordinal) => "replaced",
             ["groups", _, "state", ..] => "databases",
-            ["groups", _, "snapshots", ..] => "snapshots",
+            ["groups", _, "snapshots", ..] or [BackupCopies.FolderName, ..] => "snapshots",
             ["groups", _, var name, ..] when name.StartsWith("quarantine", StringComparison.Ordinal) => "quarantine",
             _ => "other",
         };

@@ -139,9 +139,7 @@ public sealed class BackupTests
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => group.BackupAsync(folder["cancelled"], cancelled.Token));
         Assert.False(File.Exists(folder["cancelled"]));
         Assert.False(File.Exists(folder["cancelled"] + ".unfinished"));
-        Assert.DoesNotContain(
-            Directory.GetDirectories(Path.Combine(BackupFolder.GroupOf(cluster.Members[0].Folder), "snapshots")),
-            left => Path.GetFileName(left).StartsWith("unfinished", StringComparison.Ordinal));
+        Assert.Empty(BackupCopyTests.CopiesOf(cluster.Members[0]));
     }
 
     private static async Task<TestCluster> StartWithRecordsAsync()

@@ -158,9 +158,9 @@ internal sealed class BackupsWorld(SiloCluster cluster)
         from silo in silos
         from name in cluster.Histories.Keys
         where silo.Find(name) is not null
-        let snapshots = Path.Combine(GroupFolder.PathOf(silo.Machine.Folder, name), "snapshots")
+        let copies = Path.Combine(silo.Machine.Folder, BackupCopies.FolderName)
         where Holds(silo, name) || silo.Read(name, replica => replica.Replica!.State.IsMarked)
-            || (Directory.Exists(snapshots) && Directory.EnumerateDirectories(snapshots, "unfinished-*-*").Any())
+            || (Directory.Exists(copies) && Directory.EnumerateDirectories(copies).Any())
         select $"{name}: {silo} still has a hold or a pinned state.").FirstOrDefault();
 
     /// <summary>Begins writes at a steady pace, also while others wait. The pace slows down, because a fault can last long.</summary>

@@ -36,7 +36,7 @@ public sealed class ClusterBackupTests(ClusterBackupTests.Silos silos) : IClassF
     {
         using var tooSmall = new MemoryStream(new byte[4096]);
         await Assert.ThrowsAsync<NotSupportedException>(() => Backups.WriteAsync(tooSmall, Cancelled));
-        Assert.Empty(Directory.EnumerateDirectories(silos.Folder(0), "unfinished-*-*", SearchOption.AllDirectories));
+        Assert.Empty(Directory.EnumerateDirectories(Path.Combine(silos.Folder(0), "backup-copies")));
     }
 
     [Fact]
