@@ -87,8 +87,16 @@ internal sealed class ShardGroupClient(
     public ValueTask<IStateSnapshot> ReadAgainAsync(string table, IReadOnlyList<RecordRange> ranges, CancellationToken cancellationToken) => ReadAsync(table, ranges, cancellationToken);
 
     /// <inheritdoc/>
-    public IAsyncEnumerable<RecordPage> ScanAsync(RecordScan scan, CancellationToken cancellationToken) =>
-        Current.ScanAsync(scan, cancellationToken);
+    /// <remarks>From its first page on, the scan stays with one replica, also if that moves to another silo.</remarks>
+    public async IAsyncEnumerable<RecordPage> ScanAsync(
+        RecordScan scan, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var pages = await UseAsync(scan, BeginScanAsync, cancellationToken).ConfigureAwait(false);
+        await using var closing = pages.ConfigureAwait(false);
+        do
+            yield return pages.Current;
+        while (await pages.MoveNextAsync().ConfigureAwait(false));
+    }
 
     /// <inheritdoc/>
     public ValueTask<ReadOnlyMemory<byte>> QueryAsync(CollectionQuery query, CancellationToken cancellationToken) => UseAsync(
@@ -155,6 +163,23 @@ internal sealed class ShardGroupClient(
         if (group is LocalGroupClient local)
             own.Add(local.AppliedVersion);
         return result;
+    }
+
+    /// <returns>The pages, at the first one.</returns>
+    private async ValueTask<IAsyncEnumerator<RecordPage>> BeginScanAsync(
+        IGroupClient group, RecordScan scan, CancellationToken cancellationToken)
+    {
+        // An iterator that throws has released its resources.
+        var pages = ReadAsync().GetAsyncEnumerator(cancellationToken);
+        await pages.MoveNextAsync().ConfigureAwait(false);
+        return pages;
+
+        async IAsyncEnumerable<RecordPage> ReadAsync()
+        {
+            using var kept = group is LocalGroupClient ? shards.Keep(name) : null;
+            await foreach (var page in group.ScanAsync(scan, cancellationToken).ConfigureAwait(false))
+                yield return page;
+        }
     }
 
     private RemoteGroupClient CreateRemote()

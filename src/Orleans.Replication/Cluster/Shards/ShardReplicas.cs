@@ -24,7 +24,8 @@ namespace Orleans.Replication.Cluster.Shards;
 /// <list type="bullet">
 /// <item>Prepares a folder for each new shard that the maps assign to this silo. The maps then decide which folders found the shard.</item>
 /// <item>Opens the replicas that the maps assign to this silo, and those that already have a folder: their groups may still count on them.</item>
-/// <item>Deletes a replica when its group has removed this silo, and the map does not list the silo either.</item>
+/// <item>Deletes a replica when its group has removed this silo, and the map does not list the silo either.
+/// Its scans and backups end first.</item>
 /// <item>Where this silo leads a shard, changes one member after the other, until the members are those of the map.</item>
 /// </list>
 /// </summary>
@@ -64,6 +65,7 @@ internal sealed partial class ShardReplicas(
     private readonly Dictionary<string, long> _versions = [];
     private readonly ConcurrentDictionary<string, long> _failedAt = [];
     private readonly Dictionary<string, Task> _changes = [];
+    private readonly KeptReplicas _kept = new();
     private volatile FrozenDictionary<string, Shard> _shards = FrozenDictionary<string, Shard>.Empty;
     private volatile AccessClient? _access;
     private Task _running = Task.CompletedTask;
@@ -141,6 +143,9 @@ internal sealed partial class ShardReplicas(
         if (_shards.ContainsKey(group.Name) && FindServing(group.Name) is null)
             throw Elsewhere(group.Name);
     }
+
+    /// <inheritdoc/>
+    public IDisposable Keep(string group) => _kept.Add(group);
 
     /// <summary>Creates the exception for a call to a shard that this silo cannot serve.</summary>
     public ReplicaElsewhereException Elsewhere(string name) => new(
@@ -282,7 +287,7 @@ internal sealed partial class ShardReplicas(
             await host.SetShardAsideAsync(name, IncarnationOf(name)!, _stopping.Token).ConfigureAwait(false);
             LogSetAside(name, IncarnationOf(name)!);
         }
-        else if (!isHere && group.HasLeft && !shard.IsOther(group)
+        else if (!isHere && group.HasLeft && !shard.IsOther(group) && !_kept.Contains(name)
             && GroupFolder.FindRestored(options.Value.DataDirectory, name) is not { Admitted: false })
         {
             await host.DeleteShardAsync(name, _stopping.Token).ConfigureAwait(false);

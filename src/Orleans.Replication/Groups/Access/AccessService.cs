@@ -85,9 +85,9 @@ internal sealed class AccessService(
                 await SendAsync(await ReadAtAsync(group, request.ReadAt, cancellationToken).ConfigureAwait(false)).ConfigureAwait(false);
                 return null;
             case AccessRequest.KindOneofCase.Scan:
-                await AccessScans
-                    .RunAsync(group, request.Scan, request.Scan.Paged is not null && IsMember(call.Peer), SendAsync, cancellationToken)
-                    .ConfigureAwait(false);
+                var isMember = request.Scan.Paged is not null && IsMember(call.Peer);
+                using (shards?.Keep(group.Name))
+                    await AccessScans.RunAsync(group, request.Scan, isMember, SendAsync, cancellationToken).ConfigureAwait(false);
                 return null;
             case AccessRequest.KindOneofCase.Watch:
                 await _watches.RunAsync(group, request.Watch, SendAsync, cancellationToken).ConfigureAwait(false);
@@ -269,4 +269,10 @@ internal interface IServedShards
     /// <summary>Checks that this silo can serve calls for a group.</summary>
     /// <exception cref="ReplicaElsewhereException">The group is a shard, and another silo must be asked.</exception>
     void RequireServing(RaftGroup group);
+
+    /// <summary>
+    /// Delays the deletion of a replica that moves to another silo, until the result is disposed. Call this before the
+    /// state is pinned: a pin does not keep the files, and RocksDB opens them only when it needs them.
+    /// </summary>
+    IDisposable Keep(string group);
 }
