@@ -15,6 +15,9 @@ namespace Orleans.Replication.Cluster.Backups;
 internal sealed record BackupPlan(
     long CatalogVersion, string? Service, IReadOnlyList<(string Name, string? Incarnation)> Groups, IReadOnlyList<ClusterBackupSet> Sets)
 {
+    /// <summary>The shards, by the names of their groups.</summary>
+    private Dictionary<string, Shard> Shards { get; init; } = [];
+
     /// <summary>Reads the plan linearizably from the group <c>default</c>.</summary>
     /// <exception cref="ReplicationUnavailableException">A shard is not founded yet.</exception>
     /// <exception cref="GroupUnavailableException">The group has no leader.</exception>
@@ -27,6 +30,7 @@ internal sealed record BackupPlan(
             .Select(entry => entry.Name).Union(options.Groups).Union(options.Shards.Keys).Except([ReplicationGroups.Default]);
         List<(string, string?)> groups = [(ReplicationGroups.Default, null)];
         List<ClusterBackupSet> sets = [];
+        Dictionary<string, Shard> shards = [];
         foreach (var name in names.Order(StringComparer.Ordinal))
         {
             if (catalog.CountOf(name) == 0 && !options.Shards.ContainsKey(name))
@@ -41,10 +45,15 @@ internal sealed record BackupPlan(
             sets.Add(new() { Name = name, Count = map.Shards.Length, Replicas = map.Replicas });
             groups.AddRange(map.Shards.Select((shard, i) =>
                 (ShardSets.GroupOf(name, i), shard.Genesis!.Incarnation is var used and not Incarnation.Unknown ? used : null)));
+            foreach (var (i, shard) in map.Shards.Index())
+                shards[ShardSets.GroupOf(name, i)] = shard;
         }
 
-        return new(catalog.Version, catalog.Find(DataNames.Service)?.Places[0], groups, sets);
+        return new(catalog.Version, catalog.Find(DataNames.Service)?.Places[0], groups, sets) { Shards = shards };
     }
+
+    /// <summary>True if a silo's replica of a shard will be removed, because the map has the shard on other silos.</summary>
+    public bool Leaves(string group, string silo) => Shards.TryGetValue(group, out var shard) && !shard.Silos.Contains(silo);
 
     /// <summary>True if the catalog has not changed between the two plans, and no shard was replaced. Replicas may have moved.</summary>
     public bool IsSame(BackupPlan later) => CatalogVersion == later.CatalogVersion && Groups.SequenceEqual(later.Groups);

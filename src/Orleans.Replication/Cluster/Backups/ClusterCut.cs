@@ -50,7 +50,14 @@ internal sealed class ClusterCut(BackupPlan plan, ISet<string> failed) : IAsyncD
     public void Choose(string? preferred)
     {
         foreach (var offers in _offers.GroupBy(one => one.Offer.Group))
-            _chosen[offers.Key] = offers.MinBy(one => (failed.Contains(one.Source.Silo), one.Source.Silo != preferred, !one.Offer.Leads)).Source;
+        {
+            // A replica that is removed during the cut cannot release its hold.
+            _chosen[offers.Key] = offers.MinBy(one => (
+                failed.Contains(one.Source.Silo),
+                plan.Leaves(offers.Key, one.Source.Silo),
+                one.Source.Silo != preferred,
+                !one.Offer.Leads)).Source;
+        }
     }
 
     /// <summary>Holds the writes of all groups, pins their states, and lets them go on.</summary>

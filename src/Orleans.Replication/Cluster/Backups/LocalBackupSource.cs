@@ -32,6 +32,10 @@ internal sealed class LocalBackupSource(ILocalReplicas host, IServedShards shard
     private static readonly TimeSpan ReleaseTimeout = TimeSpan.FromSeconds(1);
 
     private readonly ConcurrentDictionary<string, PinnedBackup> _pinned = [];
+
+    /// <summary>The seals of many shards take longer than the move of one.</summary>
+    private readonly List<IDisposable> _keptUntilSealed = [];
+
     private (string Id, List<RaftGroup> Groups)? _hold;
 
     public string Silo => host.PeerId;
@@ -48,6 +52,7 @@ internal sealed class LocalBackupSource(ILocalReplicas host, IServedShards shard
             case BackupStep.Types.Kind.Hold when _hold is null:
                 List<RaftGroup> groups = [.. step.Groups.Distinct().Select(host.GetGroup)];
                 _hold = (step.Hold, groups);
+                _keptUntilSealed.AddRange(groups.Select(group => shards.Keep(group.Name)));
                 await Task.WhenAll(groups.Select(group => HoldAsync(group, step, cancellationToken))).ConfigureAwait(false);
                 break;
             case BackupStep.Types.Kind.Release:
@@ -55,6 +60,7 @@ internal sealed class LocalBackupSource(ILocalReplicas host, IServedShards shard
                 break;
             case BackupStep.Types.Kind.Seal:
                 answer.Parts.AddRange(await SealAsync([.. step.Groups], cancellationToken).ConfigureAwait(false));
+                _keptUntilSealed.ForEach(kept => kept.Dispose());
                 break;
             case BackupStep.Types.Kind.Copy:
                 foreach (var group in step.Groups)
@@ -71,6 +77,7 @@ internal sealed class LocalBackupSource(ILocalReplicas host, IServedShards shard
     {
         foreach (var pinned in _pinned.Values)
             pinned.Dispose();
+        _keptUntilSealed.ForEach(kept => kept.Dispose());
         if (_hold is null)
             return;
         using var patience = new CancellationTokenSource(ReleaseTimeout, time);
