@@ -1,4 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Groups.Messages;
@@ -77,6 +79,21 @@ public sealed class MovingShardTests(WanderingShard shard)
         Assert.True(await pages.MoveNextAsync());
         Assert.True(pages.Current.IsLast);
         Assert.Single((await ScanOn(0, later).SingleAsync(Cancelled)).Records);
+    }
+
+    [Fact]
+    public async Task A_replica_that_leaves_during_its_merge_is_not_a_problem()
+    {
+        await shard.SettleOnAsync(0);
+        var compacting = shard.Services(0).GetRequiredService<ClusterCompaction>().AnswerAsync(
+            new RpcCall<AdminResponse>("operator", "", null, _ => default),
+            new() { Group = WanderingShard.Set, OnlyHere = true },
+            Cancelled);
+
+        await shard.SettleOnAsync(1);
+
+        var silo = Assert.Single((await compacting).Silos);
+        Assert.Equal((1, ""), (silo.Groups, silo.Problem));
     }
 
     private IGroupClient ClientOf(int silo) => shard.Services(silo).GetRequiredKeyedService<IGroupClient>(Name);

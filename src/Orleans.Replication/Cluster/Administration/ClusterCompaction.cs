@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
 using Hello = Orleans.Replication.Network.Rpc.Hello;
@@ -7,7 +8,7 @@ using Hello = Orleans.Replication.Network.Rpc.Hello;
 namespace Orleans.Replication.Cluster.Administration;
 
 /// <summary>Merges the files of the replicas on all silos, one silo at a time, so that the others keep their speed.</summary>
-internal sealed class ClusterCompaction(IReplicationHost host, ISiloTransport transport, TimeProvider time)
+internal sealed class ClusterCompaction(ILocalReplicas host, ISiloTransport transport, TimeProvider time)
 {
     /// <summary>A merge can take hours, so the caller receives empty responses meanwhile.</summary>
     private static readonly TimeSpan SignOfLife = TimeSpan.FromSeconds(1);
@@ -49,9 +50,20 @@ internal sealed class ClusterCompaction(IReplicationHost host, ISiloTransport tr
         }
 
         return result;
+    }
 
-        static async Task<(long Before, long After)> MergeAsync(RaftGroup group, CancellationToken cancellationToken) =>
-            await group.CompactAsync(cancellationToken).ConfigureAwait(false);
+    private async Task<(long Before, long After)> MergeAsync(RaftGroup group, CancellationToken cancellationToken)
+    {
+        var isShard = group.Replica?.Options.Set is not null;
+        try
+        {
+            return await group.CompactAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (GroupUnavailableException) when (host.Find(group.Name) != group || (isShard && group.HasLeft))
+        {
+            // The shard has moved to another silo. The deletion of the replica gives all its space back.
+            return default;
+        }
     }
 
     private async Task<SiloCompaction> AskAsync(string silo, string group, CancellationToken cancellationToken)
