@@ -8,13 +8,10 @@ public sealed class FailoverTests
     [Fact]
     public async Task The_majority_continues_without_an_isolated_leader_which_serves_no_reads_or_writes()
     {
-        await using var cluster = await TestCluster.StartAsync(3, options => options with
-        {
-            ProposalTimeout = TimeSpan.FromSeconds(4),
-            ReadTimeout = TimeSpan.FromSeconds(2),
-        });
+        await using var cluster = await TestCluster.StartAsync(3);
         var deposed = cluster.Leader;
         await deposed.Group.ProposeAsync(KeyValueTable.Put("key", "before"));
+        deposed.SetTimeLimits(TimeSpan.FromSeconds(3));
         cluster.Network.Isolate(deposed.Id, cluster.Ids);
         var lost = deposed.Group.ProposeAsync(KeyValueTable.Put("key", "lost")).AsTask();
         var unread = deposed.ReadLinearizableAsync("key");
@@ -24,6 +21,7 @@ public sealed class FailoverTests
         await Assert.ThrowsAnyAsync<RaftException>(() => lost);
         await Assert.ThrowsAsync<GroupUnavailableException>(() => unread);
 
+        deposed.SetTimeLimits(TimeSpan.FromSeconds(30));
         cluster.Network.Heal();
         await cluster.WaitForLeaderAsync();
         foreach (var member in cluster.Members)
@@ -89,7 +87,7 @@ public sealed class FailoverTests
     public async Task Leadership_can_be_transferred_to_a_given_member()
     {
         await using var cluster = await TestCluster.StartAsync(3);
-        await cluster.KeepLeaderAsync();
+        await cluster.PinLeaderAsync();
         for (var i = 0; i < 3; i++)
         {
             var target = (await cluster.WaitForLeaderAsync()) is var leader ? cluster.Members.First(member => member != leader) : null;

@@ -11,11 +11,7 @@ public sealed class FiveVotersTests
     [Trait("Takes", "long")]
     public async Task Five_voters_continue_without_two_but_not_without_three()
     {
-        await using var cluster = await TestCluster.StartAsync(5, options => options with
-        {
-            ProposalTimeout = TimeSpan.FromSeconds(5),
-            ReadTimeout = TimeSpan.FromSeconds(2),
-        });
+        await using var cluster = await TestCluster.StartAsync(5);
         await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "with five"));
         var lost = new[] { cluster.Leader, cluster.Followers.First() };
         foreach (var member in lost)
@@ -27,9 +23,11 @@ public sealed class FiveVotersTests
         var third = cluster.Followers.First();
         await third.StopAsync();
         var survivor = cluster.Followers.First();
+        survivor.SetTimeLimits(TimeSpan.FromSeconds(3));
         await Assert.ThrowsAnyAsync<RaftException>(() => survivor.Group.ProposeAsync(KeyValueTable.Put("key", "with two")).AsTask());
         await Assert.ThrowsAsync<GroupUnavailableException>(() => survivor.ReadLinearizableAsync("key"));
 
+        survivor.SetTimeLimits(TimeSpan.FromSeconds(30));
         await third.StartAsync();
         foreach (var member in lost)
             await member.StartAsync();

@@ -67,7 +67,7 @@ public sealed class LeadershipTransferTests
     public async Task A_leader_does_not_step_down_for_a_successor_that_it_cannot_reach()
     {
         await using var cluster = await TestCluster.StartAsync(3);
-        var (leader, successor) = (cluster.Leader, cluster.Followers.First());
+        var (leader, successor) = (await cluster.PinLeaderAsync(), cluster.Followers.First());
         cluster.Network.MuteTo(leader.Id, successor.Id);
         await Assert.ThrowsAsync<GroupUnavailableException>(() => leader.Group.TransferLeadershipAsync(successor.Id));
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));

@@ -80,7 +80,7 @@ public sealed class RestartTests
         Assert.Equal(RaftRole.Learner, follower.Group.GetStatus().Role);
         cluster.Network.Resume();
         Assert.Equal("value", await follower.ReadLinearizableAsync("early"));
-        await Eventually.TrueAsync("the wiped member's admission", () => follower.Group.GetStatus().Role == RaftRole.Follower);
+        await follower.WaitUntilVotingAsync();
 
         // The member counts again: with it, the group survives the loss of another member.
         await cluster.Members.First(member => !member.IsLeader && member != follower).StopAsync();
@@ -107,6 +107,7 @@ public sealed class RestartTests
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => witness.Group.WaitForLeaderAsync(patience.Token));
 
         await leader.StartAsync();
+        await cluster.WaitForLeaderAsync();
         Assert.Equal("committed on two", await behind.ReadLinearizableAsync("key"));
         Assert.Equal("committed on two", await witness.ReadLinearizableAsync("key"));
     }

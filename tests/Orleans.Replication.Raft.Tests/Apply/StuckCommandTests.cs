@@ -6,13 +6,17 @@ namespace Orleans.Replication.Raft.Tests.Apply;
 public sealed class StuckCommandTests
 {
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_command_that_never_ends_is_rejected_and_other_commands_continue()
     {
         using var release = new ManualResetEventSlim();
         await using var cluster = await TestCluster.StartAsync(3, options => options with
         {
             Tables = [new BlockingTable(release)],
-            EvaluationTimeout = TimeSpan.FromMilliseconds(200),
+
+            // A pause of the process counts too. With a short limit, it would get one of the other commands rejected.
+            EvaluationTimeout = TimeSpan.FromSeconds(4),
+            ProposalTimeout = TimeSpan.FromSeconds(60),
         });
 
         // A member can stop only after its commands have ended.

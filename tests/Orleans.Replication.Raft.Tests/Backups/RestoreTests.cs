@@ -122,7 +122,7 @@ public sealed class RestoreTests
         await behind.StopAsync();
         await restored.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "on two"));
         Assert.Equal("on two", await knows.ReadLinearizableAsync("key"));
-        var gone = restored.Leader;
+        var gone = restored.Members.Except([knows, behind]).Single();
         await gone.StopAsync();
         await knows.StopAsync();
         Directory.Delete(BackupFolder.GroupOf(knows.Folder), recursive: true);

@@ -43,18 +43,21 @@ internal sealed class TestCluster : IAsyncDisposable
 
     /// <summary>Lengthens the election timeouts of a running group, so that a pause of the process does not replace its leader.</summary>
     /// <remarks>Unlike <see cref="Patient"/>, this does not delay the first election. Followers may forget their leader for a moment.</remarks>
-    public async Task KeepLeaderAsync(params TestMember[] except)
+    public Task KeepLeaderAsync(params TestMember[] except) =>
+        SetElectionTimeoutsAsync(TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(3), except);
+
+    /// <summary>Like <see cref="KeepLeaderAsync"/>, but for pauses of up to 3 s. Returns the leader.</summary>
+    /// <remarks>An election then takes 4 to 6 s, and <see cref="RaftOptions.AppendTimeout"/> is at least 4 s.</remarks>
+    public async Task<TestMember> PinLeaderAsync(params TestMember[] except)
     {
-        var longer = await Leader.Group.ChangeSettingsAsync(
-            now => now with { MinElectionTimeout = TimeSpan.FromSeconds(1), MaxElectionTimeout = TimeSpan.FromSeconds(3) });
-        await Eventually.TrueAsync(
-            "the longer election timeouts", () => Members.Except(except).All(member => member.Group.Settings == longer));
+        await SetElectionTimeoutsAsync(TimeSpan.FromSeconds(4), TimeSpan.FromSeconds(6), except);
+        return await WaitForLeaderAsync(member => !except.Contains(member));
     }
 
     /// <summary>Transfers leadership until a member leads. On a busy machine, a single transfer can fail.</summary>
-    public async Task MakeLeaderAsync(TestMember member)
+    public async Task MakeLeaderAsync(TestMember member, params TestMember[] unreachable)
     {
-        for (var attempt = 0; await WaitForLeaderAsync() != member; attempt++)
+        for (var attempt = 0; await WaitForLeaderAsync(other => !unreachable.Contains(other)) != member; attempt++)
         {
             try
             {
@@ -120,6 +123,14 @@ internal sealed class TestCluster : IAsyncDisposable
         foreach (var member in Members)
             await member.DisposeAsync();
         Directory.Delete(_folder, recursive: true);
+    }
+
+    private async Task SetElectionTimeoutsAsync(TimeSpan min, TimeSpan max, TestMember[] except)
+    {
+        var longer = await Leader.Group.ChangeSettingsAsync(
+            now => now with { MinElectionTimeout = min, MaxElectionTimeout = max });
+        await Eventually.TrueAsync(
+            "the longer election timeouts", () => Members.Except(except).All(member => member.Group.Settings == longer));
     }
 
     private TestMember? FindLeader() => Members.Where(member => member.IsLeader).ToList() is [var only] ? only : null;

@@ -101,6 +101,18 @@ internal sealed class TestMember(TestNetwork network, string id, IReadOnlyList<R
     /// <summary>Waits until the member has a role.</summary>
     public Task WaitForRoleAsync(RaftRole role) => Eventually.TrueAsync($"{id} to be {role}", () => Group.GetStatus().Role == role);
 
+    /// <summary>Waits until the member is a voter. It may win an election right after that.</summary>
+    public Task WaitUntilVotingAsync() =>
+        Eventually.TrueAsync($"{id} to vote", () => Group.GetStatus().Role is RaftRole.Follower or RaftRole.Leader);
+
+    /// <summary>Sets the time limits of this member's next writes and reads, until it restarts.</summary>
+    /// <remarks>Short limits are only for calls that must fail. On a busy machine, other calls miss them too.</remarks>
+    public void SetTimeLimits(TimeSpan limit)
+    {
+        var options = Group.Replica!.Options;
+        (options.ProposalTimeout, options.ReadTimeout) = (limit, limit);
+    }
+
     /// <summary>Waits until this leader has received a follower's acknowledgement of the whole log.</summary>
     /// <remarks>The follower can apply an entry before its acknowledgement arrives here.</remarks>
     public Task WaitForAcknowledgementAsync(TestMember follower) => Eventually.TrueAsync(

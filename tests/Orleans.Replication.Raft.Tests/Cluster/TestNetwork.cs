@@ -76,9 +76,9 @@ internal sealed class TestNetwork
     /// <summary>Simulates a member whose process was stopped: its connections stay open, but carry no data.</summary>
     public void Hang(string member)
     {
+        _hung[member] = 0;
         foreach (var connection in _connections.Keys.Where(c => c.From == member || c.To == member))
             connection.Gate.Close();
-        _hung[member] = 0;
     }
 
     /// <summary>The data that a member sends is not delivered, and the member gets no error. Connections to the member fail at once.</summary>

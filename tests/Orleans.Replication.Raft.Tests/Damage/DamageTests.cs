@@ -66,6 +66,6 @@ public sealed class DamageTests
         member.Wipe();
         await member.StartAsync();
         Assert.Equal("value", await member.ReadLinearizableAsync("key"));
-        await Eventually.TrueAsync("the member's admission", () => member.Group.GetStatus().Role == RaftRole.Follower);
+        await member.WaitUntilVotingAsync();
     }
 }

@@ -34,14 +34,19 @@ public sealed class OlderCopyTests
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => behind.Group.WaitForLeaderAsync(patience.Token));
 
         await leader.StartAsync();
+        await cluster.WaitForLeaderAsync();
         Assert.Equal("acknowledged", await behind.ReadLinearizableAsync("key"));
         Assert.Equal("acknowledged", await back.ReadLinearizableAsync("key"));
-        await Eventually.TrueAsync("the member to vote again", () => back.Group.GetStatus() is { Role: RaftRole.Follower, Quarantine: null });
+        await Eventually.TrueAsync(
+            "the member to vote again",
+            () => back.Group.GetStatus() is { Role: RaftRole.Follower or RaftRole.Leader, Quarantine: null });
 
         // The new folder is not detected as an older copy, even after a restart.
         await back.StopAsync();
         await back.StartAsync();
-        await Eventually.TrueAsync("the member to follow", () => back.Group.GetStatus() is { Role: RaftRole.Follower, Leader: not null, Quarantine: null });
+        await Eventually.TrueAsync(
+            "the member to follow",
+            () => back.Group.GetStatus() is { Role: RaftRole.Follower or RaftRole.Leader, Leader: not null, Quarantine: null });
     }
 
     /// <summary>A replaced disk is used again. It contains an older copy than the member's second folder.</summary>
@@ -54,7 +59,7 @@ public sealed class OlderCopyTests
         var lost = member.Folder + "-lost";
         Directory.Move(member.Folder, lost);
         await member.StartAsync();
-        await Eventually.TrueAsync("the member to vote", () => member.Group.GetStatus().Role == RaftRole.Follower);
+        await member.WaitUntilVotingAsync();
         await member.StopAsync();
         await member.StartAsync();
         await WaitUntilEpochIsKnownAsync(cluster, member);
@@ -64,7 +69,7 @@ public sealed class OlderCopyTests
         await member.StartAsync();
         await Eventually.TrueAsync("the older copy to be recognized, and repaired", () =>
             Directory.GetDirectories(Path.Combine(member.Folder, "groups", "default"), "quarantine-*").Length == 1
-            && member.RunningGroup?.GetStatus() is { Role: RaftRole.Follower, Quarantine: null });
+            && member.RunningGroup?.GetStatus() is { Role: RaftRole.Follower or RaftRole.Leader, Quarantine: null });
     }
 
     /// <summary>An operator has copied the identity key of a silo to a new silo, and both are running.</summary>
@@ -79,7 +84,7 @@ public sealed class OlderCopyTests
 
         // The first process is the member until its connections break. The next connections go to the second process.
         BreakConnections();
-        await Eventually.TrueAsync("the second to vote", () => second.Group.GetStatus().Role == RaftRole.Follower);
+        await second.WaitUntilVotingAsync();
         await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "acknowledged"));
         BreakConnections();
         await Eventually.TrueAsync("one of them to name the remedy", () => new[] { first, second }.Any(member =>

@@ -26,7 +26,9 @@ public sealed class QuarantineTests
 
         cluster.Network.Heal();
         Assert.Equal("value", await member.ReadLinearizableAsync("key"));
-        await Eventually.TrueAsync("the member to vote", () => member.Group.GetStatus() is { Role: RaftRole.Follower, Quarantine: null });
+        await Eventually.TrueAsync(
+            "the member to vote",
+            () => member.Group.GetStatus() is { Role: RaftRole.Follower or RaftRole.Leader, Quarantine: null });
         var quarantine = Directory.GetDirectories(Path.Combine(member.Folder, "groups", "default"), "quarantine-*").Single();
         Assert.Equal(damaged, MembersFile.Read(Path.Combine(quarantine, "members"))!.Folder);
         Assert.Contains("no record of this member's term and vote", await File.ReadAllTextAsync(Path.Combine(quarantine, "reason.txt")), StringComparison.Ordinal);
@@ -43,7 +45,9 @@ public sealed class QuarantineTests
         var member = leads ? cluster.Leader : cluster.Followers.First();
         member.Group.Replica!.Health.Fail("A test's damage.", RaftStorageException.Damage("It is as if a checksum were wrong."));
         await Eventually.TrueAsync("the quarantine", () => Directory.GetDirectories(Path.Combine(member.Folder, "groups", "default"), "quarantine-*").Length == 1);
-        await Eventually.TrueAsync("the member to vote again", () => member.Group.GetStatus() is { Role: RaftRole.Follower, Quarantine: null });
+        await Eventually.TrueAsync(
+            "the member to vote again",
+            () => member.Group.GetStatus() is { Role: RaftRole.Follower or RaftRole.Leader, Quarantine: null });
         Assert.Equal("value", await member.ReadLinearizableAsync("key"));
         Assert.Equal(CommandStatus.Ok, (await member.Group.ProposeAsync(KeyValueTable.Put("key", "next"))).Status);
         await cluster.Members.First(other => other != member && !other.IsLeader).StopAsync();

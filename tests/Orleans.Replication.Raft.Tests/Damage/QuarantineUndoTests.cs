@@ -46,7 +46,9 @@ public sealed class QuarantineUndoTests
         var first = Assert.Single(Quarantines(member));
         cluster.Network.Heal();
         await member.StartAsync();
-        await Eventually.TrueAsync("the repair", () => member.Group.GetStatus() is { Role: RaftRole.Follower, Quarantine: null });
+        await Eventually.TrueAsync(
+            "the repair",
+            () => member.Group.GetStatus() is { Role: RaftRole.Follower or RaftRole.Leader, Quarantine: null });
         await member.StopAsync();
         AssertRefused(member, "newer votes or writes");
 

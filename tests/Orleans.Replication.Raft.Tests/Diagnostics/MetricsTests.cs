@@ -18,8 +18,8 @@ public sealed class MetricsTests
     public async Task A_group_reports_metrics_about_its_state_its_work_and_its_peers()
     {
         await using var cluster = await TestCluster.StartAsync(3, options => options with { MaxQueuedProposals = 1 });
+        var leader = await cluster.PinLeaderAsync();
         using var readings = new Readings();
-        var leader = cluster.Leader;
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         await leader.Group.ProposeAsync(KeyValueTable.Refuse("key"));
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "value", expected: 99));
@@ -89,7 +89,7 @@ public sealed class MetricsTests
         ActivitySource.AddActivityListener(listener);
         await using var cluster = await TestCluster.StartAsync(3);
         using var source = new ActivitySource("test");
-        foreach (var member in (TestMember[])[cluster.Leader, cluster.Followers.First()])
+        foreach (var member in (TestMember[])[await cluster.PinLeaderAsync(), cluster.Followers.First()])
         {
             ActivityTraceId trace;
             using (var call = source.StartActivity("call"))

@@ -44,12 +44,10 @@ public sealed class DotNextFaultsTests
     [Fact]
     public async Task S5_A_lost_proposal_does_not_get_the_result_of_another_leaders_entry()
     {
-        await using var cluster = await TestCluster.StartAsync(3, options => options with
-        {
-            ProposalTimeout = TimeSpan.FromSeconds(3),
-        });
+        await using var cluster = await TestCluster.StartAsync(3);
         var deposed = cluster.Leader;
         await deposed.Group.ProposeAsync(KeyValueTable.Put("warm", "up"));
+        deposed.SetTimeLimits(TimeSpan.FromSeconds(3));
         cluster.Network.Isolate(deposed.Id, cluster.Ids);
         var lost = Enumerable.Range(0, 20).Select(i => deposed.Group.ProposeAsync(KeyValueTable.Put("lost-" + i, "value")).AsTask()).ToList();
         var next = await cluster.WaitForLeaderAsync(member => member != deposed);
@@ -69,6 +67,7 @@ public sealed class DotNextFaultsTests
     public async Task S5_A_command_does_not_get_the_result_of_another_members_command_with_the_same_number()
     {
         await using var cluster = await TestCluster.StartAsync(3);
+        await cluster.PinLeaderAsync(); // As the leader, the waiting member would need no connection.
         var (waiting, other) = (cluster.Followers.First(), cluster.Followers.Last());
         await waiting.Group.ProposeAsync(KeyValueTable.Put("warm", "up"));
         cluster.Network.Mute(waiting.Id, "group");

@@ -27,9 +27,11 @@ public sealed class LeaseTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_leader_that_was_paused_during_a_read_does_not_return_the_old_result()
     {
         await using var cluster = await StartAsync();
+        await cluster.PinLeaderAsync();
         var deposed = await HoldingAsync(cluster);
         await deposed.Group.ProposeAsync(KeyValueTable.Put("key", "before"));
         await HoldingAsync(cluster);
@@ -48,9 +50,11 @@ public sealed class LeaseTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task The_lease_of_an_isolated_leader_ends_before_another_leader_is_elected()
     {
         await using var cluster = await StartAsync();
+        await cluster.PinLeaderAsync();
         var deposed = await HoldingAsync(cluster);
         await deposed.Group.ProposeAsync(KeyValueTable.Put("key", "before"));
         await DeposeAsync(cluster, deposed);
@@ -110,6 +114,7 @@ public sealed class LeaseTests
     public async Task A_lease_ends_before_a_transfer_of_leadership_and_does_not_restart_in_the_same_term()
     {
         await using var cluster = await StartAsync();
+        await cluster.PinLeaderAsync();
         var leader = await HoldingAsync(cluster);
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         ((SteppedClock)leader.Time).Stop();

@@ -15,6 +15,7 @@ public sealed class SnapshotsAndRoundsTests
         AppendTimeout = TimeSpan.FromMilliseconds(500),
         SnapshotPartTimeout = TimeSpan.FromMilliseconds(1000),
         SnapshotBytesPerSecond = 384 << 10,
+        ReadTimeout = TimeSpan.FromSeconds(30),
     };
 
     /// <summary>The time limit is so long that all writes would fail if they waited for the member that hangs.</summary>
@@ -30,9 +31,13 @@ public sealed class SnapshotsAndRoundsTests
     };
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task S7_A_transfer_that_exceeds_every_time_limit_completes_while_writes_continue()
     {
-        await using var cluster = await TestCluster.StartAsync(3, Slow);
+        // The transfer takes more than 6 s, the longest election timeout of a pinned leader.
+        await using var cluster = await TestCluster.StartAsync(
+            3, options => Slow(options) with { SnapshotBytesPerSecond = StateBytes * 10 / 65 });
+        await cluster.PinLeaderAsync();
         var behind = await StartBehindAsync(cluster);
         var (leader, term) = (cluster.Leader, cluster.Leader.Group.GetStatus().Term);
         var written = 0;
@@ -63,14 +68,30 @@ public sealed class SnapshotsAndRoundsTests
     public async Task A_new_leader_continues_the_transfer_of_a_snapshot()
     {
         await using var cluster = await TestCluster.StartAsync(3, Slow);
-        var behind = await StartBehindAsync(cluster);
-        await SomePartsAsync(behind);
-        var (leader, next) = (cluster.Leader, cluster.Followers.Single(member => member != behind));
+        var behind = await LeaveBehindAsync(cluster);
+
+        // The member hangs in the middle of the transfer, however long the change of the leader takes.
+        var (delivered, hanging) = (0, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
+        cluster.Network.Delivering = (connection, bytes) =>
+        {
+            var sum = connection.To == behind.Id ? Interlocked.Add(ref delivered, bytes) : 0;
+            if (sum >= StateBytes / 2 && sum - bytes < StateBytes / 2)
+            {
+                cluster.Network.Hang(behind.Id);
+                hanging.SetResult();
+            }
+
+            return Task.CompletedTask;
+        };
+        await behind.StartAsync();
+        await Eventually.EndsAsync("half of the snapshot", hanging.Task);
+        await Eventually.TrueAsync("parts of the snapshot", () => Arrived(behind) > 0);
+        var next = cluster.Members.Except([cluster.Leader, behind]).Single();
         await next.Group.TakeSnapshotAsync();
-        await leader.Group.TransferLeadershipAsync(next.Id);
-        await Eventually.TrueAsync("the other to lead", () => next.IsLeader);
+        await cluster.MakeLeaderAsync(next, unreachable: behind);
         Assert.Null(behind.Read("state"));
         await next.Group.ProposeAsync(KeyValueTable.Put("late", "by the next leader"));
+        cluster.Network.Resume();
         await Eventually.TrueAsync("the snapshot", () => behind.Read("state") is not null);
         Assert.Equal("by the next leader", await behind.ReadLinearizableAsync("late"));
     }
@@ -79,13 +100,7 @@ public sealed class SnapshotsAndRoundsTests
     public async Task A_transfer_continues_with_its_snapshot_after_a_newer_one_and_an_interruption()
     {
         await using var cluster = await TestCluster.StartAsync(3, Slow);
-
-        // Another leader would send its own snapshot. The timeouts grow only now, so that the first election is short.
-        await cluster.Leader.Group.ChangeSettingsAsync(now => now with
-        {
-            MinElectionTimeout = TimeSpan.FromSeconds(2),
-            MaxElectionTimeout = TimeSpan.FromSeconds(3),
-        });
+        await cluster.PinLeaderAsync(); // Another leader would send its own snapshot.
         var behind = await StartBehindAsync(cluster);
         await SomePartsAsync(behind);
         var leader = cluster.Leader;
@@ -128,13 +143,19 @@ public sealed class SnapshotsAndRoundsTests
     /// <summary>Creates a member that needs entries which are not in the log any more. The state has some size.</summary>
     private static async Task<TestMember> StartBehindAsync(TestCluster cluster)
     {
+        var behind = await LeaveBehindAsync(cluster);
+        await behind.StartAsync();
+        return behind;
+    }
+
+    private static async Task<TestMember> LeaveBehindAsync(TestCluster cluster)
+    {
         var behind = cluster.Followers.First();
         await behind.StopAsync();
         var leader = cluster.Leader;
         await leader.Group.ProposeAsync(KeyValueTable.Put("state", Convert.ToBase64String(RandomNumberGenerator.GetBytes(StateBytes))));
         await cluster.ForgetLogAsync();
         await leader.Group.ProposeAsync(KeyValueTable.Put("late", "value"));
-        await behind.StartAsync();
         return behind;
     }
 

@@ -59,6 +59,7 @@ public sealed class FoundingTests
             return;
         }
 
+        await cluster.WaitForLeaderAsync();
         Assert.Equal("acknowledged", await empty.ReadLinearizableAsync("key"));
         Assert.Equal("acknowledged", await wiped.ReadLinearizableAsync("key"));
         Assert.Single(cluster.Members.Select(member => member.Group.Replica!.Incarnation).Distinct());

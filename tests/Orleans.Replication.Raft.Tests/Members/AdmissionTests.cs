@@ -27,6 +27,7 @@ public sealed class AdmissionTests
 
         await broken.StopAsync();
         await broken.StartAsync();
+        await cluster.WaitForLeaderAsync();
         Assert.Equal("committed on two", await behind.ReadLinearizableAsync("key"));
         Assert.Equal("committed on two", await wiped.ReadLinearizableAsync("key"));
     }
@@ -72,7 +73,7 @@ public sealed class AdmissionTests
 
         cluster.Network.Heal();
         Assert.Equal("value", await wiped.ReadLinearizableAsync("key-49"));
-        await Eventually.TrueAsync("the wiped member's admission", () => wiped.Group.GetStatus().Role == RaftRole.Follower);
+        await wiped.WaitUntilVotingAsync();
     }
 
     [Fact]
@@ -83,7 +84,7 @@ public sealed class AdmissionTests
         await wiped.StopAsync();
         wiped.Wipe();
         await wiped.StartAsync();
-        await Eventually.TrueAsync("the wiped member's admission", () => wiped.Group.GetStatus().Role == RaftRole.Follower);
+        await wiped.WaitUntilVotingAsync();
         var term = wiped.Group.GetStatus().Term;
         Assert.Equal(cluster.Leader.Group.GetStatus().Term, term);
 

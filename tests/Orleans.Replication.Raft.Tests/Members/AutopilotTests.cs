@@ -54,7 +54,7 @@ public sealed class AutopilotTests
         var first = cluster.Members[0];
         var asking = await cluster.StartNewMemberAsync(first);
         Assert.True(first.Group.RegisterJoinRequest(TestMember.Peer(asking.Id)));
-        await asking.WaitForRoleAsync(RaftRole.Follower);
+        await asking.WaitUntilVotingAsync();
 
         while (await Record.ExceptionAsync(() => first.Group.RemoveAsync(asking.Id)) is MembershipChangeException { Reason: MembershipChangeRefusal.ChangePending })
             await Task.Delay(10, TestContext.Current.CancellationToken);
@@ -82,7 +82,7 @@ public sealed class AutopilotTests
         {
             var asking = await cluster.StartNewMemberAsync(leader);
             Assert.True(asked.Group.RegisterJoinRequest(TestMember.Peer(asking.Id)));
-            await asking.WaitForRoleAsync(RaftRole.Follower);
+            await asking.WaitUntilVotingAsync();
         }
 
         var fourth = await cluster.StartNewMemberAsync(leader);
@@ -144,7 +144,7 @@ public sealed class AutopilotTests
         await removed.WaitForRoleAsync(RaftRole.Removed);
         var asking = await cluster.StartNewMemberAsync(leader);
         leader.Group.RegisterJoinRequest(TestMember.Peer(asking.Id));
-        await asking.WaitForRoleAsync(RaftRole.Follower);
+        await asking.WaitUntilVotingAsync();
         Assert.DoesNotContain(leader.Group.GetStatus().Members, member => member.Id == removed.Id);
     }
 

@@ -9,29 +9,25 @@ public sealed class MembershipTests
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(30);
 
     /// <summary>The maximum delay of a write on a member that is being removed.</summary>
-    private static RaftGroupOptions ShortProposals(RaftGroupOptions options) => new()
-    {
-        Voters = options.Voters,
-        Tables = options.Tables,
-        ProposalTimeout = TimeSpan.FromSeconds(3),
-    };
+    private static readonly TimeSpan LeavingLimit = TimeSpan.FromSeconds(3);
 
     [Fact]
     public async Task A_group_grows_from_one_to_five_members_and_shrinks_to_one_under_load()
     {
-        await using var cluster = await TestCluster.StartAsync(1, ShortProposals);
+        await using var cluster = await TestCluster.StartAsync(1);
         await using var load = new WriteLoad(cluster);
         await load.SomeWritesAsync();
         for (var voters = 2; voters <= 5; voters++)
         {
             var added = await cluster.StartNewMemberAsync([.. cluster.Members]);
             await added.AddToAsync(cluster.Members[0]).WaitAsync(Limit);
-            await added.WaitForRoleAsync(RaftRole.Follower);
+            await added.WaitUntilVotingAsync();
             await load.SomeWritesAsync();
         }
 
         foreach (var leaving in cluster.Members.Take(4).ToList())
         {
+            leaving.SetTimeLimits(LeavingLimit);
             await leaving.RemoveByAsync(cluster.Members[4]).WaitAsync(Limit);
             await load.SomeWritesAsync();
         }
@@ -52,7 +48,7 @@ public sealed class MembershipTests
             // The learner needs the whole log, while the log grows.
             var added = await cluster.StartNewMemberAsync([.. cluster.Members]);
             await added.AddToAsync(cluster.Members[0]).WaitAsync(Limit);
-            await added.WaitForRoleAsync(RaftRole.Follower);
+            await added.WaitUntilVotingAsync();
             await load.SomeWritesAsync(1_000);
             await cluster.Members[0].Group.ReadBarrierAsync();
             Assert.Equal(voters, cluster.Members[0].Voters().Count);
@@ -64,13 +60,14 @@ public sealed class MembershipTests
     [Fact]
     public async Task Every_member_can_be_replaced_under_load()
     {
-        await using var cluster = await TestCluster.StartAsync(3, ShortProposals);
+        await using var cluster = await TestCluster.StartAsync(3);
         await using var load = new WriteLoad(cluster);
         foreach (var old in cluster.Members.ToList())
         {
             var others = cluster.Members.Where(member => member.IsRunning).ToArray();
             var replacement = await cluster.StartNewMemberAsync(others);
             await replacement.AddToAsync(others[0]).WaitAsync(Limit);
+            old.SetTimeLimits(LeavingLimit);
             await old.RemoveByAsync(others[1]).WaitAsync(Limit);
             await load.SomeWritesAsync();
             await old.StopAsync();
@@ -225,11 +222,7 @@ public sealed class MembershipTests
     [Fact]
     public async Task A_learner_does_not_count_for_majorities_and_is_never_a_candidate()
     {
-        await using var cluster = await TestCluster.StartAsync(3, options => options with
-        {
-            ProposalTimeout = TimeSpan.FromSeconds(3),
-            ReadTimeout = TimeSpan.FromSeconds(2),
-        });
+        await using var cluster = await TestCluster.StartAsync(3);
         var learner = await cluster.StartNewMemberAsync(cluster.Leader);
         await cluster.Leader.Group.AddLearnerAsync(TestMember.Peer(learner.Id));
         await learner.Group.ProposeAsync(KeyValueTable.Put("key", "through a learner"));
@@ -243,6 +236,7 @@ public sealed class MembershipTests
         // Stop the leader without a transfer of leadership, which would let the last voter start an election.
         await cluster.Leader.StopAsync(new CancellationToken(canceled: true));
         var left = cluster.Followers.Single(member => member != learner);
+        left.SetTimeLimits(TimeSpan.FromSeconds(3));
         var term = left.Group.GetStatus().Term;
         await Assert.ThrowsAnyAsync<RaftException>(() => left.Group.ProposeAsync(KeyValueTable.Put("key", "one of three")).AsTask());
         Assert.Equal(RaftRole.Learner, learner.Group.GetStatus().Role);
@@ -254,10 +248,10 @@ public sealed class MembershipTests
     public async Task A_removed_member_learns_of_its_removal_and_does_not_disturb_the_group()
     {
         await using var cluster = await TestCluster.StartAsync(3);
-        var (leader, removed) = (cluster.Leader, cluster.Followers.First());
+        var removed = cluster.Followers.First();
         cluster.Network.Isolate(removed.Id, cluster.Ids);
-        await leader.Group.RemoveAsync(removed.Id).WaitAsync(Limit);
-        await cluster.KeepLeaderAsync(removed);
+        await cluster.Leader.Group.RemoveAsync(removed.Id).WaitAsync(Limit);
+        var leader = await cluster.PinLeaderAsync(removed);
         var term = leader.Group.GetStatus().Term;
 
         // The member does not know of its removal. It has no leader, and requests votes until it is informed.
@@ -272,7 +266,7 @@ public sealed class MembershipTests
 
         await removed.AddToAsync(leader).WaitAsync(Limit);
         Assert.Equal("value", await removed.ReadLinearizableAsync("key"));
-        await removed.WaitForRoleAsync(RaftRole.Follower);
+        await removed.WaitUntilVotingAsync();
         Assert.Equal(term, leader.Group.GetStatus().Term);
     }
 
@@ -406,7 +400,7 @@ public sealed class MembershipTests
         Assert.Equal(2, leader.Voters().Count);
         var third = await cluster.StartNewMemberAsync(leader);
         await third.AddToAsync(leader).WaitAsync(Limit);
-        await third.WaitForRoleAsync(RaftRole.Follower);
+        await third.WaitUntilVotingAsync();
         Assert.Equal(2, third.Table.Resets);
         Assert.Equal(3, third.Voters().Count);
         await cluster.WaitForLeaderAsync();
@@ -431,10 +425,12 @@ public sealed class MembershipTests
     public async Task A_promoted_member_can_vote_before_it_has_received_its_promotion()
     {
         await using var cluster = await TestCluster.StartAsync(3);
-        var leader = cluster.Leader;
-        var promoted = await cluster.StartNewMemberAsync(leader);
-        await leader.Group.AddLearnerAsync(TestMember.Peer(promoted.Id));
-        await Eventually.TrueAsync("the learner to be ready", () => promoted.Group.Replica!.Engine.IsAdmitted && leader.Group.Replica!.Engine.LagOf(promoted.Id) == 0);
+        var promoted = await cluster.StartNewMemberAsync(cluster.Leader);
+        await cluster.Leader.Group.AddLearnerAsync(TestMember.Peer(promoted.Id));
+        await Eventually.TrueAsync(
+            "the learner to be ready",
+            () => promoted.Group.Replica!.Engine.IsAdmitted && cluster.Leader.Group.Replica!.Engine.LagOf(promoted.Id) == 0);
+        var leader = await cluster.WaitForLeaderAsync();
         var learned = leader.Group.Replica!.Engine.Configuration;
         cluster.Network.MuteTo(leader.Id, promoted.Id);
         await leader.Group.Replica.Engine.ChangeConfigurationAsync(
@@ -444,7 +440,7 @@ public sealed class MembershipTests
         await leader.StopAsync();
         var next = await cluster.WaitForLeaderAsync();
         await next.Group.ProposeAsync(KeyValueTable.Put("key", "three of four"));
-        await promoted.WaitForRoleAsync(RaftRole.Follower);
+        await promoted.WaitUntilVotingAsync();
     }
 
     /// <summary>The member knows only one of the current members, which informs it about the others.</summary>

@@ -47,7 +47,8 @@ public sealed class NewVoterTests
         }
 
         await Eventually.TrueAsync(
-            "the learner to be ready", () => added.Group.Replica!.Engine.IsAdmitted && leader.Group.Replica!.Engine.IsCaughtUp(added.Id));
+            "the learner to be ready",
+            () => added.Group.Replica!.Engine.IsAdmitted && cluster.Leader.Group.Replica!.Engine.IsCaughtUp(added.Id));
         await leader.Group.PromoteAsync(added.Id);
         await leader.Group.RemoveAsync(replaced.Id);
         await replaced.StopAsync();

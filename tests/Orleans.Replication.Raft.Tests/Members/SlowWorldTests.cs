@@ -13,36 +13,8 @@ public sealed class SlowWorldTests
 
     [Fact]
     [Trait("Takes", "long")]
-    public async Task With_slow_disks_a_leader_stays_and_a_lost_one_is_replaced()
-    {
-        await using var cluster = new TestCluster(3, options => options with { ProposalTimeout = 60 * Second });
-        var disks = new ConcurrentBag<FaultyDisk>();
-        foreach (var member in cluster.Members)
-            member.Starting = node => node.Logs.OpenDisk = folder => Add(new FaultyDisk(new LogDisk(folder)));
-        await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
-        await cluster.WaitForSettingsAsync();
-        var leader = await cluster.WaitForLeaderAsync();
-        await leader.Group.ProposeAsync(KeyValueTable.Put("key", "fast"));
-        var term = leader.Group.GetStatus().Term;
-
-        foreach (var disk in disks)
-            disk.FlushTime = 1.2 * Second;
-        await leader.Group.ProposeAsync(KeyValueTable.Put("key", "slow"));
-        Assert.Equal((true, term), (leader.IsLeader, leader.Group.GetStatus().Term));
-
-        var other = cluster.Followers.First();
-        cluster.Network.Hang(leader.Id);
-        await other.Group.ProposeAsync(KeyValueTable.Put("key", "after"));
-        foreach (var disk in disks)
-            disk.FlushTime = TimeSpan.Zero;
-        cluster.Network.Resume();
-
-        FaultyDisk Add(FaultyDisk disk)
-        {
-            disks.Add(disk);
-            return disk;
-        }
-    }
+    public async Task With_slow_disks_a_leader_stays_and_a_lost_one_is_replaced() =>
+        await Task.WhenAll(LeaderStaysAsync(), LostLeaderIsReplacedAsync());
 
     [Fact]
     public void Election_timeouts_grow_with_round_trips_and_failed_elections_and_return_to_the_settings()
@@ -100,5 +72,51 @@ public sealed class SlowWorldTests
                     return heartbeat;
             }
         }
+    }
+
+    /// <summary>All times are long, so that only the disks could cause an election, and not a pause of the process.</summary>
+    private static async Task LeaderStaysAsync()
+    {
+        await using var cluster = new TestCluster(3, options => options with
+        {
+            MinElectionTimeout = 4 * Second,
+            MaxElectionTimeout = 6 * Second,
+            AppendTimeout = 13 * Second,
+            ProposalTimeout = 60 * Second,
+        });
+        var disks = await StartAsync(cluster);
+        var leader = await cluster.WaitForLeaderAsync();
+        var term = leader.Group.GetStatus().Term;
+
+        disks.ForEach(disk => disk.FlushTime = 8 * Second);
+        await leader.Group.ProposeAsync(KeyValueTable.Put("key", "slow"));
+        disks.ForEach(disk => disk.FlushTime = TimeSpan.Zero);
+
+        Assert.Equal((true, term), (leader.IsLeader, leader.Group.GetStatus().Term));
+    }
+
+    private static async Task LostLeaderIsReplacedAsync()
+    {
+        await using var cluster = new TestCluster(3, options => options with { ProposalTimeout = 60 * Second });
+        var disks = await StartAsync(cluster);
+        disks.ForEach(disk => disk.FlushTime = 1.2 * Second);
+        await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "slow"));
+
+        var leader = cluster.Leader;
+        cluster.Network.Hang(leader.Id);
+        await cluster.Members.First(member => member != leader).Group.ProposeAsync(KeyValueTable.Put("key", "after"));
+        disks.ForEach(disk => disk.FlushTime = TimeSpan.Zero);
+        cluster.Network.Resume();
+    }
+
+    private static async Task<List<FaultyDisk>> StartAsync(TestCluster cluster)
+    {
+        var disks = new ConcurrentDictionary<TestMember, FaultyDisk>();
+        foreach (var member in cluster.Members)
+            member.Starting = node => node.Logs.OpenDisk = folder => disks[member] = new FaultyDisk(new LogDisk(folder));
+        await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
+        await cluster.WaitForSettingsAsync();
+        await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "fast"));
+        return [.. disks.Values];
     }
 }

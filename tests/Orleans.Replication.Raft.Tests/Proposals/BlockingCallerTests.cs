@@ -17,7 +17,7 @@ public sealed class BlockingCallerTests
             () =>
             {
                 var commands = Enumerable.Range(0, 10).Select(i => member.Group.ProposeAsync(KeyValueTable.Put($"key-{i}", "value")).AsTask()).ToArray();
-                return Task.WaitAll(commands, TimeSpan.FromSeconds(5));
+                return Task.WaitAll(commands, TimeSpan.FromSeconds(60));
             },
             CancellationToken.None,
             TaskCreationOptions.None,

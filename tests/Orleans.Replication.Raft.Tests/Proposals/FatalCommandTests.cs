@@ -54,7 +54,7 @@ public sealed class FatalCommandTests
 
             // A former leader is still running the command, and could run it again only after that.
             led.Add(leader.Id);
-            await leader.Group.TransferLeadershipAsync(cluster.Ids.First(id => !led.Contains(id)));
+            await cluster.MakeLeaderAsync(cluster.Members.First(member => !led.Contains(member.Id)));
         }
 
         end.Set();

@@ -25,6 +25,7 @@ public sealed class ProposalEndsTests
         await all.WaitAsync(TimeSpan.FromSeconds(10));
 
         await Task.WhenAll(cluster.Members.Skip(1).Select(member => member.StartAsync()));
+        await cluster.WaitForLeaderAsync();
         Assert.Null(await alone.ReadLinearizableAsync("key"));
     }
 

@@ -42,8 +42,9 @@ public sealed class SnapshotDamageTests
     [Fact]
     public async Task A_snapshot_that_is_found_damaged_during_a_transfer_is_replaced_by_a_new_one()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
-        var leader = cluster.Leader;
+        await using var cluster = await TestCluster.StartAsync(
+            3, options => options with { ReadTimeout = TimeSpan.FromSeconds(30) });
+        var leader = await cluster.PinLeaderAsync(); // Another leader would not send the damaged snapshot.
         var member = cluster.Followers.First();
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         await member.StopAsync();

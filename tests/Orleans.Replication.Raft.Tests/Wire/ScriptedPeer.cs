@@ -36,7 +36,7 @@ internal sealed class ScriptedPeer : IAsyncDisposable
     public IConnectionFactory Dialler => Network.Dialler("me", Protocol);
 
     /// <summary>Creates the connections of a member "me".</summary>
-    public static PeerConnections Connect(IConnectionFactory dialler) => new(
+    public static PeerConnections Connect(IConnectionFactory dialler, TimeProvider? time = null) => new(
         new()
         {
             ClusterId = "test",
@@ -48,7 +48,7 @@ internal sealed class ScriptedPeer : IAsyncDisposable
             GroupListener = null!,
             IdentifyPeer = TestNetwork.Identify,
         },
-        TimeProvider.System);
+        time ?? TimeProvider.System);
 
     /// <summary>Creates a channel to the peer, with a connection of its own.</summary>
     public static PeerChannel Channel(IConnectionFactory dialler) => Connect(dialler).CreateChannel(Peer, Purpose.Replication, () => new());

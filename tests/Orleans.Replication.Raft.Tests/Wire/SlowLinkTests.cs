@@ -19,14 +19,16 @@ public sealed class SlowLinkTests
     public async Task A_write_that_needs_longer_than_the_limit_crosses_each_link_once(int version)
     {
         await using var cluster = await TestCluster.StartAsync(3, options => Patient(options) with { NewestVersion = version });
-        await cluster.KeepLeaderAsync(); // The next leader would get the write again, and send it again.
+
+        // After an election, or a pause that is longer than the limit, the write would be sent again.
+        await cluster.PinLeaderAsync();
         var delivered = 0L;
 
-        // Each link needs about 3 s.
+        // Each link needs about 12 s, and the limit of a pinned leader is 4 s.
         cluster.Network.Delivering = (_, bytes) =>
         {
             Interlocked.Add(ref delivered, bytes);
-            return Task.Delay(bytes / 1024);
+            return Task.Delay(bytes / 256);
         };
 
         await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("large", Large));
@@ -59,19 +61,33 @@ public sealed class SlowLinkTests
     [Fact]
     public async Task An_append_waits_while_the_peer_works_on_it_and_no_longer()
     {
-        var questions = 0;
+        // Only the test moves the clock, so a pause of the process cannot use up the limit.
+        var (clock, step) = (new SteppedClock(), Limit * 0.6);
+        clock.Stop();
+        var (questions, arrived) = (0, new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously));
         await using var peer = new ScriptedPeer(new(), async (_, connection) =>
         {
             connection.IsWorking = () => Interlocked.Increment(ref questions) <= 3;
             while (await connection.ReadAsync() is not null)
-            {
-                // The request gets no answer.
-            }
+                arrived.TrySetResult(); // The request gets no answer.
         });
-        await using var channel = new RaftChannel(ScriptedPeer.Channel(peer.Dialler));
+        await using var channel = new RaftChannel(
+            ScriptedPeer.Connect(peer.Dialler, clock).CreateChannel(ScriptedPeer.Peer, Purpose.Replication, () => new()));
+        var call = channel.CallAsync(Append(10), Limit, CancellationToken.None).AsTask();
+        await Eventually.EndsAsync("the request to arrive", arrived.Task);
 
-        await Assert.ThrowsAsync<PeerUnavailableException>(async () => await channel.CallAsync(Append(10), Limit, CancellationToken.None));
+        for (var i = 0; i < 3; i++)
+        {
+            clock.Step(step);
+            await Eventually.TrueAsync("the peer to report its work", () => channel.HasProgressedWithin(TimeSpan.Zero));
+        }
 
+        clock.Step(step);
+        await Eventually.TrueAsync("the fourth question", () => Volatile.Read(ref questions) == 4);
+        Assert.False(call.IsCompleted);
+        clock.Step(step);
+
+        await Assert.ThrowsAsync<PeerUnavailableException>(() => Eventually.EndsAsync("the call to end", call));
         Assert.Equal(4, Volatile.Read(ref questions));
         Assert.True(channel.HasProgressedWithin(TimeSpan.FromMinutes(1)));
     }
@@ -106,7 +122,7 @@ public sealed class SlowLinkTests
     }
 
     private static RaftGroupOptions Patient(RaftGroupOptions options) =>
-        options with { AppendTimeout = Limit, ProposalTimeout = TimeSpan.FromSeconds(40) };
+        options with { AppendTimeout = Limit, ProposalTimeout = TimeSpan.FromMinutes(2) };
 
     private static RaftRequest Append(int bytes) =>
         new() { Append = new() { Entries = { new Entry { Payload = ByteString.CopyFrom(new byte[bytes]) } } } };
