@@ -12,23 +12,32 @@ namespace Orleans.Replication.Tests.Providers.GrainDirectories;
 public sealed class LeasedSilos() : TestSilos(3, LeaseLink.AddTo);
 
 /// <summary>What the grains of the directory do when the lease of their silo lapses, or is lost (SAFETY 16).</summary>
-public sealed class ActivationLeaseTests(LeasedSilos silos) : IClassFixture<LeasedSilos>, IDisposable
+public sealed class ActivationLeaseTests(LeasedSilos silos) : IClassFixture<LeasedSilos>, IAsyncLifetime
 {
     private readonly LeaseLink[] _links = [.. silos.All.Select(silo => LeaseLink.Of(silo.Services))];
 
-    public void Dispose() => Cut(false, 0, 1, 2);
+    public async ValueTask InitializeAsync() => await UntilAsync(
+        "all silos have a lease, and know that of each other",
+        () => _links.All(link => link.Lease.IsValid && !link.Lease.SilosWithoutLease.Any()));
+
+    public ValueTask DisposeAsync()
+    {
+        Cut(false, 0, 1, 2);
+        return default;
+    }
 
     [Fact]
     public async Task During_a_lapse_calls_ticks_and_results_wait_and_then_the_same_activation_continues()
     {
+        // Only the request of another silo can end a lease.
+        await Task.WhenAll(_links[1].CutAsync(), _links[2].CutAsync());
         var (grain, token) = await LeaseLink.ActivateAsync(silos.Services(0));
         var trace = GrainTrace.Of(grain);
         await grain.StartTicksAsync();
         var running = grain.RunAsync();
         await UntilAsync("all have started", () => Count("run") > 0 && Count("timer") > 0 && Count("reminder") > 0);
 
-        // No silo reaches the leader, so no lease is ended.
-        Cut(true, 0, 1, 2);
+        Cut(true, 0);
         await _links[0].WaitInLapseAsync();
         var (timers, reminders) = (Count("timer"), Count("reminder"));
         var waiting = grain.WhoAsync();
@@ -39,7 +48,7 @@ public sealed class ActivationLeaseTests(LeasedSilos silos) : IClassFixture<Leas
         Assert.Equal((1, timers, reminders), (Count("call"), Count("timer"), Count("reminder")));
         Assert.False(running.IsCompleted || waiting.IsCompleted);
 
-        Cut(false, 0, 1, 2);
+        Cut(false, 0);
         await running;
         Assert.Equal((silos.Address(0), token), await waiting);
         await UntilAsync("the ticks continue", () => Count("timer") > timers + 1 && Count("reminder") > reminders + 1);
@@ -61,7 +70,7 @@ public sealed class ActivationLeaseTests(LeasedSilos silos) : IClassFixture<Leas
         await Task.WhenAll(grains.Select(one => Through(1, one.Grain).WhoAsync()));
         Cut(true, 0);
         await _links[0].WaitInLapseAsync();
-        var waiting = first.WhoAsync();
+        var waiting = await LeaseLink.DeliverAsync(first);
         await UntilAsync("the cache is cleaned", () => !silos.Services(1).GetRequiredService<IGrainDirectoryCache>()
             .KeyValues.Any(entry => grains.Any(one => one.Grain.GetGrainId() == entry.ActivationAddress.GrainId)));
         await UntilAsync("the third silo knows it too", () => _links[2].Lease.HasEnded(silos.Address(0), lease));
@@ -98,7 +107,7 @@ public sealed class ActivationLeaseTests(LeasedSilos silos) : IClassFixture<Leas
         await UntilAsync("the call runs", () => trace.Count("run", token) > 0);
         Cut(true, 0);
         await UntilAsync("the lease has ended", () => _links[1].Lease.HasEnded(silos.Address(0), lease));
-        var waiting = grain.WhoAsync();
+        var waiting = await LeaseLink.DeliverAsync(grain);
         await _links[0].WaitInLapseAsync();
 
         Cut(false, 0);

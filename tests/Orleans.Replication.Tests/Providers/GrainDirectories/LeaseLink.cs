@@ -25,7 +25,18 @@ internal sealed class LeaseLink(LeaseClient inner, IServiceProvider services) : 
         .Configure<RaftReplicationOptions>(options => options.ActivationLease = TimeSpan.FromSeconds(2))
         .Configure<ReminderOptions>(options => options.MinimumReminderPeriod = LeasedGrain.Period)
         .AddRaftGrainDirectory(PreciousGrain.DirectoryName)
-        .UseRaftReminderService();
+        .UseRaftReminderService()
+        .Services.Insert(0, ServiceDescriptor.Singleton<IIncomingGrainCallFilter, Arrivals>());
+
+    /// <summary>Calls <see cref="ILeasedGrain.WhoAsync"/>, and waits only until the call has reached the activation.</summary>
+    /// <remarks>Not for a grain with a reminder: during a lapse, Orleans queues the call behind the tick that waits.</remarks>
+    public static async Task<Task<(SiloAddress Silo, long Token)>> DeliverAsync(ILeasedGrain grain)
+    {
+        var before = Arrivals.At(grain);
+        var call = grain.WhoAsync();
+        await Wait.UntilAsync("the call arrives", () => Task.FromResult(Arrivals.At(grain) > before));
+        return call;
+    }
 
     /// <summary>Activates a new grain on a silo, through that silo.</summary>
     public static async Task<(ILeasedGrain Grain, long Token)> ActivateAsync(IServiceProvider silo)
@@ -54,11 +65,38 @@ internal sealed class LeaseLink(LeaseClient inner, IServiceProvider services) : 
         throw new ReplicationUnavailableException("The test has cut the link.");
     }
 
-    /// <summary>Waits until the lease has lapsed, and three more requests have failed. A call has reached its grain by then.</summary>
+    /// <summary>Cuts the link, and waits until no earlier request is under way. A silo sends one at a time.</summary>
+    public Task CutAsync()
+    {
+        IsCut = true;
+        return WaitForRefusalsAsync(1);
+    }
+
+    /// <summary>Waits until the lease has lapsed, and three more requests have failed.</summary>
     public async Task WaitInLapseAsync()
     {
+        // A late answer to a request from before the cut could end the lapse.
+        await WaitForRefusalsAsync(1);
         await Wait.UntilAsync("the lease lapses", () => Task.FromResult(!Lease.IsValid));
-        var refused = Volatile.Read(ref _refused);
-        await Wait.UntilAsync("three more requests fail", () => Task.FromResult(Volatile.Read(ref _refused) >= refused + 3));
+        await WaitForRefusalsAsync(3);
+    }
+
+    private Task WaitForRefusalsAsync(int count)
+    {
+        var goal = Volatile.Read(ref _refused) + count;
+        return Wait.UntilAsync($"{count} more requests fail", () => Task.FromResult(Volatile.Read(ref _refused) >= goal));
+    }
+
+    /// <summary>Counts the calls that reach an activation, before the lease can delay them.</summary>
+    private sealed class Arrivals : IIncomingGrainCallFilter
+    {
+        public static int At(ILeasedGrain grain) => GrainTrace.Of(grain).Count("arrival", token: 0);
+
+        public Task Invoke(IIncomingGrainCallContext context)
+        {
+            if (context is { Grain: LeasedGrain grain, MethodName: nameof(ILeasedGrain.WhoAsync) })
+                GrainTrace.Of(grain).Add("arrival", token: 0);
+            return context.Invoke();
+        }
     }
 }
