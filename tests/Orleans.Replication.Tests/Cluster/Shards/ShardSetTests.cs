@@ -123,10 +123,7 @@ public sealed class ShardSetTests
     public async Task Three_silos_elect_a_leader_for_each_of_64_shards()
     {
         const int many = 64;
-
-        // After this time, a silo starts without the replicas that are not open yet.
-        await using var cluster = await SiloCluster.CreateAsync(3, silo => AddSet(silo, many)
-            .AddRaftReplication(options => options.CatchUpTimeout = TimeSpan.FromMinutes(2)));
+        await using var cluster = await SiloCluster.CreateAsync(3, silo => AddSet(silo, many));
         for (var silo = 0; silo < cluster.Count; silo++)
         {
             var groups = cluster.Services(silo).GetRequiredService<IReplicationHost>().Groups;
@@ -187,14 +184,25 @@ public sealed class ShardSetTests
         await using var cluster = await SiloCluster.CreateAsync(3, silo => AddSet(silo, Shards, replicas: 1));
         var host = cluster.Services(0).GetRequiredService<ReplicationHost>();
         var folder = cluster.Services(0).GetRequiredService<IOptions<RaftReplicationOptions>>().Value.DataDirectory;
-        var elsewhere = Enumerable.Range(0, Shards).Select(shard => $"{Set}.{shard}").First(shard => host.Find(shard) is null);
+
+        // If a silo answers late at the founding, the balancer moves shards to it afterwards.
+        var silos = Enumerable.Range(0, 3).Select(silo => cluster.Services(silo).GetRequiredService<ReplicationHost>().PeerId).ToList();
+        string? elsewhere = null;
+        await Wait.UntilAsync("a shard stays on another silo", () =>
+        {
+            if (ShardMaps.Find(host.GetGroup(ReplicationGroups.Default), Set) is var (map, _) && ShardSilos.IsFinal(map, silos))
+            {
+                elsewhere = map.Shards.Index().Where(shard => !shard.Item.Silos.Contains(host.PeerId))
+                    .Select(shard => $"{Set}.{shard.Index}").FirstOrDefault(shard => !GroupFolder.Exists(folder, shard));
+            }
+
+            return Task.FromResult(elsewhere is not null);
+        });
+        Assert.NotNull(elsewhere);
         host.PrepareShard(elsewhere, create: true);
         Assert.True(GroupFolder.Exists(folder, elsewhere));
 
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
-        deadline.CancelAfter(TimeSpan.FromMinutes(1));
-        while (GroupFolder.Exists(folder, elsewhere))
-            await Task.Delay(100, deadline.Token);
+        await Wait.UntilAsync("the folder is deleted", () => Task.FromResult(!GroupFolder.Exists(folder, elsewhere)));
     }
 
     [Fact]
@@ -208,9 +216,18 @@ public sealed class ShardSetTests
         await using var silo = await TestSilo.StartOneAsync(data, options =>
         {
             options.Shards[Set] = new() { Count = 4, Replicas = 1 };
-            options.CatchUpTimeout = TimeSpan.FromSeconds(10);
+            options.CatchUpTimeout = TimeSpan.FromSeconds(1);
         });
-        Assert.Equal([$"{Set}.1", $"{Set}.2", $"{Set}.3"], ShardSilos.ShardsOn(silo).Where(shard => shard.Role == RaftRole.Leader).Select(shard => shard.Name).Order());
+
+        await Wait.UntilAsync("three shards have a leader", () => Task.FromResult(Led().Count() >= 3));
+
+        // They have not waited for the next attempt at the folder, and its error has not failed a round for all shards.
+        var log = TestContext.Current.TestOutputHelper!.Output;
+        Assert.Equal([$"{Set}.1", $"{Set}.2", $"{Set}.3"], Led().Order());
+        Assert.Equal(1, log.AsSpan().Count($"The folder of the new shard '{Set}.0' on this silo cannot be used."));
+        Assert.DoesNotContain("could not apply the shard maps", log, StringComparison.Ordinal);
+
+        IEnumerable<string> Led() => ShardSilos.ShardsOn(silo).Where(shard => shard.Role == RaftRole.Leader).Select(shard => shard.Name);
     }
 
     /// <summary>The group counts the votes of its founders, until it has removed them.</summary>
@@ -228,11 +245,17 @@ public sealed class ShardSetTests
         var (founder, next) = (cluster.Services(1).GetRequiredService<ReplicationHost>(), cluster.Services(2).GetRequiredService<ReplicationHost>());
         var genesis = new Genesis([new(founder.PeerId, founder.PrepareShard(shard, create: true).Folder)]);
         var group = founder.GetGroup(ReplicationGroups.Default);
-        var (map, version) = ShardMaps.Find(group, Set)!.Value;
-        Assert.Null(map.Shards[0].Genesis);
 
-        var moved = map with { Shards = [new([next.PeerId], next.PeerId, genesis)] };
-        Assert.Equal(CommandStatus.Ok, (await group.ProposeAsync(new Command(ShardTable.TableName, ShardTable.Key(Set), ShardTable.Encode(moved), version), TestContext.Current.CancellationToken)).Status);
+        // The balancer writes the map too, when it chooses a silo for the shard.
+        await Wait.UntilAsync("the map is changed", async () =>
+        {
+            if (ShardMaps.Find(group, Set) is not var (map, version))
+                return false;
+            Assert.Null(map.Shards[0].Genesis);
+            var moved = ShardTable.Encode(map with { Shards = [new([next.PeerId], next.PeerId, genesis)] });
+            var change = new Command(ShardTable.TableName, ShardTable.Key(Set), moved, version);
+            return (await group.ProposeAsync(change, TestContext.Current.CancellationToken)).Status == CommandStatus.Ok;
+        });
 
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(TestContext.Current.CancellationToken);
         deadline.CancelAfter(TimeSpan.FromMinutes(2));
@@ -325,6 +348,9 @@ public sealed class ShardSetTests
     {
         ShardSilos.BePatient(options);
         options.Shards[Set] = new() { Count = shards, Replicas = replicas };
+
+        // After this time, a silo starts without the replicas that are not open yet.
+        options.CatchUpTimeout = TimeSpan.FromMinutes(2);
     });
 
     private static Task<int> CountStatesAsync(RaftGroup group) => CountAsync(group, GrainStorageTable.TableName);

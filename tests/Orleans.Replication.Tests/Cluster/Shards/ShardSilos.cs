@@ -4,6 +4,7 @@ using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Rules;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 
@@ -58,6 +59,16 @@ internal sealed class ShardSilos(int count, int replicas, int maxSilos) : IAsync
     /// <summary>The shards that a silo has a replica of.</summary>
     public static IEnumerable<RaftGroup> ShardsOn(TestSilo silo) => silo.Replication.Groups.Where(group => group.Name != ReplicationGroups.Default);
 
+    /// <summary>True if all shards are founded, and the balancer does not change the map while these silos run.</summary>
+    public static bool IsFinal(ShardMap map, IEnumerable<string> silos) => map.Shards.All(shard => shard.Genesis is not null)
+        && ReferenceEquals(map, ShardPlan.Next(map, new()
+        {
+            Silos = silos.ToDictionary(silo => silo, _ => SiloPresence.Active),
+            Groups = [.. map.Shards.Select(shard => shard.Silos.ToDictionary(silo => silo, _ => RaftMemberRole.Voter))],
+            Prepared = [.. map.Shards.Select(_ => Enumerable.Empty<FounderReport>())],
+            MaxMoves = 1,
+        }));
+
     /// <summary>Waits until the replicas and the leaders are where the map has them, and each silo has an equal share of both. Then no leader moves by itself.</summary>
     public Task WaitUntilEvenAsync() => WaitUntilAsync("the shards are even", IsEven);
 
@@ -104,7 +115,10 @@ internal sealed class ShardSilos(int count, int replicas, int maxSilos) : IAsync
 
     private bool IsEven()
     {
-        var shards = Map.Shards;
+        var map = Map;
+        if (!IsFinal(map, _silos.Select(silo => silo.Replication.PeerId)) || !_silos.TrueForAll(silo => Follows(silo, map)))
+            return false;
+        var shards = map.Shards;
         var places = Math.Min(replicas, _silos.Count) * count;
         var led = _silos.Select(silo => shards.Count(shard => shard.Leader == silo.Replication.PeerId)).ToList();
         return led.Max() - led.Min() <= 2 && _silos.All(silo =>
@@ -118,6 +132,10 @@ internal sealed class ShardSilos(int count, int replicas, int maxSilos) : IAsync
         static bool IsAt(RaftGroupStatus status, Shard shard) => status.Leader == shard.Leader
             && status.Members.All(member => member.Role == RaftMemberRole.Voter) && status.Members.Select(member => member.Id).Order(StringComparer.Ordinal).SequenceEqual(shard.Silos.Order(StringComparer.Ordinal));
     }
+
+    private static bool Follows(TestSilo silo, ShardMap map) => map.Shards.Index().All(shard =>
+        silo.Services.GetRequiredService<ShardReplicas>().FindPlacement($"{Set}.{shard.Index}") is { } known
+        && known.Leader == shard.Item.Leader && known.Silos.SequenceEqual(shard.Item.Silos));
 
     private static int ShardOf(RaftGroup group) => int.Parse(group.Name.AsSpan(Set.Length + 1), System.Globalization.CultureInfo.InvariantCulture);
 
