@@ -73,6 +73,7 @@ public abstract class ClusterContract
         await RefusedAsync<InvalidOperationException>("Heal()", () => cluster.Replicas.GetLeaderAsync());
 
         cluster.Replicas.Heal();
+        await cluster.Replicas.GetLeaderAsync();
         Assert.Equal(3, await alone.Tally().Add(1));
     }
 
@@ -150,7 +151,12 @@ public abstract class ClusterContract
 
     protected async Task<AnyCluster> DeployAsync(short silos, Action<RaftReplicationOptions>? configure = null)
     {
-        var cluster = Build(silos, configure);
+        var cluster = Build(silos, options =>
+        {
+            // On a busy machine, an election can take longer than the default limits. Orleans waits for 30 s.
+            options.ReadTimeout = options.ProposalTimeout = TimeSpan.FromSeconds(20);
+            configure?.Invoke(options);
+        });
         await cluster.DeployAsync();
         return cluster;
     }

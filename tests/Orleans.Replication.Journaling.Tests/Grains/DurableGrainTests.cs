@@ -79,6 +79,7 @@ public sealed class DurableGrainTests
         await using (var remote = Create(("Orleans:Replication:Seeds:0", silo.Replication.GetAddresses(silo.Replication.PeerId)[0]), ("Orleans:Replication:AccessToken", Token)))
         {
             await remote.StartAsync();
+            await UntilActiveAsync(silo, silos: 2);
             RequestContext.Set(IPlacementDirector.PlacementHintKey, remote.Address);
             Assert.Equal(1, await Notebook(remote).PutAsync("a", "1"));
             RequestContext.Clear();
@@ -88,6 +89,7 @@ public sealed class DurableGrainTests
         }
 
         // It lives on where the replica is.
+        await UntilActiveAsync(silo, silos: 1);
         Assert.Equal(("a=1 б=два", 2), await Notebook(silo).LookAsync());
     }
 
@@ -130,6 +132,10 @@ public sealed class DurableGrainTests
     }
 
     private static INotebookGrain Notebook(TestSilo silo) => silo.Grains.GetGrain<INotebookGrain>("Ада/1");
+
+    private static Task UntilActiveAsync(TestSilo observer, int silos) =>
+        Wait.UntilAsync($"{silos} silos are active", () => Task.FromResult(observer.Services
+            .GetRequiredService<ISiloStatusOracle>().GetApproximateSiloStatuses(onlyActive: true).Count == silos));
 
     /// <summary>Starts a silo that has its providers from configuration, and a replica.</summary>
     private static async Task<TestSilo> StartAsync(string folder, params (string Key, string Value)[] settings)

@@ -53,6 +53,17 @@ internal sealed class JournalMember(TestNetwork network, RaftPeer self, IReadOnl
 
     public async Task StartAsync()
     {
+        var group = new RaftGroupOptions
+        {
+            Voters = voters,
+            Tables = [new JournalSegmentTable(), new StatesTable(Services.GetRequiredService<OperationRunner>())],
+            MaxCommandBytes = MaxCommandBytes,
+            LogSegmentBytes = 256 << 10,
+
+            // On a busy machine, an election can take longer than the default limits.
+            ProposalTimeout = TimeSpan.FromSeconds(30),
+            ReadTimeout = TimeSpan.FromSeconds(30),
+        };
         _node = new RaftNode(
             new RaftNodeOptions
             {
@@ -65,7 +76,7 @@ internal sealed class JournalMember(TestNetwork network, RaftPeer self, IReadOnl
                 GroupListener = network.Listen(self.Id, "group"),
                 IdentifyPeer = TestNetwork.Identify,
             },
-            [new RaftGroupOptions { Voters = voters, Tables = [new JournalSegmentTable(), new StatesTable(Services.GetRequiredService<OperationRunner>())], MaxCommandBytes = MaxCommandBytes, LogSegmentBytes = 256 << 10 }],
+            [group],
             NullLoggerFactory.Instance);
         await _node.StartAsync();
     }

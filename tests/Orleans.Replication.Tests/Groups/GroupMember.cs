@@ -42,7 +42,9 @@ internal sealed class GroupMember(TestNetwork network, RaftPeer self, IReadOnlyL
 
     public int MaxCommandBytes => options.MaxCommandBytes;
 
-    public bool IsLeader => _node is not null && Group.GetStatus().Role == RaftRole.Leader;
+    public bool IsRunning => _node is not null;
+
+    public bool IsLeader => IsRunning && Group.GetStatus().Role == RaftRole.Leader;
 
     public string PeerId => self.Id;
 

@@ -35,7 +35,8 @@ public sealed class ShutdownLimitTests
     [Fact]
     public async Task A_silo_that_stops_with_a_majority_unregisters_its_grains()
     {
-        var limit = new ShutdownLimit(Options.Create(new RaftReplicationOptions()), TimeProvider.System);
+        var patient = new RaftReplicationOptions { ShutdownTimeout = TimeSpan.FromMinutes(1) };
+        var limit = new ShutdownLimit(Options.Create(patient), TimeProvider.System);
         await using var group = await TestGroup.StartAsync(1);
         var directory = group.Members[0].CreateGrainDirectory("d", limit);
         await directory.Register(Address);

@@ -37,6 +37,42 @@ internal sealed class TestGroup : IAsyncDisposable
     /// <summary>Waits until one member leads.</summary>
     public Task<GroupMember> WaitForLeaderAsync() => Eventually.GetAsync("a leader", () => Members.FirstOrDefault(member => member.IsLeader));
 
+    /// <summary>A running member that takes writes: the leader, or during an election any other one.</summary>
+    public GroupMember FindWriter(GroupMember? except = null) =>
+        Members.Where(member => member.IsRunning && member != except).MaxBy(member => member.IsLeader)!;
+
+    /// <summary>Transfers leadership until there is a leader of a later term. On a busy machine, one transfer can fail.</summary>
+    public async Task ChangeLeaderAsync()
+    {
+        var term = (await WaitForLeaderAsync()).Group.GetStatus().Term;
+        await Silos.Wait.UntilAsync("a later term has a leader", async () =>
+        {
+            var leader = await WaitForLeaderAsync();
+            if (leader.Group.GetStatus().Term > term)
+                return true;
+            try
+            {
+                await leader.Group.TransferLeadershipAsync();
+            }
+            catch (GroupUnavailableException)
+            {
+                // No follower has caught up yet, or there is an election.
+            }
+
+            return false;
+        });
+    }
+
+    /// <summary>Makes a call that must succeed with the default time limits, in a group that has short ones.</summary>
+    public async Task PatientlyAsync(Func<Task> call)
+    {
+        var running = Members.Where(member => member.IsRunning).Select(member => member.Group.Replica!.Options).ToList();
+        var (before, patient) = ((running[0].ProposalTimeout, running[0].ReadTimeout), new TestGroupOptions());
+        running.ForEach(one => (one.ProposalTimeout, one.ReadTimeout) = (patient.ProposalTimeout, patient.ReadTimeout));
+        await call();
+        running.ForEach(one => (one.ProposalTimeout, one.ReadTimeout) = before);
+    }
+
     /// <summary>Cuts every connection between members.</summary>
     public void Separate()
     {

@@ -1,6 +1,8 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Time.Testing;
 using Orleans.Hosting;
 using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Hosting;
 using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Replication.Tests.Silos;
 
@@ -15,7 +17,13 @@ public sealed class SeparateGroupsTests
         using var folder = new TestFolder();
         await using var first = TestSilo.CreateAlone(silo => AddStorage(silo, folder.Sub("first")));
         await first.StartAsync(TestContext.Current.CancellationToken);
-        await using var second = TestSilo.Create(silo => AddStorage(silo.UseDevelopmentClustering(first.Address.Endpoint), folder.Sub("second")));
+        await using var second = TestSilo.Create(silo =>
+        {
+            AddStorage(silo.UseDevelopmentClustering(first.Address.Endpoint), folder.Sub("second"));
+
+            // A silo starts if the answer is late. With a clock that stands still, it never is.
+            silo.Services.AddSingleton(services => ActivatorUtilities.CreateInstance<SeparateGroups>(services, new FakeTimeProvider()));
+        });
 
         var error = await Assert.ThrowsAsync<ReplicationConfigurationException>(() => second.StartAsync(TestContext.Current.CancellationToken));
 

@@ -26,6 +26,9 @@ public class TestSilos : IAsyncLifetime
         builder.Options.ConfigureFileLogging = builder.Options.InitializeClientOnDeploy = false;
         _cluster = builder.AddRaftReplication().ConfigureSilo((_, silo) =>
         {
+            // On a busy machine, an election can take longer than the default limits. Orleans waits for 30 s.
+            silo.Configure<RaftReplicationOptions>(options => options.ReadTimeout = options.ProposalTimeout = TimeSpan.FromSeconds(20));
+
             // As by default, only members may connect.
             silo.Services.PostConfigure<RaftReplicationOptions>(options => options.AccessToken = null);
             silo.ConfigureLogging(logging => logging.AddProvider(TestLog.Instance)).AddRaftGrainStorageAsDefault();

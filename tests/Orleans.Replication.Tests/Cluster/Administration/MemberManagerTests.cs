@@ -32,18 +32,18 @@ public sealed class MemberManagerTests(ThreeSilos silos) : IClassFixture<ThreeSi
         }));
         var starting = joining.StartAsync();
 
-        await Manager(0).AddLearnerAsync(Group, address, Cancelled);
+        await ChangeAsync(() => Manager(0).AddLearnerAsync(Group, address, Cancelled));
         await RequireRoleAsync(fourth, RaftMemberRole.Learner);
         await starting;
-        await Manager(1).AddVoterAsync(Group, address, Cancelled);
+        await ChangeAsync(() => Manager(1).AddVoterAsync(Group, address, Cancelled));
         await RequireRoleAsync(fourth, RaftMemberRole.Voter);
-        await Manager(2).DemoteMemberAsync(Group, fourth, Cancelled);
+        await ChangeAsync(() => Manager(2).DemoteMemberAsync(Group, fourth, Cancelled));
         await RequireRoleAsync(fourth, RaftMemberRole.Learner);
         await Wait.UntilAsync("the learner is promoted", async () =>
         {
             try
             {
-                await Manager(0).PromoteMemberAsync(Group, fourth, Cancelled);
+                await ChangeAsync(() => Manager(0).PromoteMemberAsync(Group, fourth, Cancelled));
                 return true;
             }
             catch (MembershipChangeException refusal) when (refusal.Reason is MembershipChangeRefusal.Lagging)
@@ -55,13 +55,13 @@ public sealed class MemberManagerTests(ThreeSilos silos) : IClassFixture<ThreeSi
 
         // A second way to the same silo, as the group keeps it from now on.
         var elsewhere = $"{address},/dns4/localhost/tcp/{ports[0]}/p2p/{fourth}";
-        await Manager(1).MoveMemberAsync(Group, elsewhere, Cancelled);
+        await ChangeAsync(() => Manager(1).MoveMemberAsync(Group, elsewhere, Cancelled));
         await Wait.UntilAsync("all know the new address", () => Task.FromResult(silos.All.All(silo => silo.Replication.GetAddresses(fourth).Count == 2)));
 
         // The one that is removed may be the one that is asked.
-        await joining.Services.GetRequiredService<ReplicationManager>().RemoveMemberAsync(Group, fourth, Cancelled);
+        await ChangeAsync(() => joining.Services.GetRequiredService<ReplicationManager>().RemoveMemberAsync(Group, fourth, Cancelled));
         await Wait.UntilAsync("three are left", () => Task.FromResult(silos.All.All(silo => silo.Group.GetStatus().Members.Count == 3)));
-        await Manager(0).RemoveMemberAsync(Group, fourth, Cancelled);
+        await ChangeAsync(() => Manager(0).RemoveMemberAsync(Group, fourth, Cancelled));
     }
 
     [Fact]
@@ -83,7 +83,22 @@ public sealed class MemberManagerTests(ThreeSilos silos) : IClassFixture<ThreeSi
         Assert.Equal(before, Manager(0).GetStatus(Group).Members.Select(member => (member.Id, member.Role)));
     }
 
-    private static async Task<MembershipChangeRefusal> RefusalAsync(Func<Task> change) => (await Assert.ThrowsAsync<MembershipChangeException>(change)).Reason;
+    private static async Task<MembershipChangeRefusal> RefusalAsync(Func<Task> change) =>
+        (await Assert.ThrowsAsync<MembershipChangeException>(() => ChangeAsync(change))).Reason;
+
+    /// <summary>Repeats a change while the leader refuses it as too early, as it may after an election.</summary>
+    private static Task ChangeAsync(Func<Task> change) => Wait.UntilAsync("no other change is pending", async () =>
+    {
+        try
+        {
+            await change();
+            return true;
+        }
+        catch (MembershipChangeException refusal) when (refusal.Reason is MembershipChangeRefusal.ChangePending)
+        {
+            return false;
+        }
+    });
 
     private Task RequireRoleAsync(string member, RaftMemberRole role) =>
         Wait.UntilAsync($"all know the new silo as {role}", () => Task.FromResult(silos.All.All(silo => silo.Group.GetStatus().Members.Any(m => m.Id == member && m.Role == role))));

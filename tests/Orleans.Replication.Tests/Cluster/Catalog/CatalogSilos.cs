@@ -5,6 +5,7 @@ using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
@@ -60,6 +61,14 @@ internal sealed class CatalogSilos : IAsyncDisposable
     public RaftGroup Replica(string group) => Services.GetRequiredService<IReplicationHost>().GetGroup(group);
 
     public Task<CatalogReply> AskAsync(CatalogRequest request) => Services.GetRequiredService<CatalogCommands>().AnswerAsync(request, Cancelled);
+
+    /// <summary>Writes an entry past the rules of the catalog. The silo may write its claims at the same time.</summary>
+    public Task PutAsync(CatalogEntry entry) => Wait.UntilAsync($"the catalog has '{entry.Name}'", async () =>
+    {
+        var catalog = await Services.GetRequiredService<DataRoutes>().ReadCatalogAsync(Cancelled);
+        var change = CatalogTable.Change(catalog, new() { Put = { entry } });
+        return (await Replica(ReplicationGroups.Default).ProposeAsync(change, Cancelled)).Status == CommandStatus.Ok;
+    });
 
     public Task WaitForFencesAsync(string group, int count) => Wait.UntilAsync(
         $"group '{group}' has {count} fences", () => Task.FromResult(FenceTable.Of(Replica(group))!.Current.Count() == count));

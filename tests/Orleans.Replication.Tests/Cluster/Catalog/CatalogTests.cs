@@ -99,9 +99,7 @@ public sealed class CatalogTests
         var target = silos.Services.GetRequiredKeyedService<IReplicationGroup>("set").GetState(reference with { Group = "set" });
         await target.WriteAsync(new() { Total = 10 }, null, Cancelled);
 
-        var moved = CatalogRules.Move(new() { Name = "states/a", Places = { "a" }, Generation = 1 }, "set");
-        var catalog = await silos.Services.GetRequiredService<DataRoutes>().ReadCatalogAsync(Cancelled);
-        await silos.Replica("default").ProposeAsync(CatalogTable.Change(catalog, new() { Put = { moved } }), Cancelled);
+        await silos.PutAsync(CatalogRules.Move(new() { Name = "states/a", Places = { "a" }, Generation = 1 }, "set"));
 
         await silos.WaitForFencesAsync("a", 1);
         Assert.Equal(12, await remote.ApplyAsync(new Add(2), Cancelled));

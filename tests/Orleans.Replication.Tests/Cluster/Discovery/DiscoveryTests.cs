@@ -103,9 +103,13 @@ public sealed class DiscoveryTests : IDisposable
         await using var added = Create(3, _ports[2], _ports[..3]);
         await StartAsync(added);
         await Wait.UntilAsync("it has a copy", () => Task.FromResult(added.Group.GetStatus() is { Role: RaftRole.Learner, Leader: not null, WaitsFor: null }));
-        var result = await CheckReadinessAsync(added);
-        Assert.Equal(HealthStatus.Unhealthy, result.Status);
-        Assert.Contains("has lost voter", result.Description, StringComparison.Ordinal);
+        await Wait.UntilAsync("it names the lost voter", async () =>
+        {
+            // During an election, the reason is another one.
+            var result = await CheckReadinessAsync(added);
+            Assert.Equal(HealthStatus.Unhealthy, result.Status);
+            return result.Description!.Contains("has lost voter", StringComparison.Ordinal);
+        });
 
         silos[2] = Create(2, _ports[3], _ports[..3]);
         await StartAsync(silos[2]);
@@ -236,9 +240,8 @@ public sealed class DiscoveryTests : IDisposable
         founders.WriteDelimitedTo(content);
         await File.WriteAllBytesAsync(Path.Combine(_folder.Sub("silo0"), "founders"), content.ToArray()[..(int)(content.Length * part)], Cancelled);
         await using var silo = Create(0, _ports[0], _ports[..3]);
-        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(20));
 
-        var error = await Assert.ThrowsAsync<ReplicationConfigurationException>(() => silo.StartAsync(patience.Token));
+        var error = await Assert.ThrowsAsync<ReplicationConfigurationException>(() => silo.StartAsync(Cancelled));
 
         Assert.Contains("founders", error.Message, StringComparison.Ordinal);
     }
@@ -375,12 +378,7 @@ public sealed class DiscoveryTests : IDisposable
 
     private static Task<bool> HasLoggedAsync(string pattern) => Task.FromResult(Regex.IsMatch(TestContext.Current.TestOutputHelper!.Output, pattern));
 
-    /// <summary>Starts silos that would wait forever if they did not find each other.</summary>
-    private static async Task StartAsync(params TestSilo[] silos)
-    {
-        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(60));
-        await Task.WhenAll(silos.Select(silo => silo.StartAsync(patience.Token)));
-    }
+    private static Task StartAsync(params TestSilo[] silos) => Task.WhenAll(silos.Select(silo => silo.StartAsync(Cancelled)));
 
     /// <returns>The peer id of a silo.</returns>
     private string CreateKey(int silo)

@@ -62,8 +62,7 @@ public sealed class MoveTests
             Generation = 1,
             Move = new() { Id = 5, Step = 5, From = "none", To = "a", Phase = MovePhase.Copying }
         };
-        var catalog = await silos.Services.GetRequiredService<DataRoutes>().ReadCatalogAsync(Cancelled);
-        await silos.Replica("default").ProposeAsync(CatalogTable.Change(catalog, new() { Put = { entry } }), Cancelled);
+        await silos.PutAsync(entry);
         await SetAsync(GateState.Receiving, step: 5);
         var (first, second) = (await TakeAsync(epoch: 1), await TakeAsync(epoch: 2));
 

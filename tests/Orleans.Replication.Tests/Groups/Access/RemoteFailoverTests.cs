@@ -106,7 +106,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
         await using var hanging = await FakeMember.HangingAsync();
         while (hanging.Taken == 0)
         {
-            var state = await StateAsync(hanging, withSilo: true, timeout: TimeSpan.FromSeconds(6));
+            var state = await StateAsync(hanging, withSilo: true, timeout: TimeSpan.FromSeconds(15));
             Assert.Equal(0, (await state.ReadAsync(cancellationToken: Cancelled)).Total);
         }
     }

@@ -84,7 +84,7 @@ public sealed class RemoteProvidersTests : IAsyncLifetime
 
     private static ISiloBuilder WithProviders(ISiloBuilder silo) => silo
         .Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("test", "test"))
-        .Configure<ClusterMembershipOptions>(options => options.ProbeTimeout = options.TableRefreshTimeout = TimeSpan.FromSeconds(1))
+        .Configure<ClusterMembershipOptions>(SiloCluster.ProbeOften)
         .Configure<ReminderOptions>(options => options.MinimumReminderPeriod = TimeSpan.FromMilliseconds(100))
         .UseRaftReminderService()
         .AddRaftGrainDirectory(PreciousGrain.DirectoryName)

@@ -96,7 +96,8 @@ public sealed class MembershipTableFaultTests
     public async Task All_silos_that_stop_at_the_same_time_record_their_end()
     {
         await using var group = await TestGroup.StartAsync(1);
-        var limit = new ShutdownLimit(Options.Create(new RaftReplicationOptions()), TimeProvider.System);
+        var patient = new RaftReplicationOptions { ShutdownTimeout = TimeSpan.FromMinutes(1) };
+        var limit = new ShutdownLimit(Options.Create(patient), TimeProvider.System);
         var tables = Enumerable.Range(1, 8).Select(i => group.Members[0].CreateMembershipTable("c", limit, Entry(i).SiloAddress)).ToArray();
         for (var i = 0; i < tables.Length; i++)
             Assert.True(await tables[i].InsertRowAsync(Entry(i + 1), (await tables[i].ReadAllAsync()).Version.Next()));

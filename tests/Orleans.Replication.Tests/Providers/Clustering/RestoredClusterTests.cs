@@ -1,7 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Raft.Tests.Cluster;
 using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
@@ -33,13 +33,14 @@ public sealed class RestoredClusterTests
     public async Task A_silo_accepts_no_messages_from_a_silo_of_another_incarnation()
     {
         await using var original = await SiloCluster.CreateAsync(1);
-        await using var restored = await RestoreAsync(original);
+        await using var restored = await RestoreAsync(
+            original, silo => silo.Configure<ClusterMembershipOptions>(options => options.NumMissedProbesLimit = 3));
         var stranger = (await original.ReadTableAsync(0)).Members.Single().Item1;
         var table = await restored.ReadTableAsync(0);
         Assert.True(await restored.Table(0).InsertRowAsync(stranger, table.Version.Next()));
 
         // The restored silo believes in it, and would tell it of a newer list of silos.
-        await Eventually.TrueAsync("the restored cluster to give the original's silo up", () => restored.StatusSeenBy(0, original.Address(0)) == SiloStatus.Dead);
+        await restored.WaitUntilAllSeeAsync(original.Address(0), SiloStatus.Dead);
         Assert.Equal(SiloStatus.None, original.StatusSeenBy(0, restored.Address(0)));
         Assert.Equal([original.Address(0)], await SilosOfAsync(original));
     }

@@ -4,7 +4,6 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
 using Orleans.Hosting;
-using Orleans.Replication.Raft.Tests.Cluster;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 
@@ -32,7 +31,16 @@ internal sealed class SiloCluster : IAsyncDisposable
         var cluster = new SiloCluster(silos, configure);
         // At once: a silo alone waits for a majority.
         await Task.WhenAll(Enumerable.Range(0, silos).Select(cluster.StartAsync));
+        for (var silo = 0; silo < silos; silo++)
+            await cluster.WaitUntilAllSeeAsync(cluster.Address(silo), SiloStatus.Active);
         return cluster;
+    }
+
+    /// <summary>Probes and reads the table each second. A stall of a few seconds does not get a silo declared dead.</summary>
+    public static void ProbeOften(ClusterMembershipOptions options)
+    {
+        options.ProbeTimeout = options.TableRefreshTimeout = TimeSpan.FromSeconds(1);
+        options.NumMissedProbesLimit = 8;
     }
 
     public bool IsRunning(int silo) => _members[silo].Host is not null;
@@ -104,10 +112,10 @@ internal sealed class SiloCluster : IAsyncDisposable
     }
 
     /// <summary>Waits until all running silos see a status. For an active silo, also until they can place grains on it.</summary>
-    public Task WaitUntilAllSeeAsync(SiloAddress silo, SiloStatus status) => Eventually.TrueAsync(
-        $"every running silo to see {silo} as {status}",
-        () => Enumerable.Range(0, Count).Where(i => _members[i].Host is not null)
-            .All(i => StatusSeenBy(i, silo) == status && (status != SiloStatus.Active || HasManifestOf(i, silo))));
+    public Task WaitUntilAllSeeAsync(SiloAddress silo, SiloStatus status) => Wait.UntilAsync(
+        $"every running silo sees {silo} as {status}",
+        () => Task.FromResult(Enumerable.Range(0, Count).Where(IsRunning)
+            .All(i => StatusSeenBy(i, silo) == status && (status != SiloStatus.Active || HasManifestOf(i, silo)))));
 
     public async ValueTask DisposeAsync()
     {
@@ -161,7 +169,7 @@ internal sealed class SiloCluster : IAsyncDisposable
         private void Configure(ISiloBuilder silo, IEnumerable<Member> all)
         {
             silo.ConfigureEndpoints(IPAddress.Loopback, _siloPort, GatewayPort)
-                .Configure<ClusterMembershipOptions>(options => options.ProbeTimeout = options.TableRefreshTimeout = TimeSpan.FromSeconds(1))
+                .Configure<ClusterMembershipOptions>(ProbeOften)
                 .AddRaftReplication(options =>
                 {
                     options.DataDirectory = _folder;

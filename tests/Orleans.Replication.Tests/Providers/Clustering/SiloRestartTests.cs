@@ -1,4 +1,7 @@
 using System.Diagnostics;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Runtime;
@@ -15,6 +18,9 @@ public sealed class SiloRestartTests
         await using var cluster = await SiloCluster.CreateAsync(3);
         await cluster.Grains(0).GetGrain<IVaultGrain>("1").SetAsync(1);
         var stopped = cluster.Address(2);
+
+        // By default, a stopping silo does not wait for a slow election to record its end.
+        cluster.Services(2).GetRequiredService<IOptions<RaftReplicationOptions>>().Value.ShutdownTimeout = TimeSpan.FromMinutes(1);
         await cluster.StopAsync(2);
 
         Assert.Equal(SiloStatus.Dead, (await cluster.ReadTableAsync(0)).TryGet(stopped)!.Item1.Status);

@@ -107,7 +107,7 @@ public sealed class GrainStorageFailureTests
         group.Network.Heal();
         await Eventually.TrueAsync("the old leader to follow", () => !leader.IsLeader && leader.Group.GetStatus().Leader is not null);
         state.State = new("next", 3);
-        await EventuallyAsync(() => Storage(leader).WriteStateAsync(Name, Grain, state));
+        await group.PatientlyAsync(() => Storage(leader).WriteStateAsync(Name, Grain, state));
         Assert.Equal("next", (await ReadPatientlyAsync(survivor)).State!.Owner);
     }
 

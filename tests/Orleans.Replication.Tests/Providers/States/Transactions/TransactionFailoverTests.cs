@@ -34,7 +34,7 @@ public sealed class TransactionFailoverTests
         var opening = new GroupTransaction();
         foreach (var account in _accounts)
             opening.Require(account, 0).Write(account, new Basket { Total = Opening });
-        Assert.True((await group.Members[0].Transactions.TransactAsync(opening)).Committed);
+        await group.PatientlyAsync(async () => Assert.True((await group.Members[0].Transactions.TransactAsync(opening)).Committed));
 
         using var stop = new CancellationTokenSource();
         var workers = group.Members.SelectMany((member, i) => Enumerable.Range(0, WorkersPerMember).Select(j =>
@@ -128,7 +128,8 @@ public sealed class TransactionFailoverTests
     private async Task ProgressAsync()
     {
         var (acknowledged, audits) = (_acknowledged, _audits);
-        await Eventually.TrueAsync("transfers and audits", () => _acknowledged >= acknowledged + 10 && _audits >= audits + 5);
+        await Silos.Wait.UntilAsync(
+            "transfers and audits succeed", () => Task.FromResult(_acknowledged >= acknowledged + 10 && _audits >= audits + 5));
     }
 
     private async Task CheckAsync(TestGroup group)

@@ -56,7 +56,7 @@ internal sealed class GroupStates(TestGroup group, int count)
         }
     }
 
-    private IReplicationGroup Writer() => (group.Members.FirstOrDefault(member => member.IsLeader) ?? group.Members[0]).Transactions;
+    private IReplicationGroup Writer() => group.FindWriter().Transactions;
 
     /// <summary>One change of one state; a deletion has no total.</summary>
     public sealed record Change(long Version, string State, long? Total);

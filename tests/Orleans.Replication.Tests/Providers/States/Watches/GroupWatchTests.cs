@@ -174,5 +174,5 @@ public sealed class GroupWatchTests : IAsyncLifetime
 
             return seen;
         },
-        Cancelled).WaitAsync(TimeSpan.FromSeconds(60), Cancelled);
+        Cancelled);
 }

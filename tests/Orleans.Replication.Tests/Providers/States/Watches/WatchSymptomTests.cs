@@ -48,10 +48,7 @@ public sealed class WatchSymptomTests : IAsyncLifetime
         for (var round = 0; round < 4; round++)
         {
             await _state.WriteAsync(30);
-            var leader = await _group.WaitForLeaderAsync();
-            var term = leader.Group.GetStatus().Term;
-            await leader.Group.TransferLeadershipAsync();
-            await Eventually.TrueAsync("a leader of a later term", () => _group.Members.Any(member => member.IsLeader && member.Group.GetStatus().Term > term));
+            await _group.ChangeLeaderAsync();
         }
 
         foreach (var watch in watches)
@@ -183,7 +180,12 @@ public sealed class WatchSymptomTests : IAsyncLifetime
     private async Task CompactLogsAsync(GroupMember lagging, bool writesAfter = true)
     {
         foreach (var member in _group.Members.Where(member => member != lagging))
+        {
+            // A member that is behind would keep a part of that log, and it may become the leader.
+            await member.Group.ReadBarrierAsync(TestContext.Current.CancellationToken);
             await member.Group.TakeSnapshotAsync();
+        }
+
         if (writesAfter)
         {
             await _state.WriteAsync(1);
@@ -191,7 +193,7 @@ public sealed class WatchSymptomTests : IAsyncLifetime
         }
 
         var other = new StateReference<Basket>(GrainId.Create("watched", "other"), "basket");
-        await _group.Members.First(member => member.IsLeader && member != lagging).Transactions.TransactAsync(new GroupTransaction().Apply(other, new Add(1)));
+        await _group.FindWriter(except: lagging).Transactions.TransactAsync(new GroupTransaction().Apply(other, new Add(1)));
     }
 
     /// <summary>Changes other states more often than a history keeps.</summary>

@@ -48,7 +48,7 @@ internal sealed class WatchedState(TestGroup group, string name)
             }
 
             return seen;
-        }).WaitAsync(TimeSpan.FromSeconds(60));
+        });
 
     /// <summary>
     /// Nothing goes back in time, nothing comes twice, every event has what the state was, and between two of them nothing is missing unless the second says so.
@@ -93,10 +93,8 @@ internal sealed class WatchedState(TestGroup group, string name)
         }
     }
 
-    private IReplicationGroup Writer() => (group.Members.FirstOrDefault(member => member.IsLeader && !IsIsolated(member)) ?? group.Members[0]).Transactions;
+    private IReplicationGroup Writer() => group.FindWriter(except: Isolated).Transactions;
 
     /// <summary>The member that tests cut off: it may still think that it leads.</summary>
     public GroupMember? Isolated { get; set; }
-
-    private bool IsIsolated(GroupMember member) => member == Isolated;
 }
