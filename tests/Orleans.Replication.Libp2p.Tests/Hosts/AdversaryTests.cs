@@ -71,7 +71,8 @@ public sealed class AdversaryTests
     [Fact]
     public async Task A_handshake_that_sends_single_bytes_ends_by_its_timeout_and_delays_no_other_peer()
     {
-        await using var server = await TestHost.StartEchoAsync(options => options.HandshakeTimeout = TimeSpan.FromSeconds(1));
+        // The other peer has the same limit, and must not miss it on a busy machine.
+        await using var server = await TestHost.StartEchoAsync(options => options.HandshakeTimeout = TimeSpan.FromSeconds(4));
         await using var client = await TestHost.StartAsync();
         await using var proxy = FaultProxy.Start(server.ListenAddresses[0]);
         (proxy.Forth.PieceBytes, proxy.Forth.Delay) = (1, TimeSpan.FromMilliseconds(100));

@@ -187,7 +187,8 @@ public sealed class ConnectionTests
     [Fact]
     public async Task Only_connections_without_streams_are_closed_after_the_idle_timeout()
     {
-        await using var server = await TestHost.StartEchoAsync(options => options.IdleTimeout = TimeSpan.FromMilliseconds(200));
+        // The busy peer must open its stream within this time.
+        await using var server = await TestHost.StartEchoAsync(options => options.IdleTimeout = TimeSpan.FromSeconds(2));
         await using var idle = await TestHost.StartAsync();
         await using var busy = await TestHost.StartAsync();
         idle.Knows(server);

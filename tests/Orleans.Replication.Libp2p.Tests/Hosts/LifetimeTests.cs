@@ -14,7 +14,7 @@ public sealed class LifetimeTests
         var host = await TestHost.StartAsync();
 
         var isStopped = await Task.Factory.StartNew(
-            () => host.DisposeAsync().AsTask().Wait(TimeSpan.FromSeconds(5)),
+            () => host.DisposeAsync().AsTask().Wait(Eventually.Deadline),
             CancellationToken.None,
             TaskCreationOptions.None,
             new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler);

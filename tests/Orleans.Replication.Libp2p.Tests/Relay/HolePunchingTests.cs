@@ -37,15 +37,20 @@ public sealed class HolePunchingTests : IAsyncLifetime
     [Fact]
     public async Task Peers_that_announce_no_direct_address_dial_each_other_at_the_same_time()
     {
+        var pairs = new List<(Libp2pHost Client, Libp2pHost Target)>();
         for (var round = 0; round < 5; round++) // Sometimes one packet is first, sometimes the other.
         {
             var client = await StartBehindRelayAsync(AnnounceOnlyTheRelay);
             var target = await StartBehindRelayAsync(AnnounceOnlyTheRelay);
 
             await client.ConnectAsync(RelayedAddressOf(target)).InTimeAsync("the peer is dialled through the relay");
-
-            await AssertReplacedAsync(client, target);
+            await Eventually.TrueAsync(
+                () => client.Connections.Any(c => c.RemotePeer == target.PeerId && !c.IsRelayed), "a hole is punched");
+            pairs.Add((client, target));
         }
+
+        foreach (var (client, target) in pairs)
+            await AssertReplacedAsync(client, target);
     }
 
     [Fact]
@@ -172,7 +177,8 @@ public sealed class HolePunchingTests : IAsyncLifetime
 
     private static async Task AssertReplacedAsync(Libp2pHost client, Libp2pHost target)
     {
-        // The two peers do not see the end of the relayed connection at the same moment.
+        // The two peers do not see the end of the relayed connection at the same moment. After a hole was punched,
+        // there may be a second direct connection. A stream must not open on it while the other peer closes it.
         await Eventually.TrueAsync(() => IsOnlyDirect(client, target) && IsOnlyDirect(target, client), "only a direct connection remains on both peers");
         await using var stream = await client.NewStreamAsync(target.PeerId, TestHost.Echo).InTimeAsync("a stream opens");
         await stream.Output.WriteAsync("hello"u8.ToArray());
@@ -180,7 +186,8 @@ public sealed class HolePunchingTests : IAsyncLifetime
     }
 
     private static bool IsOnlyDirect(Libp2pHost host, Libp2pHost peer) =>
-        host.Connections.Where(c => c.RemotePeer == peer.PeerId).ToList() is { Count: > 0 } connections && connections.TrueForAll(c => !c.IsRelayed);
+        host.Connections.Where(c => c.RemotePeer == peer.PeerId).ToList() is { Count: > 0 } connections
+        && connections.TrueForAll(c => !c.IsRelayed && !c.IsRedundant);
 
     private void AnnounceOnlyTheRelay(Libp2pOptions options) => options.AnnounceAddresses.Add(_relay.AddressOf().Encapsulate(Circuit));
 
@@ -204,7 +211,6 @@ public sealed class HolePunchingTests : IAsyncLifetime
         var host = await TestHost.StartEchoAsync(options =>
         {
             options.IdentifyOnConnect = true;
-            options.RedundantConnectionGrace = TimeSpan.FromMilliseconds(50);
             configure?.Invoke(options);
         });
         _hosts.Add(host);

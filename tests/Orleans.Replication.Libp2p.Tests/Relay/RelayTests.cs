@@ -45,8 +45,8 @@ public sealed class RelayTests : IAsyncLifetime
     [Fact]
     public async Task Two_peers_behind_the_same_relay_connect_in_both_directions_at_the_same_time()
     {
-        var first = await StartBehindRelayAsync(options => options.RedundantConnectionGrace = TimeSpan.FromMilliseconds(100));
-        var second = await StartBehindRelayAsync(options => options.RedundantConnectionGrace = TimeSpan.FromMilliseconds(100));
+        var first = await StartBehindRelayAsync();
+        var second = await StartBehindRelayAsync();
         first.KeepConnected(second.PeerId, second.ListenAddresses);
         second.KeepConnected(first.PeerId, first.ListenAddresses);
 
