@@ -28,14 +28,13 @@ public sealed class ShortPauseTests
             Arguments = ["--transport", "libp2p", "--Orleans:Replication:Shards:orders:Replicas", "1"],
         };
         await cluster.AddAsync(3, Cancelled);
+        await WaitForOneShardOnEachSiloAsync(cluster);
         var paused = await cluster.FindLeaderAsync(Cancelled);
         using var stop = new CancellationTokenSource();
         var load = Task.WhenAll(Enumerable.Range(0, Counters).Select(i => CountAsync(cluster.Silos[i % 3], i, stop.Token)));
         await WaitForCallsAsync();
 
-        paused.Pause();
-        await Task.Delay(PausesFor, Cancelled);
-        paused.Resume();
+        await PauseAsync(paused);
         await WaitForCallsAsync();
         await stop.CancelAsync();
         await load;
@@ -44,6 +43,28 @@ public sealed class ShortPauseTests
         Assert.All(cluster.Silos, silo => Assert.DoesNotContain("The peer did not answer", silo.LogTail(), StringComparison.Ordinal));
         cluster.IsDone = true;
     }
+
+    /// <summary>
+    /// The first silos to answer may get all shards, and pass some on later. A shard that moves has two voters, so a pause of
+    /// one of them would take its majority. An even placement does not change.
+    /// </summary>
+    private static Task WaitForOneShardOnEachSiloAsync(ShardedSilos cluster) => Eventually.PollAsync(
+        async token => (await cluster.LookAsync(token)).All(silo => silo?.Others is [{ Leads: true, MemberCount: 1 }]),
+        "each silo to have the only replica of one shard",
+        Cancelled,
+        ShardedSilos.Patience);
+
+    /// <summary>Uses a thread of its own. Other drills can block the thread pool, which would lengthen the pause.</summary>
+    private static Task PauseAsync(KeyValueSilo silo) => Task.Factory.StartNew(
+        () =>
+        {
+            silo.Pause();
+            Thread.Sleep(PausesFor);
+            silo.Resume();
+        },
+        Cancelled,
+        TaskCreationOptions.LongRunning,
+        TaskScheduler.Default);
 
     /// <summary>Increments a counter of its own. Each answer must be the number of calls.</summary>
     private async Task CountAsync(KeyValueSilo silo, int counter, CancellationToken stop)
