@@ -23,7 +23,10 @@ public sealed class OneActivationTests(ITestOutputHelper output)
     {
         var lease = NemesisSettings.Lease;
         using var network = new NetworkNamespaces(3);
-        await using var silos = await WorkingSilos.PrepareAsync("activations", lease, Keep, Cancelled, network);
+
+        // Slow writes lengthen the lease, and with it the fault. Orleans must not end the silo with the old activation meanwhile.
+        await using var silos = await WorkingSilos.PrepareAsync(
+            "activations", lease, Keep, Cancelled, network, WorkingSilo.PatientProbes);
         foreach (var silo in silos.All)
             await silo.StartAsync();
         await WaitUntilAllAreServedAsync(silos);

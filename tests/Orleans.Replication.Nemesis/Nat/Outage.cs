@@ -25,7 +25,8 @@ internal sealed record Outage(int Home, int Seconds, RouterChange Change)
         new Outage(1 + (i % 2), 1 + (int)(59 * Math.Pow(i / Math.Max(1.0, count - 1), 2)), (RouterChange)(i % 3)));
 
     /// <summary>Waits until a direct connection of the homes carries data and lasts. Returns the time until its first data.</summary>
-    public static async Task<TimeSpan> WaitUntilDirectAsync(NatNetwork network, CancellationToken cancellationToken)
+    public static async Task<TimeSpan> WaitUntilDirectAsync(
+        NatNetwork network, CancellationToken cancellationToken, TimeSpan? lifetime = null)
     {
         var waited = Stopwatch.StartNew();
         var before = network.ReadDirectTraffic();
@@ -39,7 +40,7 @@ internal sealed record Outage(int Home, int Seconds, RouterChange Change)
                 firstData = firstData.Where(known => now.ContainsKey(known.Key)).ToDictionary();
                 foreach (var (ports, _) in now.Where(connection => before.GetValueOrDefault(connection.Key) != connection.Value))
                 {
-                    if (!firstData.TryAdd(ports, waited.Elapsed) && waited.Elapsed - firstData[ports] >= MinLifetime)
+                    if (!firstData.TryAdd(ports, waited.Elapsed) && waited.Elapsed - firstData[ports] >= (lifetime ?? MinLifetime))
                         found = firstData[ports];
                 }
 

@@ -5,6 +5,9 @@ namespace Orleans.Replication.Nemesis.Processes;
 /// <summary>One silo of Orleans.Replication.Nemesis.Silo, which has one job: a process with a folder and ports that survive it.</summary>
 internal sealed class WorkingSilo(string name, string[] arguments, string logFile, Action<string> onOutput, string? networkNamespace = null) : IAsyncDisposable
 {
+    /// <summary>With these arguments, Orleans' probes declare no silo dead, however long a fault lasts.</summary>
+    public static readonly string[] PatientProbes = ["--missed-probes", "1000"];
+
     private ChildProcess? _process;
 
     public string Name => name;

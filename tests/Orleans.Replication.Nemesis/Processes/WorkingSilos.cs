@@ -17,8 +17,10 @@ internal sealed class WorkingSilos : IAsyncDisposable
     /// <param name="onReport">Is given each line that one of them writes to its standard output, from any thread.</param>
     /// <param name="cancellationToken">Ends the wait for their identities.</param>
     /// <param name="network">Gives each silo a namespace of its own; null for loopback.</param>
+    /// <param name="arguments">Further arguments of each silo.</param>
     public static async Task<WorkingSilos> PrepareAsync(
-        string job, TimeSpan lease, Action<string> onReport, CancellationToken cancellationToken, NetworkNamespaces? network = null)
+        string job, TimeSpan lease, Action<string> onReport, CancellationToken cancellationToken, NetworkNamespaces? network = null,
+        params string[] arguments)
     {
         var silos = new WorkingSilos(Directory.CreateTempSubdirectory("orleans-replication-nemesis-"));
         var root = silos._folder.FullName;
@@ -39,6 +41,7 @@ internal sealed class WorkingSilos : IAsyncDisposable
                 "--gateway-port", $"{ports[i][1]}",
                 "--Orleans:Replication:DataDirectory", Path.Combine(root, name),
                 .. peers,
+                .. arguments,
             ],
             Path.Combine(root, $"{name}.log"),
             onReport,
