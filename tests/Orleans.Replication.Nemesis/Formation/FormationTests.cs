@@ -3,6 +3,7 @@ using System.Text;
 using Orleans.Replication.Nemesis.Http;
 using Orleans.Replication.Nemesis.Processes;
 using Orleans.Replication.Nemesis.Workloads;
+using SiloStatus = Orleans.Replication.Nemesis.Http.SiloStatus;
 
 namespace Orleans.Replication.Nemesis.Formation;
 
@@ -46,7 +47,7 @@ public sealed class FormationTests(ITestOutputHelper output) : IDisposable
 
             var clusters = new HashSet<string>();
             foreach (var silo in silos)
-                clusters.Add(string.Join(' ', (await silo.Client.GetStatusAsync(Cancelled))!.Voters.Order(StringComparer.Ordinal)));
+                clusters.Add(string.Join(' ', (await WaitForStatusAsync(silo)).Voters.Order(StringComparer.Ordinal)));
             Assert.Equal(Count, Assert.Single(clusters).Split(' ').Length);
             await DisposeAsync(silos);
             Directory.Delete(Path.Combine(_folder, $"run{run}"), recursive: true);
@@ -60,34 +61,59 @@ public sealed class FormationTests(ITestOutputHelper output) : IDisposable
     public async Task Two_silos_without_the_data_found_nothing_while_the_third_is_down()
     {
         var silos = Create("genesis");
+        await using KeyValueSilo emptied = silos[0], behind = silos[1], complete = silos[2];
         foreach (var silo in silos)
             await silo.StartAsync();
         await KeyValueCluster.WaitUntilReadyAsync(silos, Cancelled);
-        await silos[1].StopAsync(Cancelled);
-        Assert.Equal(CallOutcome.Acknowledged, (await silos[0].Client.PutAsync("key", Encoding.UTF8.GetBytes("value"), Cancelled)).Outcome);
-        silos[0].Kill();
-        silos[2].Kill();
+        await behind.StopAsync(Cancelled);
+        await Eventually.PollAsync(
+            async token => (await emptied.Client.PutAsync("key", [.. "value"u8], token)).Outcome == CallOutcome.Acknowledged,
+            "two silos to acknowledge a write",
+            Cancelled);
+        emptied.Kill();
+        complete.Kill();
 
         // One has lost its disk, and the other has never had the write.
         Directory.Delete(DataOf("genesis", 0), recursive: true);
-        await silos[0].StartAsync();
-        await silos[1].StartAsync();
-        await Eventually.HoldsAsync(() => silos[0].LogTail().Contains("found", StringComparison.Ordinal), "the silo without a disk to say what it waits for", Cancelled);
+        await emptied.StartAsync();
+        await behind.StartAsync();
+
+        // The log also has the first start, at which the silo was a founder.
+        await Eventually.PollAsync(
+            _ => Task.FromResult(emptied.LogTail(int.MaxValue).Contains("This silo joins them.", StringComparison.Ordinal)),
+            "the silo without a disk to find the founders of the existing cluster",
+            Cancelled,
+            Eventually.StartLimit);
         for (var i = 0; i < 20; i++)
         {
-            Assert.NotEqual(CallOutcome.Acknowledged, (await silos[_random.Next(2)].Client.PutAsync("key", [1], Cancelled)).Outcome);
+            foreach (var silo in (KeyValueSilo[])[emptied, behind])
+            {
+                Assert.Null((await WaitForStatusAsync(silo)).Leader);
+                Assert.NotEqual(CallOutcome.Acknowledged, (await silo.Client.PutAsync("key", [1], Cancelled)).Outcome);
+            }
+
             await Task.Delay(100, Cancelled);
         }
 
-        await silos[2].StartAsync();
+        await complete.StartAsync();
         await KeyValueCluster.WaitUntilReadyAsync(silos, Cancelled);
         foreach (var silo in silos)
         {
             var value = await Patiently.ReadAsync([silo], first: 0, (client, token) => client.GetAsync("key", token), Cancelled);
             Assert.Equal("value", Encoding.UTF8.GetString(value));
         }
+    }
 
-        await DisposeAsync(silos);
+    /// <summary>A silo reports its status only while its replica runs.</summary>
+    private static async Task<SiloStatus> WaitForStatusAsync(KeyValueSilo silo)
+    {
+        SiloStatus? status = null;
+        await Eventually.PollAsync(
+            async token => (status = await silo.Client.GetStatusAsync(token)) is not null,
+            $"{silo} to report its status",
+            Cancelled,
+            Eventually.StartLimit);
+        return status!;
     }
 
     private string DataOf(string run, int silo) => Path.Combine(_folder, run, $"silo{silo}");
