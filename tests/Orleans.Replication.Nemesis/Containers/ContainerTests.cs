@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Text.Json;
-using Orleans.Replication.Nemesis.Processes;
 using Orleans.Replication.Nemesis.Workloads;
 
 namespace Orleans.Replication.Nemesis.Containers;
@@ -148,8 +147,7 @@ public sealed class ContainerTests(ITestOutputHelper output)
         _registers.BeginEra();
         _pauses.Begin(name);
         await MeasureAsync(name, change);
-        var answered = _registers.AnsweredCount + 100;
-        await Eventually.HoldsAsync(() => _registers.AnsweredCount >= answered, $"100 more calls to be answered after '{name}'", Cancelled);
+        await _registers.WaitForCallsAsync(after: name, Cancelled);
     }
 
     private async Task MeasureAsync(string name, Func<Task> action)

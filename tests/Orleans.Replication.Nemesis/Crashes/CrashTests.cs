@@ -153,10 +153,19 @@ public sealed class CrashTests(CrashFixture fixture, ITestOutputHelper output) :
         KillAtOnce([.. Cluster.Silos.Where(silo => silo != survivor)]);
         fixture.Summary.AddKills(2);
 
-        var refused = (await Task.WhenAll(Enumerable.Range(0, 16).Select(i => TryPutAsync(survivor, $"refused-{i}")))).OfType<string>().ToArray();
+        // The outcome of a write is unknown as long as the survivor still counts on a leader.
+        List<string> refused = [];
+        await Eventually.HoldsAsync(
+            async _ =>
+            {
+                var writes = Enumerable.Range(0, 16).Select(_ => TryPutAsync(survivor, $"refused-{Guid.NewGuid():N}"));
+                refused.AddRange((await Task.WhenAll(writes)).OfType<string>());
+                return refused.Count > 0;
+            },
+            "a write to be answered with 503",
+            Cancelled);
         await Cluster.HealAsync(Cancelled);
 
-        Assert.True(refused.Length > 0, "No write was answered with 503: the test has shown nothing.");
         foreach (var key in refused)
             Assert.Empty(await Patiently.ReadAsync(Cluster.Silos, first: 0, (client, token) => client.GetAsync(key, token), Cancelled));
     }

@@ -15,7 +15,6 @@ internal sealed class KeyValueClient(int port, string? networkNamespace = null) 
     private readonly HttpClient _http = new(new SocketsHttpHandler
     {
         UseProxy = false,
-        ConnectTimeout = TimeSpan.FromSeconds(2),
         ConnectCallback = networkNamespace is null ? null : (context, token) => NamespaceSocket.ConnectAsync(networkNamespace, context.DnsEndPoint, token),
     })
     {

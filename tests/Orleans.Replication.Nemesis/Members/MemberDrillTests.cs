@@ -5,6 +5,7 @@ using Orleans.Replication.Nemesis.Workloads;
 namespace Orleans.Replication.Nemesis.Members;
 
 /// <summary>The life of a cluster under load: it grows from one to five, and shrinks to three. On the way, every member is replaced.</summary>
+[Collection(MemberCollection.Name)]
 public sealed class MemberDrillTests(ITestOutputHelper output)
 {
     /// <summary>
@@ -78,8 +79,7 @@ public sealed class MemberDrillTests(ITestOutputHelper output)
         registers.BeginEra();
         _pauses.Begin(name);
         await change();
-        var answered = registers.AnsweredCount + 100;
-        await Eventually.HoldsAsync(() => registers.AnsweredCount >= answered, $"100 more calls to be answered after '{name}'", Cancelled);
+        await registers.WaitForCallsAsync(after: name, Cancelled);
     }
 
     private async Task ReportAsync(UniqueWrites writes, Increments increments, Registers registers, int lost)
@@ -103,4 +103,11 @@ public sealed class MemberDrillTests(ITestOutputHelper output)
         await Console.Out.WriteLineAsync(json);
         output.WriteLine(json);
     }
+}
+
+/// <summary>The drill limits the pauses of writes in real time, so no other drill runs beside it.</summary>
+[CollectionDefinition(Name, DisableParallelization = true)]
+public sealed class MemberCollection
+{
+    public const string Name = "members";
 }

@@ -85,9 +85,7 @@ public sealed class MixedFaultsTests(ITestOutputHelper output)
         var leader = await cluster.WaitForLeaderAsync(Cancelled);
         var fault = await faults.BreakAsync(leader, line => output.WriteLine($"{clock.Elapsed:mm\\:ss\\.f} {line}"), Cancelled);
         await cluster.HealAsync(Cancelled);
-
-        var answered = registers.AnsweredCount + 100;
-        await Eventually.HoldsAsync(() => registers.AnsweredCount >= answered, $"100 more calls to be answered after '{fault}'", Cancelled);
+        await registers.WaitForCallsAsync(after: fault, Cancelled);
         registers.BeginEra();
     }
 }

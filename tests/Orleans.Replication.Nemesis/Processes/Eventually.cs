@@ -46,4 +46,12 @@ internal static class Eventually
     /// <exception cref="TimeoutException">It did not hold within the limit, a minute by default.</exception>
     public static Task HoldsAsync(Func<bool> condition, string what, CancellationToken cancellationToken, TimeSpan? limit = null) =>
         HoldsAsync(_ => Task.FromResult(condition()), what, cancellationToken, limit);
+
+    /// <summary>Waits until a count has reached a goal. A busy machine may be slow, so only a standstill has a limit.</summary>
+    /// <exception cref="TimeoutException">The count did not grow for a minute.</exception>
+    public static async Task ReachesAsync(Func<int> count, int goal, string what, CancellationToken cancellationToken)
+    {
+        while (count() is var reached && reached < goal)
+            await HoldsAsync(() => count() > reached, $"more {what}: there are {reached} of {goal}", cancellationToken);
+    }
 }

@@ -51,11 +51,8 @@ public sealed class GroupStressTests(ITestOutputHelper output)
         await Eventually.TrueAsync("equal replicas", () => cluster.Members.Select(Content).Distinct().Count() == 1);
         output.WriteLine($"{history.AnsweredCount} calls on {history.Keys.Count()} registers");
 
-        Task MoreCallsAsync(int count)
-        {
-            var enough = history.AnsweredCount + count;
-            return Eventually.TrueAsync($"{count} more calls to be answered", () => history.AnsweredCount >= enough);
-        }
+        Task MoreCallsAsync(int count) => Processes.Eventually.ReachesAsync(
+            () => history.AnsweredCount, history.AnsweredCount + count, "answered calls", TestContext.Current.CancellationToken);
     }
 
     private static string Content(TestMember member) => string.Join(

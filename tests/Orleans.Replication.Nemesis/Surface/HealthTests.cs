@@ -63,5 +63,6 @@ public sealed class HealthTests : IAsyncLifetime
     private static Task RequireAsync(KeyValueSilo silo, int live, int ready) => Eventually.PollAsync(
         async token => await silo.Client.GetHealthAsync("live", token) == live && await silo.Client.GetHealthAsync("ready", token) == ready,
         $"{silo} to answer {live} when asked whether it is alive and {ready} whether it is ready",
-        Cancelled);
+        Cancelled,
+        Eventually.StartLimit);
 }

@@ -36,8 +36,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         var silos = cluster.Silos.ToArray();
 
         await ReplaceAsync("upgrade", silos[..2], ShardedSilos.CurrentBuild);
-        var refused = await cluster.AskAsync(silos[0], ["raise-version"], Cancelled);
-        Assert.Contains("speaks versions up to", refused.Errors, StringComparison.Ordinal);
+        await AssertRiseIsRefusedAsync(cluster, silos[0]);
         await ReplaceAsync("upgrade", silos[2..], ShardedSilos.CurrentBuild);
         var held = await ReadVersionAsync(cluster, silos[0]);
         Assert.True(held.Current < held.Speaks, "The version has risen by itself.");
@@ -80,6 +79,18 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
             }
         }
     }
+
+    /// <summary>An election or a slow silo can cause a refusal with another reason. No attempt may succeed.</summary>
+    private static Task AssertRiseIsRefusedAsync(ShardedSilos cluster, KeyValueSilo silo) => Eventually.HoldsAsync(
+        async token =>
+        {
+            var refused = await cluster.AskAsync(silo, ["raise-version"], token);
+            Assert.NotEqual(0, refused.ExitCode);
+            return refused.Errors.Contains("speaks versions up to", StringComparison.Ordinal);
+        },
+        "the refusal to name the silo of the earlier release",
+        Cancelled,
+        Eventually.StartLimit);
 
     /// <summary>After the rise, the earlier release gets a reason: as a tool, on its former folder, and on an empty one.</summary>
     private static async Task AssertEarlierIsRefusedAsync(ShardedSilos cluster, KeyValueSilo silo, EarlierBuild earlier)

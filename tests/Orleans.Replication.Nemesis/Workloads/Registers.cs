@@ -24,13 +24,24 @@ internal sealed class Registers(string prefix, int seed)
     public Task RunAsync(IReadOnlyList<KeyValueSilo> silos, int clients, CancellationToken stop) => Task.WhenAll(
         Enumerable.Range(0, clients).Select(client => Task.Run(() => CallAsync(silos, client, new Random(unchecked((seed * 397) + client)), stop), CancellationToken.None)));
 
+    /// <summary>Waits until 100 more calls are answered after a fault or a change.</summary>
+    public Task WaitForCallsAsync(string after, CancellationToken cancellationToken) =>
+        Eventually.ReachesAsync(() => AnsweredCount, AnsweredCount + 100, $"answered calls after '{after}'", cancellationToken);
+
     /// <summary>Reads every register once more at every silo, so that the history ends with what is there.</summary>
     public async Task ReadAllAsync(IReadOnlyList<KeyValueSilo> silos, CancellationToken cancellationToken)
     {
         foreach (var key in _history.Keys.ToList())
         {
             foreach (var silo in silos)
-                await Eventually.HoldsAsync(token => ReadAsync(silo, client: -1, key, token), $"{silo} to answer a read of '{key}'", cancellationToken);
+            {
+                // A silo that was declared dead during the last fault may only now restart.
+                await Eventually.PollAsync(
+                    token => ReadAsync(silo, client: -1, key, token),
+                    $"{silo} to answer a read of '{key}'",
+                    cancellationToken,
+                    Eventually.StartLimit);
+            }
         }
     }
 

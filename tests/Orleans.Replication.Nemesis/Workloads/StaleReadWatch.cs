@@ -23,11 +23,8 @@ internal sealed class StaleReadWatch(string counter, Increments increments, stri
         Task.WhenAll(silos.SelectMany(silo => Enumerable.Range(0, readersPerSilo).Select(_ => Task.Run(() => ReadAsync(silo, stop), CancellationToken.None))));
 
     /// <summary>Waits until so many more reads were answered.</summary>
-    public Task WaitForMoreAsync(int reads, CancellationToken cancellationToken)
-    {
-        var goal = _reads + reads;
-        return Eventually.HoldsAsync(() => Volatile.Read(ref _reads) >= goal, $"{reads} more answered reads", cancellationToken);
-    }
+    public Task WaitForMoreAsync(int reads, CancellationToken cancellationToken) =>
+        Eventually.ReachesAsync(() => Volatile.Read(ref _reads), _reads + reads, "answered reads", cancellationToken);
 
     /// <summary>Begins some reads at one silo, which may be stopped: they lie there when it goes on.</summary>
     public Task BeginAsync(KeyValueSilo silo, int reads, CancellationToken stop) =>

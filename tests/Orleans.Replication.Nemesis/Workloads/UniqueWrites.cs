@@ -45,7 +45,7 @@ internal sealed class UniqueWrites
 
     /// <summary>Waits until so many writes were acknowledged in all.</summary>
     public Task WaitForAsync(int acknowledged, CancellationToken cancellationToken) =>
-        Eventually.HoldsAsync(() => AcknowledgedCount >= acknowledged, $"{acknowledged} acknowledged writes, of which there are {AcknowledgedCount}", cancellationToken);
+        Eventually.ReachesAsync(() => AcknowledgedCount, acknowledged, "acknowledged writes", cancellationToken);
 
     /// <summary>Reads every acknowledged write back, linearizably, and gives those that are not there as written.</summary>
     public async Task<IReadOnlyList<string>> FindLostAsync(IReadOnlyList<KeyValueSilo> silos, CancellationToken cancellationToken)
