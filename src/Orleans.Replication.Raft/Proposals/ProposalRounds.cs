@@ -67,6 +67,9 @@ internal sealed class ProposalRounds(
     /// </summary>
     private long _evaluatingSince;
 
+    /// <summary>The start time of the last command that the watchdog has found over the limit.</summary>
+    private long _overdueSince;
+
     /// <summary>Called once, if a command takes too long. Receives the other commands of the same entry, and the command itself.</summary>
     public required Action<IReadOnlyList<IProposal>, IProposal> Stuck { get; init; }
 
@@ -307,6 +310,10 @@ internal sealed class ProposalRounds(
     {
         var since = Volatile.Read(ref _evaluatingSince);
         var left = options.EvaluationTimeout - (since == Idle ? TimeSpan.Zero : time.GetElapsedTime(since));
+
+        // The whole process may have been paused. Then the command ends in a moment.
+        if (left <= TimeSpan.Zero && _overdueSince != since)
+            (_overdueSince, left) = (since, Deadline.MaxTimerDelay);
         if (left > TimeSpan.Zero || Interlocked.CompareExchange(ref _evaluatingSince, GivenUp, since) != since)
         {
             _watchdog!.Change(left > TimeSpan.Zero ? left : options.EvaluationTimeout, Timeout.InfiniteTimeSpan);

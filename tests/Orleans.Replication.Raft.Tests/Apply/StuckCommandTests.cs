@@ -12,9 +12,9 @@ public sealed class StuckCommandTests
         using var release = new ManualResetEventSlim();
         await using var cluster = await TestCluster.StartAsync(3, options => options with
         {
-            Tables = [new BlockingTable(release)],
+            Tables = [new BlockingTable(release.Wait)],
 
-            // A pause of the process counts too. With a short limit, it would get one of the other commands rejected.
+            // A thread that gets no processor looks stuck too. With a short limit, another command would be rejected.
             EvaluationTimeout = TimeSpan.FromSeconds(4),
             ProposalTimeout = TimeSpan.FromSeconds(60),
         });
@@ -45,13 +45,72 @@ public sealed class StuckCommandTests
         Assert.Null(cluster.Members[0].Read("stuck"));
     }
 
+    [Fact]
+    public async Task A_pause_of_the_process_gets_no_command_rejected()
+    {
+        var clock = new PausingClock();
+        await using var cluster = await TestCluster.StartAsync(1, options => options with
+        {
+            Tables = [new BlockingTable(clock.Pause)],
+            EvaluationTimeout = PausingClock.Limit,
+            ProposalTimeout = 4 * PausingClock.Limit,
+        });
+        var member = cluster.Members[0];
+        await member.StopAsync();
+        member.Time = clock;
+        await member.StartAsync();
+        await cluster.WaitForLeaderAsync();
+
+        for (var i = 0; i < 2; i++)
+            Assert.Equal(CommandStatus.Ok, (await member.Group.ProposeAsync(KeyValueTable.Put("stuck", "no"))).Status);
+        Assert.Equal(2, clock.Pauses);
+    }
+
+    /// <summary>After a pause, the timer of the limit runs before the paused thread continues.</summary>
+    private sealed class PausingClock : TimeProvider
+    {
+        /// <summary>No other timer has this time.</summary>
+        public static readonly TimeSpan Limit = TimeSpan.FromSeconds(37);
+
+        private readonly SteppedClock _clock = new();
+        private Action? _onLimit;
+
+        public int Pauses { get; private set; }
+
+        public void Pause()
+        {
+            Pauses++;
+            _clock.Step(Limit);
+            _onLimit!();
+        }
+
+        public override long GetTimestamp() => _clock.GetTimestamp();
+
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period) =>
+            new WatchedTimer(base.CreateTimer(callback, state, dueTime, period), () => _onLimit = () => callback(state));
+
+        private sealed class WatchedTimer(ITimer timer, Action onSetToLimit) : ITimer
+        {
+            public bool Change(TimeSpan dueTime, TimeSpan period)
+            {
+                if (dueTime == Limit)
+                    onSetToLimit();
+                return timer.Change(dueTime, period);
+            }
+
+            public void Dispose() => timer.Dispose();
+
+            public ValueTask DisposeAsync() => timer.DisposeAsync();
+        }
+    }
+
     private sealed class Ending(Action end) : IDisposable
     {
         public void Dispose() => end();
     }
 
-    /// <summary>A command for the key "stuck" does not return until the event is set.</summary>
-    private sealed class BlockingTable(ManualResetEventSlim release) : IReplicatedTable
+    /// <summary>A command for the key "stuck" does not return before <paramref name="block"/>.</summary>
+    private sealed class BlockingTable(Action block) : IReplicatedTable
     {
         private readonly KeyValueTable _table = new();
 
@@ -60,7 +119,7 @@ public sealed class StuckCommandTests
         public CommandOutcome Apply(in CommandContext context, IStateTransaction state)
         {
             if (context.Key.SequenceEqual("stuck"u8))
-                release.Wait();
+                block();
             return _table.Apply(context, state);
         }
     }
