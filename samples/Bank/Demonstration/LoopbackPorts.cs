@@ -15,7 +15,7 @@ internal static class LoopbackPorts
         {
             if (attempt > 10_000)
                 throw new InvalidOperationException($"There are no {count} free ports on loopback.");
-            var port = Random.Shared.Next(15_000, 32_000);
+            var port = Random.Shared.Next(30_000, 32_768);
             if (!ports.Contains(port) && IsFree(port))
                 ports.Add(port);
         }

@@ -18,7 +18,7 @@ internal sealed class ClusteringLife : IAsyncDisposable
     {
         Directory.CreateDirectory(folder);
         var cluster = Path.GetFileName(folder);
-        var ports = LoopbackPorts.Take(9).Chunk(3).ToArray();
+        var ports = FreePorts.Take(9).Chunk(3).ToArray();
         string[] peers = [];
         if (kind == ClusteringKind.Raft)
         {

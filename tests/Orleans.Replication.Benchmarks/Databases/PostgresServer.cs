@@ -33,7 +33,7 @@ internal sealed class PostgresServer : IAsyncDisposable
             await RunAsync("chown", ["postgres", folder], cancellationToken);
         await RunAsync(AsUser(Path.Combine(programs, "initdb"), "-D", data, "-U", "postgres", "--auth=trust"), cancellationToken);
 
-        var port = LoopbackPorts.Take(1)[0];
+        var port = FreePorts.Take(1)[0];
         var command = AsUser(Path.Combine(programs, "postgres"), "-D", data, "-p", $"{port}", "-c", "listen_addresses=127.0.0.1", "-k", folder);
         var server = new PostgresServer(ChildProcess.Start(command[0], command[1..], Path.Combine(Path.GetDirectoryName(folder)!, "postgres.log")), port);
         try

@@ -19,7 +19,7 @@ internal sealed class RedisServer : IAsyncDisposable
     public static async Task<RedisServer> StartAsync(string program, string folder, CancellationToken cancellationToken, RedisServer? primary = null)
     {
         Directory.CreateDirectory(folder);
-        var port = LoopbackPorts.Take(1)[0];
+        var port = FreePorts.Take(1)[0];
         string[] own = ["--bind", "127.0.0.1", "--port", $"{port}", "--dir", folder, "--appendonly", "yes", "--appendfsync", "always"];
         var process = ChildProcess.Start(
             program, primary is null ? own : [.. own, "--replicaof", .. primary.ConnectionString.Split(':')], $"{folder}.log");

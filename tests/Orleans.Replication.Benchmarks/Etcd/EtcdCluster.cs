@@ -26,7 +26,7 @@ internal sealed class EtcdCluster : IAsyncDisposable
     public static async Task<EtcdCluster> StartAsync(string program, string folder, CancellationToken cancellationToken)
     {
         Directory.CreateDirectory(folder);
-        var ports = LoopbackPorts.Take(6);
+        var ports = FreePorts.Take(6);
         var clients = ports[..3].Select(port => new Uri($"http://127.0.0.1:{port}")).ToArray();
         var peers = ports[3..].Select(port => $"http://127.0.0.1:{port}").ToArray();
         var cluster = new EtcdCluster(clients);

@@ -72,7 +72,7 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
     /// <param name="database">The connection string of the database; null for Raft.</param>
     public static IReadOnlyList<BenchSilo> Plan(string folder, int count, SiloStore store = SiloStore.Raft, string? database = null)
     {
-        var ports = LoopbackPorts.Take(3 * count);
+        var ports = FreePorts.Take(3 * count);
         var folders = Enumerable.Range(0, count).Select(i => Directory.CreateDirectory(Path.Combine(folder, $"silo{i}")).FullName).ToArray();
         var servers = database is not null ? [database] : folders.Select((path, i) => Address(path, ports[(2 * count) + i])).ToArray();
         return [.. folders.Select((path, i) => new BenchSilo(path, ports[i], ports[count + i], store, servers))];

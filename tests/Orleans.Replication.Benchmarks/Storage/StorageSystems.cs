@@ -118,7 +118,7 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
         (string Name, Func<string, IEnumerable<string>> Arguments)[] libraries =
         [
             ("Orleans.Replication.Raft", data => [AnsweringProcess.ThisProgram, "serve-partitions", data, $"{Partitions}"]),
-            ("Kommander", data => [program, data, $"{Partitions}", .. LoopbackPorts.Take(3).Select(port => $"{port}")]),
+            ("Kommander", data => [program, data, $"{Partitions}", .. FreePorts.Take(3).Select(port => $"{port}")]),
         ];
         var starts = libraries.Select(_ => new List<double>()).ToArray();
         for (var start = 0; start < Starts; start++)

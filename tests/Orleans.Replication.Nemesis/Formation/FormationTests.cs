@@ -120,7 +120,7 @@ public sealed class FormationTests(ITestOutputHelper output) : IDisposable
 
     private KeyValueSilo[] Create(string run)
     {
-        var ports = LoopbackPorts.Take(4 * Count).Chunk(4).ToArray();
+        var ports = FreePorts.Take(4 * Count).Chunk(4).ToArray();
         var settings = new Dictionary<string, string>
         {
             ["Orleans__Replication__Discovery"] = string.Join(',', ports.Select(port => $"localhost:{port[3]}")),

@@ -11,7 +11,7 @@ internal static class JoiningSilo
     public static async Task<KeyValueSilo> PrepareAsync(string root, string name, IEnumerable<string> members, CancellationToken cancellationToken)
     {
         var data = Path.Combine(root, name);
-        var ports = LoopbackPorts.Take(4);
+        var ports = FreePorts.Take(4);
         var peerId = await Keygen.RunAsync(data, cancellationToken);
         var listen = $"/ip4/127.0.0.1/tcp/{ports[3]}";
         var address = $"{listen}/p2p/{peerId}";

@@ -105,7 +105,7 @@ internal sealed class KeyValueCluster : IAsyncDisposable
     {
         var root = folder ?? Directory.CreateTempSubdirectory("orleans-replication-nemesis-").FullName;
         Directory.CreateDirectory(root);
-        var ports = LoopbackPorts.Take(4 * count).Chunk(4).Select(p => (Silo: p[0], Gateway: p[1], Http: p[2], Raft: p[3])).ToArray();
+        var ports = FreePorts.Take(4 * count).Chunk(4).Select(p => (Silo: p[0], Gateway: p[1], Http: p[2], Raft: p[3])).ToArray();
         var peerIds = await Task.WhenAll(Enumerable.Range(0, count).Select(i => Keygen.RunAsync(DataFolder(root, i), cancellationToken)));
         var peers = string.Join(',', ports.Select((port, i) => $"{Listen(i, port.Raft)}/p2p/{peerIds[i]}"));
         var silos = ports.Select((port, i) => new KeyValueSilo(

@@ -24,7 +24,7 @@ internal sealed class WorkingSilos : IAsyncDisposable
     {
         var silos = new WorkingSilos(Directory.CreateTempSubdirectory("orleans-replication-nemesis-"));
         var root = silos._folder.FullName;
-        var ports = LoopbackPorts.Take(9).Chunk(3).ToArray();
+        var ports = FreePorts.Take(9).Chunk(3).ToArray();
         var names = Enumerable.Range(0, 3).Select(i => $"silo{i}").ToArray();
         var ids = await Task.WhenAll(names.Select(name => Keygen.RunAsync(Path.Combine(root, name), cancellationToken)));
         var peers = ids.SelectMany(

@@ -70,7 +70,7 @@ public sealed class MembersTests(OperatedSilo fixture) : IClassFixture<OperatedS
         await RequireAsync(1, "is already a Voter of group 'default'", "add", fixture.Address.Replace("127.0.0.1", "127.0.0.2", StringComparison.Ordinal), "--learner");
 
         // A silo that does not run is a learner that nobody waits for, until it does.
-        var absent = $"/ip4/127.0.0.1/tcp/{LoopbackPorts.Take(1)[0]}/p2p/{await Keygen.RunAsync(fixture["absent"], Cancelled)}";
+        var absent = $"/ip4/127.0.0.1/tcp/{FreePorts.Take(1)[0]}/p2p/{await Keygen.RunAsync(fixture["absent"], Cancelled)}";
         var late = await RepeatWhileAsync(
             run => run.ExitCode == 4 && !run.Errors.Contains("Repeat the command", StringComparison.Ordinal), // The tool has given up first.
             ["add", absent, "--timeout", "4"]);

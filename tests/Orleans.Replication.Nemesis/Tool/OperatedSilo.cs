@@ -27,7 +27,7 @@ public class OperatedSilo : IAsyncLifetime
     public virtual async ValueTask InitializeAsync()
     {
         var cancellationToken = TestContext.Current.CancellationToken;
-        var ports = LoopbackPorts.Take(4);
+        var ports = FreePorts.Take(4);
         var peerId = await Keygen.RunAsync(Data, cancellationToken);
         var administrator = await Keygen.RunAsync(this["operator"], cancellationToken);
         var listen = $"/ip4/127.0.0.1/tcp/{ports[3]}";

@@ -104,7 +104,7 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
     [Fact]
     public async Task An_unreachable_silo_causes_the_exit_code_for_a_retry()
     {
-        var nowhere = $"/ip4/127.0.0.1/tcp/{LoopbackPorts.Take(1)[0]}/p2p/{fixture.Silo.PeerId}";
+        var nowhere = $"/ip4/127.0.0.1/tcp/{FreePorts.Take(1)[0]}/p2p/{fixture.Silo.PeerId}";
         var run = await ToolRun.StartAsync("status", "--at", nowhere, "--identity", fixture.Identity, "--timeout", "5");
         Assert.Equal(4, run.ExitCode);
         Assert.Contains("cannot be reached", run.Errors, StringComparison.Ordinal);

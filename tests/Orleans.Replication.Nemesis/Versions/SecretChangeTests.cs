@@ -11,7 +11,7 @@ public sealed class SecretChangeTests : IDisposable
     private const string New = "the new value of the ";
 
     private readonly string _folder = Directory.CreateTempSubdirectory("orleans-replication-secrets-").FullName;
-    private readonly int[][] _ports = [.. LoopbackPorts.Take(12).Chunk(4)];
+    private readonly int[][] _ports = [.. FreePorts.Take(12).Chunk(4)];
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
