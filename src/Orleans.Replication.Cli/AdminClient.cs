@@ -99,10 +99,10 @@ internal sealed class AdminClient : IAsyncDisposable
             var response = await exchange.AskAsync(_token, new Hello(_hello) { Group = group }, request, deadline.Token).ConfigureAwait(false);
             while (response.KindCase == AdminResponse.KindOneofCase.Chunk)
             {
+                // The time limit applies to each response, and not to the destination.
+                deadline.CancelAfter(System.Threading.Timeout.InfiniteTimeSpan);
                 if (destination is not null)
-                    await destination.WriteAsync(response.Chunk.Memory, deadline.Token).ConfigureAwait(false);
-
-                // The time limit applies to each response.
+                    await destination.WriteAsync(response.Chunk.Memory, cancellationToken).ConfigureAwait(false);
                 deadline.CancelAfter(_timeout);
                 response = await exchange.NextAsync(deadline.Token).ConfigureAwait(false);
             }

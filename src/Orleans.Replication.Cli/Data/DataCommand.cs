@@ -20,8 +20,8 @@ internal abstract class DataCommand : RemoteCommand
 
     protected Option<DirectoryInfo?> Scratch { get; } = new("--scratch")
     {
-        Description =
-            "The folder for an unpacked backup, or a copy of the standard input. Default: the system's temporary folder.",
+        Description = "The folder for an unpacked backup, a copy of the standard input, or output that is read slowly. "
+            + "Default: the system's temporary folder.",
         HelpName = "DIR",
     };
 

@@ -49,7 +49,12 @@ internal abstract class ReadingCommand : DataCommand
         AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken) =>
         ReadAsync(
             async (request, to) =>
-                (await client.AskDataAsync(new() { Read = request }, to, cancellationToken).ConfigureAwait(false)).Entries,
+            {
+                using var backlog = new ReaderBacklog(to, DataFiles.TemporaryName(arguments.GetValue(Scratch)?.FullName));
+                var reply = await client.AskDataAsync(new() { Read = request }, backlog, cancellationToken).ConfigureAwait(false);
+                await backlog.FlushAsync(cancellationToken).ConfigureAwait(false);
+                return reply.Entries;
+            },
             arguments,
             report);
 

@@ -44,13 +44,19 @@ internal sealed class DataSilo(int shards) : IAsyncDisposable
 
     private string Service => $"service-{shards}";
 
-    /// <summary>Runs the tool as a process, with pipes.</summary>
-    public static async Task<string> PipeAsync(string input, params string[] arguments)
+    /// <summary>Starts the tool as a process, with pipes.</summary>
+    public static Process StartTool(string[] arguments)
     {
         var start = new ProcessStartInfo(
             "dotnet", [Path.Combine(AppContext.BaseDirectory, "orleans-replication.dll"), .. arguments]);
         start.RedirectStandardInput = start.RedirectStandardOutput = start.RedirectStandardError = true;
-        using var tool = Process.Start(start)!;
+        return Process.Start(start)!;
+    }
+
+    /// <summary>Runs the tool as a process, and returns its output.</summary>
+    public static async Task<string> PipeAsync(string input, params string[] arguments)
+    {
+        using var tool = StartTool(arguments);
         var (output, errors) = (tool.StandardOutput.ReadToEndAsync(), tool.StandardError.ReadToEndAsync());
         await tool.StandardInput.WriteAsync(input);
         tool.StandardInput.Close();
