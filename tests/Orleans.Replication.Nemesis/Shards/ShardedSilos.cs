@@ -66,7 +66,10 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
     /// <summary>Starts new silos, and waits until they serve.</summary>
     public async Task AddAsync(int silos, CancellationToken cancellationToken)
     {
-        var added = Enumerable.Range(_all.Count, silos).Select(i => (Index: i, Ports: FreePorts.Take(4), Address: network is null ? "127.0.0.1" : NetworkNamespaces.Address(i))).ToList();
+        var added = Enumerable.Range(_all.Count, silos).Select(i => (
+            Index: i,
+            Ports: FreePorts.Take(4),
+            Address: network is null ? "127.0.0.1" : NetworkNamespaces.Address(i))).ToList();
         if (_names.Length == 0)
             _names = string.Join(',', added.Select(silo => $"{silo.Address}:{silo.Ports[3]}"));
         foreach (var (index, ports, address) in added)
