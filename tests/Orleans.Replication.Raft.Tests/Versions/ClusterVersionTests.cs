@@ -6,7 +6,7 @@ namespace Orleans.Replication.Raft.Tests.Versions;
 /// <summary>The cluster version rises only when all members speak it, and then keeps older ones out (SAFETY 15).</summary>
 public sealed class ClusterVersionTests
 {
-    private const int Old = ClusterVersions.Newest - 1;
+    private const int Old = ClusterVersions.Unstated;
     private const int New = ClusterVersions.Newest;
 
     private int _speaks = Old;

@@ -22,7 +22,7 @@ namespace Orleans.Replication.Tests.Upgrades;
 /// <summary>The cluster version of silos: all groups follow <c>default</c>, and silos without a replica count.</summary>
 public sealed class ClusterVersionTests
 {
-    private const int Old = ClusterVersions.Newest - 1;
+    private const int Old = ClusterVersions.Unstated;
     private const int New = ClusterVersions.Newest;
 
     private int _speaks = Old;
