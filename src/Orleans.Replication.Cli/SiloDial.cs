@@ -1,15 +1,67 @@
+using Microsoft.AspNetCore.Connections;
+using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 
 namespace Orleans.Replication.Cli;
 
+/// <summary>The silos that the tool may ask, and how it authenticates.</summary>
+internal sealed record DialSettings(SiloSeeds At, string? IdentityFile, RpcToken Token, TimeSpan Timeout);
+
+/// <summary>The tool's connection with one silo.</summary>
+internal interface ISiloLink : IAsyncDisposable
+{
+    PeerId Self { get; }
+
+    PeerId Silo { get; }
+
+    /// <summary>Opens a stream to the admin service.</summary>
+    ValueTask<ConnectionContext> OpenAsync(CancellationToken cancellationToken);
+}
+
 /// <summary>Connects the tool with a silo that it can trust: one with a known peer id, or one that proves the token.</summary>
 internal static class SiloDial
 {
-    /// <returns>The silo. The host is connected with it, and knows its address.</returns>
+    /// <summary>Connects to one of several silos. The addresses with a peer id are tried first, in their order.</summary>
     /// <exception cref="AdminException">No silo can be reached, or none proves the token.</exception>
-    public static async Task<PeerId> ConnectAsync(
+    public static async Task<ISiloLink> ConnectAsync(DialSettings settings, CancellationToken cancellationToken)
+    {
+        var (at, identityFile, token, timeout) = settings;
+        if (identityFile is not null && !File.Exists(identityFile))
+        {
+            throw new ArgumentException($"The identity file '{identityFile}' does not exist. Create it with "
+                + "'orleans-replication keygen --data DIR', and add its peer id to the silo's Administrators.");
+        }
+
+        var identity = identityFile is null ? PeerIdentity.Generate() : PeerIdentity.LoadOrCreate(identityFile);
+
+        // No step may end before --timeout.
+        var limit = TimeSpan.FromSeconds(Math.Clamp(timeout.TotalSeconds, 10, 24 * 60 * 60));
+        var host = new Libp2pHost(new Libp2pOptions
+        {
+            Identity = identity,
+            IdentifyOnConnect = at.Names.Count == 0,
+            DialTimeout = limit,
+            HandshakeTimeout = limit,
+            NegotiationTimeout = limit,
+            Yamux = { KeepAliveTimeout = limit },
+        });
+        try
+        {
+            await host.StartAsync(cancellationToken).ConfigureAwait(false);
+            return new Link(identity, host, await FindAsync(host, at, token, timeout, cancellationToken).ConfigureAwait(false));
+        }
+        catch
+        {
+            await host.DisposeAsync().ConfigureAwait(false);
+            identity.Dispose();
+            throw;
+        }
+    }
+
+    /// <returns>The silo. The host is connected with it, and knows its address.</returns>
+    private static async Task<PeerId> FindAsync(
         Libp2pHost host, SiloSeeds at, RpcToken token, TimeSpan timeout, CancellationToken cancellationToken)
     {
         if (at.Names is [var name, ..] && !token.IsSet)
@@ -64,6 +116,23 @@ internal static class SiloDial
             return $"The silo at {at} cannot be reached: {error.Message} Check that the silo is running, and that it accepts peer "
                 + $"{host.PeerId}: the peer must be a member or in the silo's Administrators, or the silo must have an AdminToken. "
                 + "The silo closes all other connections.";
+        }
+    }
+
+    private sealed class Link(PeerIdentity identity, Libp2pHost host, PeerId silo) : ISiloLink
+    {
+        public PeerId Self => host.PeerId;
+
+        public PeerId Silo => silo;
+
+        public ValueTask<ConnectionContext> OpenAsync(CancellationToken cancellationToken) =>
+            new Libp2pConnectionFactory(host, new ProtocolId(RpcExchange<AdminResponse>.Protocol))
+                .ConnectAsync(new PeerEndPoint(silo), cancellationToken);
+
+        public async ValueTask DisposeAsync()
+        {
+            await host.DisposeAsync().ConfigureAwait(false);
+            identity.Dispose();
         }
     }
 }

@@ -19,7 +19,7 @@ internal sealed class ExportCommand : ReadingCommand
         var path = DataFiles.Resolve(arguments.GetRequiredValue(_path));
         if (path == DataFiles.Standard)
         {
-            var output = Console.OpenStandardOutput();
+            var output = Tool.Of(arguments).OpenOutput();
             await using (output.ConfigureAwait(false))
                 await WriteAsync(source, arguments, output, showsBar: Console.IsOutputRedirected).ConfigureAwait(false);
             return ExitCodes.Done;

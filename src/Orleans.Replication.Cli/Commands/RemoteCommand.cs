@@ -52,8 +52,8 @@ internal abstract class RemoteCommand : OperatorCommand
         if (timeout <= TimeSpan.Zero || timeout > TimeSpan.FromDays(49))
             throw new ArgumentException($"--timeout is {timeout}. Write more than 0, and at most 49 days.");
         var group = IsForAllGroups && arguments.GetResult(_group) is not { Implicit: false } ? string.Empty : arguments.GetRequiredValue(_group);
-        var client = await AdminClient.ConnectAsync(at, arguments.GetValue(_identity)?.FullName, token, group, timeout, cancellationToken)
-            .ConfigureAwait(false);
+        var settings = new DialSettings(at, arguments.GetValue(_identity)?.FullName, token, timeout);
+        var client = await AdminClient.ConnectAsync(Tool.Of(arguments), settings, group, cancellationToken).ConfigureAwait(false);
         await using (client.ConfigureAwait(false))
             return await AskAsync(client, arguments, report, cancellationToken).ConfigureAwait(false);
     }

@@ -95,7 +95,7 @@ internal sealed class StateGetCommand : ReadingCommand
             request.Name = name;
 
         // The bytes of the values must not depend on the encoding of the console.
-        var output = Console.OpenStandardOutput();
+        var output = Tool.Of(arguments).OpenOutput();
         await using var closing = output.ConfigureAwait(false);
         if (await source(request, output).ConfigureAwait(false) > 0)
             return ExitCodes.Done;

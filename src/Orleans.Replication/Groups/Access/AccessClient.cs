@@ -48,7 +48,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
     private readonly ConcurrentDictionary<string, KnownMembers> _members = new(StringComparer.Ordinal);
 
     /// <summary>Null on a silo with replicas, which has <see cref="_silo"/>.</summary>
-    private readonly Lazy<Libp2pTransport>? _own;
+    private readonly Lazy<IClientTransport>? _own;
     private readonly Lazy<NamedSilos?>? _named;
     private readonly ISiloTransport? _silo;
     private readonly RaftReplicationOptions? _replication;
@@ -62,12 +62,15 @@ internal sealed partial class AccessClient : IAsyncDisposable
     private volatile int _operationsVersion = 1;
 
     /// <summary>Creates the client of a process without replicas, with a transport of its own.</summary>
-    public AccessClient(IOptions<RaftAccessOptions> options, IOptions<ClusterOptions> cluster, TimeProvider time, ILoggerFactory loggers, IOptions<RaftReplicationOptions>? replication = null)
+    public AccessClient(
+        IOptions<RaftAccessOptions> options, IOptions<ClusterOptions> cluster, TimeProvider time, ILoggerFactory loggers,
+        IOptions<RaftReplicationOptions>? replication = null, ClientTransportFactory? createTransport = null)
         : this(options.Value, options.Value.ClusterId ?? cluster.Value.ClusterId, AccessProtocol.MaxRequestsPerConnection, time, loggers)
     {
         _replication = replication?.Value;
         Watches = new(_replication is null ? 0 : WatchLimits.ShardsOf(_replication));
-        _own = new(() => Libp2pTransport.CreateClient(_options.ConnectTimeout, _options.SilenceTimeout, _options.OrleansMessageBytes, loggers));
+        createTransport ??= Libp2pTransport.CreateClient;
+        _own = new(() => createTransport(_options.ConnectTimeout, _options.SilenceTimeout, _options.OrleansMessageBytes, loggers));
         _named = new(() => NamedSilos.Of(_options.Seeds, Token, _options.RequestTimeout, time));
     }
 
@@ -342,7 +345,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
         };
 
     /// <summary>Another transport reports no silence. With it, only the time limits end an attempt.</summary>
-    private TimeSpan SilenceOf(string peer) => (Transport as Libp2pTransport)?.SilenceOf(peer) ?? TimeSpan.Zero;
+    private TimeSpan SilenceOf(string peer) => (Transport as IClientTransport)?.SilenceOf(peer) ?? TimeSpan.Zero;
 
     private async ValueTask<IDisposable> EnterAsync(AccessCall call)
     {

@@ -14,7 +14,7 @@ namespace Orleans.Replication.Network.Transport;
 /// The default transport: a libp2p host. A silo listens, relays connections for members if its options say so, and learns the addresses of its peers from them. A client has a new identity, and only
 /// opens connections.
 /// </summary>
-internal sealed class Libp2pTransport : ISiloTransport
+internal sealed class Libp2pTransport : IClientTransport
 {
     /// <summary>The file in the data folder with the private key of the silo.</summary>
     public const string KeyFileName = "identity.key";
@@ -63,11 +63,11 @@ internal sealed class Libp2pTransport : ISiloTransport
         return new Libp2pTransport(new Libp2pHost(settings, loggers));
     }
 
-    /// <summary>Starts the host of a client. Can be called again.</summary>
+    /// <inheritdoc/>
     public async ValueTask StartClientAsync(CancellationToken cancellationToken) =>
         await _host.Value.StartAsync(cancellationToken).ConfigureAwait(false);
 
-    /// <summary>Starts the host of a client, and sets the addresses of a silo. Can be called again.</summary>
+    /// <inheritdoc/>
     public async ValueTask PrepareAsync(string peerId, IReadOnlyList<string> addresses, CancellationToken cancellationToken)
     {
         await StartClientAsync(cancellationToken).ConfigureAwait(false);

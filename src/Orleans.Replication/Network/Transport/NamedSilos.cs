@@ -41,7 +41,7 @@ internal sealed class NamedSilos(IReadOnlyList<EndPoint> names, RpcToken token, 
     }
 
     /// <summary>Searches with the transport of a client.</summary>
-    public async Task<SearchResult> FindAsync(Libp2pTransport transport, CancellationToken cancellationToken)
+    public async Task<SearchResult> FindAsync(IClientTransport transport, CancellationToken cancellationToken)
     {
         try
         {
@@ -58,7 +58,7 @@ internal sealed class NamedSilos(IReadOnlyList<EndPoint> names, RpcToken token, 
     }
 
     /// <summary>Returns the running or a recent search, or starts one. It continues when its callers stop waiting.</summary>
-    public Task<SearchResult> JoinAsync(Libp2pTransport transport, CancellationToken stopping)
+    public Task<SearchResult> JoinAsync(IClientTransport transport, CancellationToken stopping)
     {
         lock (_lock)
         {

@@ -32,6 +32,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
     private readonly ILogger _logger;
     private readonly TimeProvider _time;
     private readonly RpcToken _token;
+    private readonly ClientTransportFactory _createTransport;
     private readonly Lazy<KnownMembers> _members;
 
     /// <summary>Null when Orleans' connections do not use libp2p.</summary>
@@ -44,8 +45,10 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
         IOptions<GatewayOptions> gateways,
         TimeProvider time,
         ILoggerFactory loggers,
-        ClientConnections? connections = null)
+        ClientConnections? connections = null,
+        ClientTransportFactory? createTransport = null)
     {
+        _createTransport = createTransport ?? Libp2pTransport.CreateClient;
         _options = options.Value;
         _cluster = cluster.Value.ClusterId;
         MaxStaleness = gateways.Value.GatewayListRefreshPeriod;
@@ -80,7 +83,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
     public async Task<IList<Uri>> GetGatewaysAsync(CancellationToken cancellationToken = default)
     {
         var failures = new ConcurrentQueue<string>();
-        var transport = Libp2pTransport.CreateClient(_options.RequestTimeout, _options.RequestTimeout, maxMessageBytes: 0, _loggers);
+        var transport = _createTransport(_options.RequestTimeout, _options.RequestTimeout, maxMessageBytes: 0, _loggers);
         await using (transport.ConfigureAwait(false))
         {
             var list = await AskAsync(transport, failures, cancellationToken).ConfigureAwait(false)
@@ -98,7 +101,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
 
     /// <summary>Finds a silo by the names in the seeds, and asks again. Returns null if there are no names.</summary>
     private async Task<GatewayList?> SearchAndAskAsync(
-        Libp2pTransport transport, ConcurrentQueue<string> failures, CancellationToken cancellationToken)
+        IClientTransport transport, ConcurrentQueue<string> failures, CancellationToken cancellationToken)
     {
         if (_members.Value.Named is not { } named)
             return null;
@@ -118,7 +121,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
     /// Returns the first list that is at least as new as the last one. Without such a list, returns the newest list if all silos have answered, else null. A list from another incarnation of the cluster
     /// is used only when no silo of the known incarnation answers, because the list may come from a copy that was restored for tests.
     /// </summary>
-    private async Task<GatewayList?> AskAsync(Libp2pTransport transport, ConcurrentQueue<string> failures, CancellationToken cancellationToken)
+    private async Task<GatewayList?> AskAsync(IClientTransport transport, ConcurrentQueue<string> failures, CancellationToken cancellationToken)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         var waiting = new Queue<(string Peer, IReadOnlyList<string> Addresses)>(_members.Value.InOrder());
@@ -155,7 +158,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
 
     /// <summary>Requests the gateways from one silo. Does not throw: on failure, returns null and adds the reason to <paramref name="failures"/>.</summary>
     private async Task<GatewayList?> TryAskAsync(
-        Libp2pTransport transport, (string Peer, IReadOnlyList<string> Addresses) member, ConcurrentQueue<string> failures, CancellationToken cancellationToken)
+        IClientTransport transport, (string Peer, IReadOnlyList<string> Addresses) member, ConcurrentQueue<string> failures, CancellationToken cancellationToken)
     {
         using var deadline = new CancellationTokenSource(_options.RequestTimeout, _time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);

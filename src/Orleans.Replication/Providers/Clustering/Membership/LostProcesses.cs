@@ -43,6 +43,7 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly LifecycleLoops _loops;
+    private readonly EndPointProbe _refuses;
     private readonly SemaphoreSlim _lost = new(0, 1);
 
     public LostProcesses(
@@ -54,8 +55,10 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
         TimeProvider time,
         LifecycleLoops loops,
         ILoggerFactory loggers,
-        KnownSilos? silos = null)
+        KnownSilos? silos = null,
+        EndPointProbe? refuses = null)
     {
+        _refuses = refuses ?? ClosedEndPoint.RefusesAsync;
         _loops = loops;
         (_table, _membership, _silos, _self, _time) = (table, membership, silos, self, time);
         _logger = loggers.CreateLogger(LogCategories.LostProcesses);
@@ -152,7 +155,8 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
     /// <summary>True if the machine refuses connections at each known endpoint of the silo's process.</summary>
     private async Task<bool> RefusesAsync(SiloAddress silo, CancellationToken cancellationToken)
     {
-        var refuses = await Task.WhenAll(_silos!.EndPointsOf(silo.Endpoint).Select(endPoint => ClosedEndPoint.RefusesAsync(endPoint, _time, cancellationToken))).ConfigureAwait(false);
+        var probes = _silos!.EndPointsOf(silo.Endpoint).Select(endPoint => _refuses(endPoint, _time, cancellationToken));
+        var refuses = await Task.WhenAll(probes).ConfigureAwait(false);
         return refuses.Length > 0 && refuses.All(refused => refused);
     }
 
@@ -231,6 +235,9 @@ internal enum DeathVoteOutcome
     /// <summary>This vote would be the deciding one. It was not written, because a silo with enough votes must be declared dead in the same change.</summary>
     Decisive,
 }
+
+/// <summary>A service that replaces <see cref="ClosedEndPoint.RefusesAsync"/>. The simulator registers one.</summary>
+internal delegate Task<bool> EndPointProbe(EndPoint endPoint, TimeProvider time, CancellationToken cancellationToken);
 
 /// <summary>Checks whether a process listens at an address.</summary>
 internal static class ClosedEndPoint

@@ -1,0 +1,62 @@
+using System.CommandLine;
+
+namespace Orleans.Replication.Cli;
+
+/// <summary>The commands, with their output and their network. The simulator replaces these two.</summary>
+internal sealed class Tool : InvocationConfiguration
+{
+    public Func<DialSettings, CancellationToken, Task<ISiloLink>> Dial { get; init; } = SiloDial.ConnectAsync;
+
+    /// <summary>Opens the standard output for bytes.</summary>
+    public Func<Stream> OpenOutput { get; init; } = Console.OpenStandardOutput;
+
+    public static Tool Of(ParseResult arguments) => (Tool)arguments.InvocationConfiguration;
+
+    /// <returns>The exit code.</returns>
+    public async Task<int> RunAsync(IReadOnlyList<string> args)
+    {
+        var root = CreateCommands();
+        TypedValues.AddTo(root);
+        var arguments = root.Parse(args);
+        var code = await arguments.InvokeAsync(this).ConfigureAwait(false);
+        return arguments.Errors.Count > 0 ? ExitCodes.WrongArguments : code;
+    }
+
+    private static RootCommand CreateCommands() => new(
+        """
+        Manages the replication groups of Orleans.Replication.
+
+        Commands for a running silo, over the network (--at): status, catalog, move, members, shards, incarnations, settings,
+        stores, raise-version, transfer, snapshot, compact, backup.
+        Commands for the data of grains: state list, state get, state put, state delete, usage, export, import.
+        Commands for local files, while the silo is stopped: keygen, verify, restore, migrate, log dump, recover, quarantine undo.
+
+        Exit codes: 0 done; 1 not done, see the message; 2 wrong arguments; 3 damage found; 4 the silo cannot be reached or is not ready: retry.
+        """)
+    {
+        new KeygenCommand(),
+        new StatusCommand(),
+        new CatalogCommand(),
+        new StateCommands(),
+        new UsageCommand(),
+        new ExportCommand(),
+        new ImportCommand(),
+        new MoveCommand(),
+        new MembersCommand(),
+        new ShardsCommand(),
+        new IncarnationsCommand(),
+        new SettingsCommand(),
+        new StoresCommand(),
+        new RaiseVersionCommand(),
+        new TransferCommand(),
+        new SnapshotCommand(),
+        new CompactCommand(),
+        new BackupCommand(),
+        new VerifyCommand(),
+        new RestoreCommand(),
+        new MigrateCommand(),
+        new LogCommand(),
+        new RecoverCommand(),
+        new QuarantineCommand(),
+    };
+}
