@@ -1,7 +1,7 @@
 using System.Buffers;
-using System.Text;
 using Orleans.Journaling;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Providers.DurableJournals;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tables;
 
@@ -11,34 +11,8 @@ namespace Orleans.Replication.Journaling;
 /// The journals of durable grains in a group. Each journal has a header, properties and segments. An append writes only its segment and the header, so its cost does not depend on the length of the
 /// journal. The headers of a provider are next to each other, so that journals can be listed without reading their segments.
 /// </summary>
-internal sealed class JournalSegmentTable() : ProviderTable<JournalCommand>(TableName), IRemoteTable
+internal sealed class JournalSegmentTable() : ProviderTable<JournalCommand>(SegmentKeys.TableName), IRemoteTable
 {
-    /// <summary>The table's name.</summary>
-    public const string TableName = "durable-journals";
-
-    private const byte HeaderKind = 1;
-    private const byte PropertiesKind = 2;
-    private const byte SegmentKind = 3;
-
-    /// <summary>The key of a journal's header, which is also the key of every command. The id is stored without its length, so that keys sort by id.</summary>
-    /// <exception cref="ArgumentException">The names are too long.</exception>
-    public static byte[] Header(string provider, string journal) => FieldWriter.Key().Text(provider).Byte(HeaderKind).Rest(Encoding.UTF8.GetBytes(journal)).ToKey();
-
-    /// <summary>Returns the id of the journal with this header key.</summary>
-    public static string IdOf(ReadOnlySpan<byte> header) => Encoding.UTF8.GetString(header[(KindAt(header) + 1)..]);
-
-    /// <summary>The key of a journal's properties.</summary>
-    public static byte[] Properties(ReadOnlySpan<byte> header) => [.. header[..KindAt(header)], PropertiesKind, .. header[(KindAt(header) + 1)..]];
-
-    /// <summary>The key of a segment. As the end of a range, it excludes this segment.</summary>
-    /// <param name="header">The key of the journal's header.</param>
-    /// <param name="place">The number of segments that were written before this one, since the journal was created.</param>
-    public static byte[] Segment(ReadOnlySpan<byte> header, long place)
-    {
-        var kind = KindAt(header);
-        return FieldWriter.Key().Rest(header[..kind]).Byte(SegmentKind).Bytes(header[(kind + 1)..]).Int64(place).ToArray();
-    }
-
     /// <inheritdoc/>
     protected override JournalCommand Decode(ref FieldReader payload) => JournalCommand.Decode(ref payload);
 
@@ -46,7 +20,7 @@ internal sealed class JournalSegmentTable() : ProviderTable<JournalCommand>(Tabl
     protected override bool Validate(in JournalCommand command, FieldReader key)
     {
         key.Skip();
-        return key.Byte() == HeaderKind;
+        return key.Byte() == SegmentKeys.HeaderKind;
     }
 
     /// <inheritdoc/>
@@ -73,7 +47,7 @@ internal sealed class JournalSegmentTable() : ProviderTable<JournalCommand>(Tabl
         var after = (write.Replaces
             ? new JournalHeader(header.End, header.End + 1, write.Segment.Length, 0, write.Format)
             : header with { End = header.End + 1, AppendedBytes = header.AppendedBytes + write.Segment.Length, Format = write.Format }).Encode();
-        state.Put(Segment(key, header.End), FieldWriter.Record((int)write.Segment.Length + 1).Rest(write.Segment.FirstSpan).ToArray());
+        state.Put(SegmentKeys.Segment(key, header.End), FieldWriter.Record((int)write.Segment.Length + 1).Rest(write.Segment.FirstSpan).ToArray());
         state.Put(key, after);
         return CommandOutcome.Ok(after);
     }
@@ -82,7 +56,7 @@ internal sealed class JournalSegmentTable() : ProviderTable<JournalCommand>(Tabl
     {
         state.Put(key, JournalHeader.Empty.Encode());
         if (create.Properties.Count > 0)
-            state.Put(Properties(key), FieldWriter.Record().Properties(create.Properties).ToArray());
+            state.Put(SegmentKeys.Properties(key), FieldWriter.Record().Properties(create.Properties).ToArray());
         return CommandOutcome.Ok();
     }
 
@@ -97,14 +71,14 @@ internal sealed class JournalSegmentTable() : ProviderTable<JournalCommand>(Tabl
         foreach (var (name, value) in update.Set)
             properties[name] = value;
         if (properties.Count != journal.Properties.Count || properties.Except(journal.Properties).Any())
-            state.Put(Properties(key), FieldWriter.Record().Properties(properties).ToArray());
+            state.Put(SegmentKeys.Properties(key), FieldWriter.Record().Properties(properties).ToArray());
         return CommandOutcome.Ok(StoredJournal.Find(key, state)!.EncodeMetadata());
     }
 
     private static CommandOutcome Delete(ReadOnlySpan<byte> key, JournalHeader header, IStateTransaction state)
     {
         DeleteSegments(key, header, state);
-        state.Delete(Properties(key));
+        state.Delete(SegmentKeys.Properties(key));
         state.Delete(key);
         return CommandOutcome.Ok();
     }
@@ -112,15 +86,7 @@ internal sealed class JournalSegmentTable() : ProviderTable<JournalCommand>(Tabl
     private static void DeleteSegments(ReadOnlySpan<byte> key, JournalHeader header, IStateTransaction state)
     {
         for (var place = header.First; place < header.End; place++)
-            state.Delete(Segment(key, place));
-    }
-
-    /// <summary>Returns the position of the kind in a key. The kind follows the name of the provider.</summary>
-    private static int KindAt(ReadOnlySpan<byte> key)
-    {
-        var reader = FieldReader.Key(key);
-        reader.Skip();
-        return key.Length - reader.Left;
+            state.Delete(SegmentKeys.Segment(key, place));
     }
 }
 
@@ -197,29 +163,6 @@ internal abstract record JournalCommand
     }
 }
 
-/// <summary>The header record of a journal. Its version changes with every change of the content, and each change expects the current version.</summary>
-/// <param name="First">The index of the first segment. After a replacement, the numbering continues.</param>
-/// <param name="End">The index after the last segment.</param>
-/// <param name="BaseBytes">The size of the last snapshot that replaced the journal; 0 without a snapshot.</param>
-/// <param name="AppendedBytes">The number of bytes that were appended after the snapshot.</param>
-/// <param name="Format">The key of the format of the last segment; empty without segments.</param>
-internal sealed record JournalHeader(long First, long End, long BaseBytes, long AppendedBytes, string Format)
-{
-    /// <summary>The header of a journal without segments.</summary>
-    public static JournalHeader Empty { get; } = new(0, 0, 0, 0, string.Empty);
-
-    /// <summary>Encodes the record.</summary>
-    public byte[] Encode() => FieldWriter.Record().Int64(First).Int64(End).Int64(BaseBytes).Int64(AppendedBytes).Text(Format).ToArray();
-
-    /// <summary>Decodes the record.</summary>
-    /// <exception cref="UnreadableStateException">The record has another format.</exception>
-    public static JournalHeader Decode(ReadOnlyMemory<byte> record)
-    {
-        var reader = FieldReader.Record(record);
-        return new(reader.Int64(), reader.Int64(), reader.Int64(), reader.Int64(), reader.Text());
-    }
-}
-
 /// <summary>A journal without its segments.</summary>
 /// <param name="Header">The header.</param>
 /// <param name="Version">The version of the header.</param>
@@ -233,7 +176,7 @@ internal sealed record StoredJournal(JournalHeader Header, long Version, IReadOn
     {
         if (!state.TryGet(key, out var header))
             return null;
-        if (!state.TryGet(JournalSegmentTable.Properties(key), out var properties))
+        if (!state.TryGet(SegmentKeys.Properties(key), out var properties))
             return new(JournalHeader.Decode(header.Value), header.Version, new Dictionary<string, string>(), header.Version);
         var reader = FieldReader.Record(properties.Value);
         return new(JournalHeader.Decode(header.Value), header.Version, reader.Properties(), Math.Max(header.Version, properties.Version));

@@ -2,6 +2,7 @@ using System.Buffers;
 using Orleans.Journaling;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Providers.DurableJournals;
 using Orleans.Replication.Raft;
 using Orleans.Storage;
 
@@ -22,7 +23,7 @@ internal sealed class RaftJournalStorage(JournalId id, byte[] key, string format
     /// <summary>Number of segments at which compaction is requested. A replacement deletes all segments in one command, which would delay the group if there were many more.</summary>
     public const int MaxSegments = 4096;
 
-    private readonly RecordRange[] _metadata = [RecordRange.Key(key), RecordRange.Key(JournalSegmentTable.Properties(key))];
+    private readonly RecordRange[] _metadata = [RecordRange.Key(key), RecordRange.Key(SegmentKeys.Properties(key))];
 
     // The version that this instance last read or wrote: 0 if the journal did not exist, null before the first read or write. Metadata calls do not change it,
     // because they do not read the content.
@@ -38,7 +39,7 @@ internal sealed class RaftJournalStorage(JournalId id, byte[] key, string format
     public async ValueTask ReadAsync(IJournalStorageConsumer consumer, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(consumer);
-        using var snapshot = await group().ReadAsync(JournalSegmentTable.TableName, [.. _metadata, new(JournalSegmentTable.Segment(key, 0), JournalSegmentTable.Segment(key, long.MaxValue))], cancellationToken).ConfigureAwait(true);
+        using var snapshot = await group().ReadAsync(SegmentKeys.TableName, [.. _metadata, new(SegmentKeys.Segment(key, 0), SegmentKeys.Segment(key, long.MaxValue))], cancellationToken).ConfigureAwait(true);
         var journal = StoredJournal.Find(key, snapshot);
         Know(journal?.Header ?? JournalHeader.Empty, journal?.Version ?? 0);
         if (journal is null)
@@ -75,7 +76,7 @@ internal sealed class RaftJournalStorage(JournalId id, byte[] key, string format
     /// <inheritdoc/>
     public async ValueTask<IJournalMetadata?> GetMetadataAsync(CancellationToken cancellationToken = default)
     {
-        using var snapshot = await group().ReadAsync(JournalSegmentTable.TableName, _metadata, cancellationToken).ConfigureAwait(true);
+        using var snapshot = await group().ReadAsync(SegmentKeys.TableName, _metadata, cancellationToken).ConfigureAwait(true);
         return StoredJournal.Find(key, snapshot)?.ToMetadata();
     }
 
@@ -109,7 +110,7 @@ internal sealed class RaftJournalStorage(JournalId id, byte[] key, string format
 
     private IEnumerable<ReadOnlyMemory<byte>> Segments(IStateSnapshot snapshot, JournalHeader header, CancellationToken cancellationToken)
     {
-        foreach (var (_, record) in snapshot.ScanRange(JournalSegmentTable.Segment(key, header.First), JournalSegmentTable.Segment(key, header.End)))
+        foreach (var (_, record) in snapshot.ScanRange(SegmentKeys.Segment(key, header.First), SegmentKeys.Segment(key, header.End)))
         {
             cancellationToken.ThrowIfCancellationRequested();
             yield return FieldReader.Record(record.Value).Rest();
@@ -117,7 +118,7 @@ internal sealed class RaftJournalStorage(JournalId id, byte[] key, string format
     }
 
     private ValueTask<CommandResult> ChangeAsync(JournalCommand change, long? expectedVersion, CancellationToken cancellationToken) =>
-        group().ProposeAsync(new Command(JournalSegmentTable.TableName, key, change.Encode(), expectedVersion), cancellationToken);
+        group().ProposeAsync(new Command(SegmentKeys.TableName, key, change.Encode(), expectedVersion), cancellationToken);
 
     private void Check(CommandResult result)
     {

@@ -7,6 +7,7 @@ using Orleans.Journaling;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Providers.DurableJournals;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -34,8 +35,8 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
     /// <inheritdoc/>
     public IJournalStorage CreateStorage(JournalId journalId) => journalId.IsDefault
         ? throw new ArgumentException("The id of the journal is empty.", nameof(journalId))
-        : new RaftJournalStorage(journalId, JournalSegmentTable.Header(name, journalId.Value), format,
-            options.CompactionThresholdBytes, () => groupOf(RecordOwners.OfJournalId(journalId.Value)));
+        : new RaftJournalStorage(journalId, SegmentKeys.Header(name, journalId.Value), format,
+            options.CompactionThresholdBytes, () => groupOf(SegmentKeys.GrainOf(journalId.Value)));
 
     /// <summary>Lists the journals that existed when the listing started, ordered by the bytes of their ids. Reads only the headers, and the properties if metadata is requested.</summary>
     public async IAsyncEnumerable<JournalCatalogEntry> ListAsync(
@@ -43,8 +44,8 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
     {
         var (prefix, min, max) = (options?.Prefix.Value ?? string.Empty, options?.MinId.Value, options?.MaxId.Value);
         var withMetadata = options?.IncludeMetadata == true;
-        var headers = JournalSegmentTable.Header(name, prefix);
-        var ranges = withMetadata ? new[] { RecordRange.Prefix(headers), RecordRange.Prefix(JournalSegmentTable.Properties(headers)) } : [RecordRange.Prefix(headers)];
+        var headers = SegmentKeys.Header(name, prefix);
+        var ranges = withMetadata ? new[] { RecordRange.Prefix(headers), RecordRange.Prefix(SegmentKeys.Properties(headers)) } : [RecordRange.Prefix(headers)];
         var snapshots = new ConcurrentQueue<IStateSnapshot>();
         try
         {
@@ -54,14 +55,14 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
                     former.Dispose();
                 return all.ForEachAsync(
                     async (group, stop) =>
-                        snapshots.Enqueue(await group.ReadAsync(JournalSegmentTable.TableName, ranges, stop).ConfigureAwait(false)),
+                        snapshots.Enqueue(await group.ReadAsync(SegmentKeys.TableName, ranges, stop).ConfigureAwait(false)),
                     cancellationToken);
             }).ConfigureAwait(false);
             var found = snapshots.SelectMany(snapshot => snapshot.Scan(headers).Select(row => (row.Key, Snapshot: snapshot)));
             foreach (var (key, snapshot) in snapshots.Count == 1 ? found : found.OrderBy(row => row.Key, ByBytes))
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                var id = JournalSegmentTable.IdOf(key.Span);
+                var id = SegmentKeys.IdOf(key.Span);
                 if ((min is null || string.CompareOrdinal(id, min) >= 0) && (max is null || string.CompareOrdinal(id, max) <= 0))
                     yield return new(new(id), withMetadata ? StoredJournal.Find(key.Span, snapshot)?.ToMetadata() : null);
             }

@@ -42,10 +42,10 @@ internal sealed class BackupData(BackupArchive archive, string scratch) : IDispo
         var place = only.LastIndexOf('.') is > 0 and var end && only[(end + 1)..].All(char.IsAsciiDigit) ? only[..end] : only;
         return
             from layout in RecordLayout.All
-            from name in layout.CatalogKind switch
+            from name in layout.Scope switch
             {
-                DataNames.States => [place],
-                DataNames.Reminders => [""],
+                DataScope.Group => [place],
+                DataScope.Service => [""],
                 _ => NamesIn(state.Table(layout.Table)),
             }
             select new DataProvider(DataNames.Of(layout.Kind, name), layout, place, [only]);

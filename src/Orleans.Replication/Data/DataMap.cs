@@ -18,7 +18,7 @@ internal sealed record DataProvider(string Name, RecordLayout Layout, string Pla
 
     /// <summary>True if both names lead to the same records. The keys of replicated states have no provider.</summary>
     public bool SharesRecordsWith(DataProvider other) =>
-        Name == other.Name || (Layout == other.Layout && Layout.CatalogKind == DataNames.States && Place == other.Place);
+        Name == other.Name || (Layout == other.Layout && Layout.Scope == DataScope.Group && Place == other.Place);
 }
 
 /// <summary>The providers of a cluster or of a backup, at one version of the catalog.</summary>
@@ -38,7 +38,8 @@ internal sealed class DataMap(CatalogContent catalog, string? service, IReadOnly
             from entry in catalog.Entries
             let parts = DataNames.Split(entry.Name)
             where parts.Kind == DataNames.Group && !ReceivesStates(catalog, parts.Name)
-            select DataNames.Of(DataNames.States, parts.Name));
+            from own in DataKinds.NamesOf(parts.Name)
+            select own);
         return new(catalog, catalog.Find(DataNames.Service)?.Places[0],
         [
             .. from name in names.Distinct()
@@ -57,7 +58,7 @@ internal sealed class DataMap(CatalogContent catalog, string? service, IReadOnly
     /// <summary>True while replicated states move to a place. It has only a copy of them, until their name points to it.</summary>
     private static bool ReceivesStates(CatalogContent catalog, string place) => catalog.Entries.Any(entry =>
         entry.Move is { IsActive: true } move && move.To == place && entry.Places[0] != place
-        && DataNames.KindOf(entry.Name) == DataNames.States);
+        && DataKinds.GroupIn(entry.Name) is not null);
 
     public DataProvider? Find(string name) => providers.FirstOrDefault(provider => provider.Name == name);
 

@@ -8,8 +8,6 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
-using Orleans.Replication.Providers.Storage.Moves;
-using Orleans.Replication.Providers.Streams;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;
@@ -84,7 +82,8 @@ internal sealed partial class DataRequests(
     {
         var entries = await new LineDecoder(reader.Map, request, writer.MaxBytes, services).DecodeAsync(cancellationToken)
             .ConfigureAwait(false);
-        await AnnounceMovedRowsAsync(entries, request.Writes, cancellationToken).ConfigureAwait(false);
+        foreach (var same in entries.GroupBy(entry => entry.Place.Layout))
+            await same.Key.PrepareLoadAsync(same, request.Writes, services, cancellationToken).ConfigureAwait(false);
         var import = new EntryImport(request, reader, writer);
         var reply = new DataReply { Import = await import.RunAsync(entries, cancellationToken).ConfigureAwait(false) };
         if (request is { Writes: true, Deactivates: true })
@@ -109,19 +108,6 @@ internal sealed partial class DataRequests(
                 $"'{unfinished.Name}' has not copied all data yet. Wait until 'stores' shows it as complete.");
     }
 
-    /// <summary>Grains look for rows of a former store only if the catalog has the mark of a move.</summary>
-    private async Task AnnounceMovedRowsAsync(List<DecodedEntry> entries, bool writes, CancellationToken cancellationToken)
-    {
-        foreach (var row in entries.Where(entry => entry.Id.Grain.Type == MovedRow.Type).DistinctBy(entry => (entry.Id.Provider, entry.Id.Name)))
-        {
-            var mark = MoveMark.In(routes, row.Id.Provider);
-            if (row.Id.Name is not (OldKeys.Redis or OldKeys.RedisByGrain or OldKeys.AdoNet) || (mark.KeyFormat ?? row.Id.Name) != row.Id.Name)
-                throw new ArgumentException($"Line {row.Line} is a row of a former store whose kind does not fit '{mark.Name}' in this cluster.");
-            if (writes)
-                await mark.AddAsync(row.Id.Name, store: "", prepare: null, cancellationToken).ConfigureAwait(false);
-        }
-    }
-
     /// <summary>A raise ends the history that watches read, so a group that is ahead already is left alone.</summary>
     private async Task RaiseAsync(string group, RaiseRequest request, EntryWriter writer, CancellationToken cancellationToken)
     {
@@ -136,8 +122,14 @@ internal sealed partial class DataRequests(
         string peer, DeleteRequest request, EntryReader reader, EntryWriter writer, CancellationToken cancellationToken)
     {
         var grain = reader.Map.ParseGrain(request.Grain);
-        if (reader.Map.Catalog.Entries.Any(entry => DataNames.KindOf(entry.Name) == DataNames.Streams))
-            EventLogs.RefuseOwner(grain);
+
+        // The records of a kind that no longer has a provider can be deleted.
+        foreach (var provider in reader.Map.Catalog.Entries)
+        {
+            if (DataKinds.Of(provider.Name)?.FindReservation(grain) is { } reason)
+                throw new ArgumentException(reason);
+        }
+
         var filter = new StateFilter
         {
             Provider = request.Provider.Length > 0 ? request.Provider : null,
@@ -195,8 +187,7 @@ internal sealed partial class DataRequests(
     /// </summary>
     private Task DeactivateAsync(IEnumerable<EntryId> entries, DataReply reply, CancellationToken cancellationToken) =>
         Parallel.ForEachAsync(
-            entries.Where(entry => RecordLayout.Of(entry.Provider)!.CatalogKind is not (DataNames.States or DataNames.Reminders)
-                && entry.Grain.Type != MovedRow.Type).Select(entry => entry.Grain).Distinct(),
+            entries.Where(entry => RecordLayout.Of(entry.Provider)!.IsKeptByGrain(entry)).Select(entry => entry.Grain).Distinct(),
             new ParallelOptions { MaxDegreeOfParallelism = MaxDeactivating, CancellationToken = cancellationToken },
             (grain, stop) => DeactivateGrainAsync(grain, reply, stop));
 

@@ -4,7 +4,6 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Data;
@@ -79,21 +78,19 @@ internal sealed class DataUsage(StateListing listing, IReplicationHost host, IOp
             return row;
         }
 
-        // A move in keeps a receipt for each reminder, under a service id with a zero.
-        if (layout.CatalogKind == DataNames.Reminders && name.Contains('\0', StringComparison.Ordinal))
+        if (layout.InternalNameOf(owner.Value) is { } internalName)
         {
-            row.Provider = DataNames.Of(DataNames.MoveIn, DataNames.Reminders);
+            row.Provider = internalName;
             return row;
         }
 
-        // The keys of reminders have the service id in place of a provider, and those of replicated states have none.
-        var provider = map.Providers.FirstOrDefault(provider => provider.Layout == layout && provider.Place == place && layout.CatalogKind switch
+        var provider = map.Providers.FirstOrDefault(provider => provider.Layout == layout && provider.Place == place && layout.Scope switch
         {
-            DataNames.States => true,
-            DataNames.Reminders => name == map.Service,
+            DataScope.Group => true,
+            DataScope.Service => name == map.Service,
             _ => provider.Name == DataNames.Of(layout.Kind, name),
         });
-        row.Provider = provider?.Name ?? DataNames.Of(layout.Kind, layout.CatalogKind == DataNames.States ? place : name);
+        row.Provider = provider?.Name ?? DataNames.Of(layout.Kind, layout.Scope == DataScope.Group ? place : name);
         row.IsUnused = provider is null;
         return row;
     }
@@ -140,7 +137,7 @@ internal sealed class DataUsage(StateListing listing, IReplicationHost host, IOp
     /// <summary>Without a replica of a set, this silo knows only the tables of the providers.</summary>
     private IEnumerable<(string Name, IGrainTable? Owners)> TablesOf(string place, IReadOnlyList<string> groups, DataMap map) =>
         host.Groups.FirstOrDefault(replica => groups.Contains(replica.Name)) is { } local
-            ? local.Tables.Select(table => (table.Name, RecordOwners.Of(table)))
+            ? local.Tables.Select(table => (table.Name, DataKinds.OwnersOf(table)))
             : map.Providers.Where(provider => provider.Place == place).Select(provider => provider.Layout.Table).Distinct()
-                .Select(table => (table, RecordOwners.Of(table)));
+                .Select(table => (table, (IGrainTable?)DataKinds.OfTable(table)));
 }

@@ -1,5 +1,5 @@
 using Orleans.Replication.Cluster.Messages;
-using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;
@@ -40,7 +40,8 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
     {
         if (request.Form == DataForm.Count)
             return await reader.ReadAsync(filter, null, withValues: false, cancellationToken)
-                .Where(found => !EventLogs.IsOwner(found.Entry.Grain)).LongCountAsync(cancellationToken).ConfigureAwait(false);
+                .Where(found => DataKinds.FindReservation(found.Entry.Grain) is null)
+                .LongCountAsync(cancellationToken).ConfigureAwait(false);
         var entries = 0L;
         await foreach (var state in reader.ListAsync(filter, cancellationToken).ConfigureAwait(false))
         {
@@ -59,8 +60,8 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         var (head, parts, entries) = (default(EntryRecord?), 0L, 0L);
         await foreach (var found in reader.ReadAsync(filter, grain, withValues: true, cancellationToken).ConfigureAwait(false))
         {
-            // An import would refuse the queues of stream providers.
-            if (grain is null && EventLogs.IsOwner(found.Entry.Grain))
+            // An import would refuse these entries.
+            if (grain is null && DataKinds.FindReservation(found.Entry.Grain) is not null)
                 continue;
             if (found.Part is not null)
             {

@@ -1,7 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Data;
@@ -88,7 +87,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
     private DecodedEntry Begin(RecordLine line, long number, long partsBefore)
     {
         var id = line.Id;
-        EventLogs.RefuseOwner(id.Grain);
+        if (DataKinds.FindReservation(id.Grain) is { } reserved)
+            throw new ArgumentException(reserved);
         if (_last?.Asked is not { } last || (last.Provider, last.Grain.Type, last.Name) != (id.Provider, id.Grain.Type, id.Name))
             _last = Resolve(id);
         var (_, provider, name, format) = _last.Value;

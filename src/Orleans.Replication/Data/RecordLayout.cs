@@ -1,36 +1,26 @@
+using System.Buffers.Binary;
+using System.Globalization;
+using System.Reflection;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Serialization;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Data;
 
 /// <summary>
-/// How one kind of provider stores an entry: as a head record, and any number of parts. An entry exists while its head does, and
-/// has the version of the head. The defaults fit keys of the form <c>provider | grain | name | suffix</c>, where the head has
-/// the lowest suffix. RecordLayouts.cs has the layouts.
+/// Describes a kind of data that has entries, for listing, export and import. An entry is a head record, and any number of parts.
+/// It exists while its head does, and has the version of the head. The defaults fit keys of the form
+/// <c>provider | grain | name | suffix</c>, where the head has the lowest suffix.
 /// </summary>
-/// <param name="kind">The kind of provider in lines and listings.</param>
+/// <remarks>The names of kinds and parts are in users' exports: do not change them.</remarks>
 /// <param name="facets">The generic types with which grains declare such entries. Their last argument is the stored type.</param>
-internal abstract class RecordLayout(string kind, params Type[] facets)
+internal abstract class RecordLayout(string kind, string table, params Type[] facets) : DataKind(kind, table)
 {
-    public static IReadOnlyList<RecordLayout> All { get; } =
-    [
-        new StorageLayout(), new StatesLayout(), new ReminderLayout(), new JournalLayout(), new TransactionLayout(),
-        new DurableJournalLayout(), new DictionaryLayout(), new LogLayout(),
-    ];
-
-    private static Dictionary<string, RecordLayout> ByKind { get; } = All.ToDictionary(layout => layout.Kind);
-
-    public string Kind => kind;
-
-    /// <summary>The kind of the names in the catalog that decide where these entries are (<see cref="DataNames"/>).</summary>
-    public virtual string CatalogKind => kind;
-
-    public virtual string Table => field ??= DataRange.TableOf(kind)!;
-
-    /// <summary>True if the grain follows <see cref="Prefix"/> in the keys.</summary>
-    public virtual bool SortsByGrain => true;
+    public static IEnumerable<RecordLayout> All => DataKinds.All.OfType<RecordLayout>();
 
     public virtual bool HasParts => false;
 
@@ -51,15 +41,16 @@ internal abstract class RecordLayout(string kind, params Type[] facets)
     /// <summary>The record of a cleared entry, which is also the command that writes it; empty if none is kept.</summary>
     public virtual ReadOnlyMemory<byte> Tombstone => default;
 
+    /// <summary>True if Orleans' serializer writes all values. Then every silo can read them, without a provider.</summary>
+    public virtual bool HasFixedSerializer => false;
+
     protected virtual ReadOnlySpan<byte> HeadSuffix => [];
 
-    protected IGrainTable Owners => field ??= RecordOwners.Of(Table)!;
-
     /// <summary>Returns null for a name of the catalog that is not a provider with data of grains.</summary>
-    public static RecordLayout? Of(string provider) => ByKind.GetValueOrDefault(DataNames.KindOf(provider));
+    public static RecordLayout? Of(string provider) => DataKinds.Of(provider) as RecordLayout;
 
     /// <summary>Returns the name of this layout's entries in a provider of the catalog.</summary>
-    public string NameIn(string catalogName) => DataNames.Of(kind, DataNames.Split(catalogName).Name);
+    public string NameIn(string catalogName) => DataNames.Of(Kind, DataNames.Split(catalogName).Name);
 
     /// <summary>The inverse of <see cref="NameIn"/>.</summary>
     public string CatalogNameOf(string provider) => DataNames.Of(CatalogKind, DataNames.Split(provider).Name);
@@ -73,8 +64,7 @@ internal abstract class RecordLayout(string kind, params Type[] facets)
 
     /// <summary>The start of the keys of all heads of a provider.</summary>
     /// <param name="service">The service id; null if unknown.</param>
-    public virtual byte[] Prefix(string provider, string? service) =>
-        FieldWriter.Key().Text(DataNames.Split(provider).Name).ToKey();
+    public virtual byte[] Prefix(string provider, string? service) => PrefixOf(provider);
 
     /// <summary>A range that has all heads of a grain.</summary>
     public virtual RecordRange RangeOf(EntryId entry, string? service) =>
@@ -86,7 +76,7 @@ internal abstract class RecordLayout(string kind, params Type[] facets)
 
     /// <summary>Returns the entry of a head; null for a part.</summary>
     public virtual EntryId? ReadHead(string provider, ReadOnlySpan<byte> key) =>
-        Owners.FindOwner(key) is { } owner && key[owner.UnitBytes..].SequenceEqual(HeadSuffix)
+        FindOwner(key) is { } owner && key[owner.UnitBytes..].SequenceEqual(HeadSuffix)
             ? new(provider, owner.Grain, owner.Name)
             : null;
 
@@ -131,10 +121,46 @@ internal abstract class RecordLayout(string kind, params Type[] facets)
         record.Span is [FieldWriter.Format, ..];
 
     /// <summary>Returns the serializer of a provider that this silo has.</summary>
-    public virtual IGrainStorageSerializer? SerializerOf(IServiceProvider services, string name) => null;
+    public virtual IGrainStorageSerializer? SerializerOf(IServiceProvider services, string name) =>
+        HasFixedSerializer ? new OrleansGrainStorageSerializer(services.GetRequiredService<Serializer>()) : null;
 
     /// <summary>True if a provider leaves a <see cref="Tombstone"/> when a grain clears its state.</summary>
     public virtual bool KeepsTombstone(IServiceProvider services, string name) => false;
+
+    /// <summary>Returns the entry that a parameter of a grain's constructor declares; null if it is of another kind.</summary>
+    public virtual Declaration? DeclaredBy(ParameterInfo parameter, IFacetMetadata facet, IProviderNames providers) => null;
+
+    /// <summary>Returns the entries that a grain class has because of one of its generic base classes.</summary>
+    public virtual IEnumerable<Declaration> DeclaredBy(Type grainClass, Type baseClass, IProviderNames providers) => [];
+
+    /// <summary>Returns the name under which <c>usage</c> shows an internal record; null for a record of an entry.</summary>
+    public virtual string? InternalNameOf(RecordOwner owner) => null;
+
+    /// <summary>True if an active grain keeps a copy of an entry. Then a load deactivates the grain.</summary>
+    public virtual bool IsKeptByGrain(EntryId entry) => true;
+
+    /// <summary>Called before a batch of entries is checked, and again before it is written.</summary>
+    /// <exception cref="ArgumentException">An entry does not fit this cluster.</exception>
+    public virtual Task PrepareLoadAsync(
+        IEnumerable<DecodedEntry> entries, bool writes, IServiceProvider services, CancellationToken cancellationToken) =>
+        Task.CompletedTask;
+
+    protected static TOptions OptionsOf<TOptions>(IServiceProvider services, string name) =>
+        services.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name);
+}
+
+/// <summary>An entry that a grain class declares.</summary>
+/// <param name="Place">The name of its provider in the catalog; null if this silo has none.</param>
+/// <param name="Declared">The parameter's type or the base class. Its arguments are the stored types.</param>
+internal readonly record struct Declaration(string Name, string? Place, Type Declared);
+
+/// <summary>Chooses the providers of a silo as Orleans does.</summary>
+internal interface IProviderNames
+{
+    /// <summary>Returns the name in the catalog, or <see cref="DataNames.Outside"/> for a provider of another library.</summary>
+    /// <param name="name">Null for the default provider.</param>
+    /// <returns>Null if the silo has no such provider. Then the grain cannot be activated here.</returns>
+    string? Find<TProvider>(string kind, string? name);
 }
 
 /// <summary>The parts of an entry, whose keys rise strictly.</summary>
@@ -146,4 +172,21 @@ internal readonly record struct PartKeys(long Count, (byte[]? One, byte[]? Two) 
     public PartKeys Add(byte[] key) => Last is null || key.AsSpan().SequenceCompareTo(Last) > 0
         ? new(Count + 1, (First.One ?? key, Count == 1 ? key : First.Two), key)
         : throw new FormatException("The part is repeated, or out of order. Keep the order of the export.");
+}
+
+/// <summary>The names of parts whose keys end with a number.</summary>
+internal static class PartNumbers
+{
+    public static long Of(ReadOnlySpan<byte> key) => BinaryPrimitives.ReadInt64BigEndian(key[^sizeof(long)..]);
+
+    /// <summary>
+    /// True if some rising keys are exactly those from <paramref name="first"/> to before <paramref name="end"/>.
+    /// </summary>
+    public static bool AreAll(long first, long end, long count, byte[]? lowest, byte[]? highest) =>
+        count == end - first && (count == 0 || (Of(lowest) == first && Of(highest) == end - 1));
+
+    public static string Format(long number) => number.ToString(CultureInfo.InvariantCulture);
+
+    public static long Parse(string part) =>
+        VersionETag.TryParse(part, out var number) ? number : throw new FormatException($"This provider has no part '{part}'.");
 }

@@ -54,12 +54,12 @@ internal sealed class StateTypes(DataMap map, IServiceProvider? services)
         // The records that this library keeps among those of a provider have formats of their own.
         if (entry.Grain.Type.AsSpan().StartsWith("sys."u8))
             return new(isJson: null);
-        var isHere = layout.CatalogKind == DataNames.States
+        var isHere = layout.HasFixedSerializer
             || services?.GetServices<ProviderClaim>().Any(own => own.Name == entry.Provider) == true;
         if (services is null || !isHere
             || layout.SerializerOf(services, DataNames.Split(entry.Provider).Name) is not { } serializer)
         {
-            var isBinary = layout.CatalogKind == DataNames.States
+            var isBinary = layout.HasFixedSerializer
                 || map.Catalog.Find(entry.Provider)?.Serializers.LastOrDefault() == typeof(OrleansGrainStorageSerializer)
                     .ToString();
             return new(isBinary ? false : null);

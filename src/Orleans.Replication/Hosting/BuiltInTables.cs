@@ -1,5 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Cluster.BackupSchedule;
 using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
@@ -7,13 +9,6 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Replication.Providers.GrainDirectories;
-using Orleans.Replication.Providers.Journals;
-using Orleans.Replication.Providers.Reminders;
-using Orleans.Replication.Providers.States;
-using Orleans.Replication.Providers.States.Collections;
-using Orleans.Replication.Providers.Storage;
-using Orleans.Replication.Providers.Streams;
-using Orleans.Replication.Providers.Transactions;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 
@@ -25,19 +20,25 @@ namespace Orleans.Replication.Hosting;
 /// </summary>
 internal static class BuiltInTables
 {
+    /// <summary>
+    /// The tables that serve the cluster itself. They are not fenced, moved or exported. Every other table needs a
+    /// <see cref="DataKind"/>.
+    /// </summary>
+    public static IReadOnlyList<string> ClusterData { get; } =
+    [
+        MembershipStateTable.TableName, DirectoryStateTable.TableName, LeaseTable.TableName, TypeNameTable.TableName,
+        StoreMoveTable.TableName, ShardTable.TableName, HoldTable.TableName, FenceTable.TableName, CatalogTable.TableName,
+        IncarnationTable.TableName, MoveTable.TableName, BackupLedgerTable.TableName,
+    ];
+
     public static void AddTo(IServiceCollection services)
     {
-        StatesTable.Register(services);
-        GrainStorageTable.Register(services);
+        foreach (var kind in DataKinds.All.DistinctBy(kind => kind.Table))
+            kind.AddTo(services);
         MembershipStateTable.Register(services);
-        ReminderStateTable.Register(services);
         DirectoryStateTable.Register(services);
         LeaseTable.Register(services);
-        TransactionStateTable.Register(services);
-        JournalTable.Register(services);
-        CollectionsTable.Register(services);
         TypeNameTable.Register(services);
-        StreamPositionTable.Register(services);
         StoreMoveTable.Register(services);
         ShardTable.Register(services);
         GroupTables.Register(services, (_, _) => new HoldTable());

@@ -4,6 +4,7 @@ using Orleans.Journaling;
 using Orleans.Journaling.Json;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Journaling.Tests.Storage;
+using Orleans.Replication.Providers.DurableJournals;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 using Orleans.Runtime.Placement;
@@ -43,7 +44,7 @@ public sealed class DurableGrainTests
         {
             for (var i = 0; i < 60; i++)
                 await Notebook(silo).PutAsync("key", $"{i}");
-            using var snapshot = silo.Group.OpenSnapshot(JournalSegmentTable.TableName);
+            using var snapshot = silo.Group.OpenSnapshot(SegmentKeys.TableName);
             Assert.InRange(snapshot.Scan(ReadOnlyMemory<byte>.Empty).Count(), 1, 30);
         }
 
@@ -116,8 +117,8 @@ public sealed class DurableGrainTests
         Assert.Equal(ids.Select(id => id.ToString()).Order(StringComparer.Ordinal), (await catalog.ListAsync(null, cancelled).ToListAsync(cancelled)).Select(journal => journal.Id.Value));
         for (var shard = 0; shard < Shards; shard++)
         {
-            using var snapshot = restarted.Replication.GetGroup($"orders.{shard}").OpenSnapshot(JournalSegmentTable.TableName);
-            Assert.Equal(ids.Count(id => ShardKey.GetShard(id, Shards) == shard), snapshot.Scan(JournalSegmentTable.Header("Default", string.Empty)).Count());
+            using var snapshot = restarted.Replication.GetGroup($"orders.{shard}").OpenSnapshot(SegmentKeys.TableName);
+            Assert.Equal(ids.Count(id => ShardKey.GetShard(id, Shards) == shard), snapshot.Scan(SegmentKeys.Header("Default", string.Empty)).Count());
         }
     }
 

@@ -1,5 +1,6 @@
 using CsCheck;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Providers.DurableJournals;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tables;
 using Orleans.Replication.Tests.Groups.Tables;
@@ -9,7 +10,7 @@ namespace Orleans.Replication.Journaling.Tests.Storage;
 /// <summary>What the leader does with the commands of durable journals. A client may send anything.</summary>
 public sealed class JournalSegmentTableTests
 {
-    private static readonly byte[] Key = JournalSegmentTable.Header("p", "журнал/1");
+    private static readonly byte[] Key = SegmentKeys.Header("p", "журнал/1");
 
     private static readonly Command[] Good =
     [
@@ -34,8 +35,8 @@ public sealed class JournalSegmentTableTests
         {
             Assert.False(TryRun(new(new JournalSegmentTable()), command with { Payload = command.Payload[..1] }));
             Assert.False(TryRun(new(new JournalSegmentTable()), command with { Payload = (byte[])[FieldWriter.Format + 1, .. command.Payload.Span[1..]] }));
-            Assert.False(TryRun(new(new JournalSegmentTable()), command with { Key = JournalSegmentTable.Properties(Key) }));
-            Assert.False(TryRun(new(new JournalSegmentTable()), command with { Key = JournalSegmentTable.Segment(Key, 0) }));
+            Assert.False(TryRun(new(new JournalSegmentTable()), command with { Key = SegmentKeys.Properties(Key) }));
+            Assert.False(TryRun(new(new JournalSegmentTable()), command with { Key = SegmentKeys.Segment(Key, 0) }));
             Assert.False(TryRun(new(new JournalSegmentTable()), command with { Key = Array.Empty<byte>() }));
         }
     }
@@ -51,7 +52,7 @@ public sealed class JournalSegmentTableTests
         },
         iter: 2_000);
 
-    private static Command Command(JournalCommand change) => new(JournalSegmentTable.TableName, Key, change.Encode());
+    private static Command Command(JournalCommand change) => new(SegmentKeys.TableName, Key, change.Encode());
 
     private static bool TryRun(TableModel model, Command command)
     {

@@ -1,6 +1,7 @@
 using System.Buffers;
 using Orleans.Journaling;
 using Orleans.Replication.Journaling.Tests.Groups;
+using Orleans.Replication.Providers.DurableJournals;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Journaling.Tests.Storage;
@@ -236,11 +237,11 @@ public abstract class JournalStorageContract
     // Of the writer's own replica, which has applied what it wrote.
     private (long Version, int Bytes)[] Segments()
     {
-        var key = JournalSegmentTable.Header("journals", _id);
-        using var snapshot = _group.Writer.Group.OpenSnapshot(JournalSegmentTable.TableName);
-        return [.. snapshot.ScanRange(JournalSegmentTable.Segment(key, 0), JournalSegmentTable.Segment(key, long.MaxValue)).Select(pair => (pair.Value.Version, pair.Value.Value.Length))];
+        var key = SegmentKeys.Header("journals", _id);
+        using var snapshot = _group.Writer.Group.OpenSnapshot(SegmentKeys.TableName);
+        return [.. snapshot.ScanRange(SegmentKeys.Segment(key, 0), SegmentKeys.Segment(key, long.MaxValue)).Select(pair => (pair.Value.Version, pair.Value.Value.Length))];
     }
 
     private int HeaderBytes() =>
-        _group.Writer.Group.GetReader(JournalSegmentTable.TableName).TryGet(JournalSegmentTable.Header("journals", _id), out var record) ? record.Value.Length : 0;
+        _group.Writer.Group.GetReader(SegmentKeys.TableName).TryGet(SegmentKeys.Header("journals", _id), out var record) ? record.Value.Length : 0;
 }

@@ -37,6 +37,9 @@ internal sealed class DataSilo(int shards) : IAsyncDisposable
     private readonly int[] _ports = FreePorts.Take(3);
     private IHost _host = null!;
 
+    /// <summary>Changes the silo after all providers are added.</summary>
+    public Action<ISiloBuilder>? More { get; set; }
+
     public IGrainFactory Grains => Get<IGrainFactory>();
 
     /// <summary>The options that lead the tool to this silo.</summary>
@@ -122,12 +125,20 @@ internal sealed class DataSilo(int shards) : IAsyncDisposable
             silo.AddRaftJournalStorageAsDefault(options => options.Group = group);
             silo.Configure<JsonJournalOptions>(
                 options => options.SerializerOptions.TypeInfoResolver = new DefaultJsonTypeInfoResolver());
+            More?.Invoke(silo);
         });
         _host = builder.Build();
         using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(2));
         await _host.StartAsync(limit.Token);
         while ((await Tool.RunAsync(["usage", .. At])).ExitCode != 0)
             await Task.Delay(200, limit.Token);
+    }
+
+    public async Task RestartAsync()
+    {
+        await _host.StopAsync();
+        await ((IAsyncDisposable)_host).DisposeAsync();
+        await StartAsync();
     }
 
     /// <summary>Starts a client, which has no settings for the shards.</summary>

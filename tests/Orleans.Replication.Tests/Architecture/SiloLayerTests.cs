@@ -13,14 +13,16 @@ public sealed class SiloLayerTests
         "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups", "Groups/Collections", "Groups/Messages", "Groups/Access", "Groups/TypeNames",
         "Cluster/Messages", "Cluster/Identity", "Cluster/Discovery", "Cluster/Joining", "Cluster/Shards", "Cluster/Restores", "Cluster/Catalog",
         "Cluster/Backups", "Cluster/BackupSchedule", "Cluster/Stores", "Cluster/Moves", "Cluster/Administration",
-        "Providers", "Providers/*", "Data",
+        "Providers", "Data", "Providers/*",
         "Hosting/Health", "Hosting", "Compatibility");
 
     [Fact]
     public void Each_folder_is_a_layer() => AssertOnly(Layers.FoldersWithoutLayer());
 
     [Fact]
-    public void Code_uses_no_higher_layer_and_no_other_provider() => AssertOnly(Layers.UpwardReferences());
+    public void Code_uses_no_higher_layer_and_no_other_provider() => AssertOnly(
+        Layers.UpwardReferences(),
+        "DataKinds -> BuiltInKinds"); // The list of the kinds. The tool reads it too, and has no services.
 
     [Fact]
     public void Using_lines_name_no_higher_layer_and_no_other_provider() => AssertOnly(Layers.UpwardUsings());

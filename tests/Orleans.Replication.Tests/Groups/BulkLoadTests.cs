@@ -142,9 +142,9 @@ public sealed class BulkLoadTests(GroupOfThree group) : IClassFixture<GroupOfThr
         Assert.Equal(new(grain, "p", "s", 19), Find("reminders", ReminderStateTable.Key("p", grain, "s")));
         Assert.Equal(new(grain, "p", "", 13), Find("journals", JournalTable.Event(journal, 5)));
         Assert.Equal(new(grain, "p", "s", 15), Find("transactions", TransactionStateTable.Prepared(transaction, 5)));
-        Assert.Null(RecordOwners.Of(Table)!.FindOwner([9, 1]));
+        Assert.Null(DataKinds.OfTable(Table)!.FindOwner([9, 1]));
 
-        static RecordOwner Find(string table, byte[] key) => RecordOwners.Of(table)!.FindOwner(key)!.Value;
+        static RecordOwner Find(string table, byte[] key) => DataKinds.OfTable(table)!.FindOwner(key)!.Value;
     }
 
     private static ReadOnlyMemory<byte> Value(int bytes) => GrainRecord.Encode(System.Security.Cryptography.RandomNumberGenerator.GetBytes(bytes));

@@ -45,7 +45,7 @@ internal sealed partial class CatalogCommands(DataRoutes routes, CatalogWatch wa
         var entry = catalog.Find(request.Name);
         if (CatalogRules.FindObstacle(catalog, request.Name) is { } obstacle)
             throw new ArgumentException($"{obstacle} Nothing was changed.");
-        if (request.Forget && entry is { Aliases.Count: > 0 } && (DataNames.KindOf(entry.Name) == DataNames.States
+        if (request.Forget && entry is { Aliases.Count: > 0 } && (DataKinds.GroupIn(entry.Name) is not null
             || claims.Own.Any(claim => claim.Name == entry.Name) || claims.ReadAll()?.Contains(entry.Name) == true))
             throw new ArgumentException(
                 $"'{entry.Name}' has been moved, and silos find its data only through the catalog. Nothing was changed.");

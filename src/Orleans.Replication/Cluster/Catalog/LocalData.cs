@@ -35,11 +35,11 @@ internal sealed class LocalData(ILocalReplicas host, ShardReplicas shards, RaftR
         var groups = NamesOf(claims, DataNames.Group).Select(name => DataNames.Split(name).Name);
         if (DataNames.KindOf(claim.Name) != DataNames.Grain)
             return DataRange.Of(claim.Name) is { } all ? FindElsewhere(claim, groups, group => (group, all)) : null;
-        var providers = groups.Select(group => DataNames.Of(DataNames.States, group))
+        var providers = groups.SelectMany(DataKinds.NamesOf)
             .Concat(claims.Select(other => other.Name).Where(DataRange.HasGrains))
 
-            // The keys of journals have no state name, so they would match every state of the grain.
-            .Where(provider => DataNames.KindOf(provider) == DataNames.Journals == (claim.StateName.Length == 0));
+            // Keys without a state name would match every state of the grain.
+            .Where(provider => DataKinds.Of(provider)!.HasNames == (claim.StateName.Length > 0));
         return claim.Places.Contains(DataNames.Outside) ? null : FindElsewhere(claim, providers, provider => (
             claims.FirstOrDefault(other => other.Name == provider)?.Places[0] ?? DataNames.Split(provider).Name,
             DataRange.Of(provider, claim.GrainType, claim.StateName)!));

@@ -6,7 +6,6 @@ using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 
@@ -69,7 +68,7 @@ internal sealed partial class MoveCommands(
     {
         var (move, layout) = (plan.Move, new MoveLayout(plan.Entry.Name, plan.Move));
         if (services.GetKeyedServices<IReplicatedTable>(move.From).FirstOrDefault(
-            table => RecordOwners.Of(table) is null && table.GetType().Assembly != typeof(MoveCommands).Assembly) is { } unknown)
+            table => DataKinds.OwnersOf(table) is null && table.GetType().Assembly != typeof(MoveCommands).Assembly) is { } unknown)
         {
             throw MovePlan.Refuse(
                 $"'{move.From}' has the table '{unknown.Name}', which does not declare the grains of its records. "

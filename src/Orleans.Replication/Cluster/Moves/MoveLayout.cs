@@ -1,6 +1,5 @@
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft.StateMachine;
 
 namespace Orleans.Replication.Cluster.Moves;
@@ -42,7 +41,7 @@ internal sealed class MoveLayout(string name, DataMove move)
 /// <summary>The records of one table that a move copies.</summary>
 internal sealed class MovedTable(string name, DataRange range)
 {
-    private readonly IGrainTable _owners = RecordOwners.Of(name) ?? throw new InvalidOperationException($"Table '{name}' has no owners.");
+    private readonly DataKind _owners = DataKinds.OfTable(name) ?? throw new InvalidOperationException($"Table '{name}' has no owners.");
 
     public string Name => name;
 

@@ -22,7 +22,7 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
         {
             if (Set is null)
                 yield break;
-            var scope = DataNames.KindOf(Entry.Name) == DataNames.States
+            var scope = DataKinds.GroupIn(Entry.Name) is not null
                 ? ""
                 : " This concerns replicated states, which stay where they are.";
             yield return "Shards have no transactions over any keys: a GroupTransaction fails unless its grains are in one shard. "
@@ -57,12 +57,18 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
             return null;
         if (entry.Move is { IsActive: true } running)
             throw Refuse($"Its move to '{running.To}' has not ended. Wait for that, or cancel it.");
-        if (DataNames.Split(entry.Name) is (DataNames.States, var group))
-            RequireOwnTables(catalog, group, from, to);
 
         var step = MoveRules.StepAfter(catalog);
         var move = new DataMove { Id = step, Step = step, From = from, To = to, Floor = entry.Move?.Floor ?? 0 };
         (move.FromCount, move.ToCount) = (catalog.CountOf(from), set is null ? 0 : DataNames.CountOf(set.Places[0]));
+        foreach (var other in catalog.Entries)
+        {
+            if (DataKinds.Of(other.Name)?.FindObstacle(other, entry.Name, move) is { } obstacle)
+                throw Refuse(obstacle);
+        }
+
+        if (DataKinds.GroupIn(entry.Name) is not null)
+            RequireOwnTables(catalog, entry.Name, from, to);
         return new(new(entry) { Move = move }, set, IsNewSet: known is null);
     }
 
@@ -73,7 +79,7 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
         if (catalog.Version == 0)
             throw Refuse("The cluster has no catalog before its version is 3. 'status' shows what the rise waits for.");
         var groups = catalog.Entries.Select(entry => DataNames.Split(entry.Name)).Where(group => group.Kind == DataNames.Group)
-            .Select(group => Create(catalog, DataNames.Of(DataNames.States, group.Name), group.Name));
+            .SelectMany(group => DataKinds.NamesOf(group.Name), (group, own) => Create(catalog, own, group.Name));
         var movable = catalog.Entries.Where(entry => DataRange.Of(entry.Name) is not null).UnionBy(groups, entry => entry.Name).ToList();
         return movable.Find(entry => entry.Name == name) ?? throw Refuse(
             $"'{name}' is not the data of a provider that can use shards. Name one of: {string.Join(", ", movable.Select(entry => entry.Name))}.");
@@ -121,21 +127,18 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
     }
 
     /// <summary>The keys of replicated states do not contain the name of their group. So no two such names can share a place.</summary>
-    private static void RequireOwnTables(CatalogContent catalog, string group, string from, string to)
+    private static void RequireOwnTables(CatalogContent catalog, string name, string from, string to)
     {
-        var name = DataNames.Of(DataNames.States, group);
+        var (kind, group) = DataNames.Split(name);
         if (to == ReplicationGroups.Default && group != to)
             throw Refuse($"'{to}' is for the replicated states that name it. Choose another group.");
         foreach (var entry in catalog.Entries.Where(entry => entry.Name != name))
         {
-            var kind = DataNames.KindOf(entry.Name);
-            if (kind == DataNames.Streams && entry.Places.Any(place => place == group || place == from || place == to))
-                throw Refuse(
-                    $"'{entry.Name}' has its events or its state changes in '{entry.Places[0]}', and cannot follow. Remove it first.");
-            var places = kind switch
+            var places = DataNames.KindOf(entry.Name) switch
             {
-                DataNames.States => [.. entry.Places, .. entry.Left, .. entry.Move is { IsActive: true } other ? [other.To] : (string[])[]],
-                DataNames.Grain => entry.Places.Where(place => place != name && DataNames.KindOf(place) == DataNames.States)
+                var same when same == kind =>
+                    [.. entry.Places, .. entry.Left, .. entry.Move is { IsActive: true } other ? [other.To] : (string[])[]],
+                DataNames.Grain => entry.Places.Where(place => place != name && DataNames.KindOf(place) == kind)
                     .Select(catalog.PlaceOf).ToList(),
                 _ => [],
             };

@@ -21,8 +21,7 @@ internal sealed class CatalogContent(long version, IEnumerable<CatalogEntry> ent
     public CatalogEntry? Find(string name) => _entries.GetValueOrDefault(name);
 
     /// <summary>Returns the group or shard set with the data of a provider; null for an unknown provider.</summary>
-    public string? PlaceOf(string provider) =>
-        Find(provider)?.Places[0] ?? (DataNames.Split(provider) is (DataNames.States, var group) ? group : null);
+    public string? PlaceOf(string provider) => Find(provider)?.Places[0] ?? DataKinds.GroupIn(provider);
 
     /// <summary>Returns the number of shards of a set; 0 for a group, and for an unknown name.</summary>
     public int CountOf(string set) => Find(DataNames.Of(DataNames.Group, set)) is { } entry ? DataNames.CountOf(entry.Places[0]) : 0;
@@ -35,7 +34,7 @@ internal sealed class CatalogContent(long version, IEnumerable<CatalogEntry> ent
     public string RouteGrain(GrainType type, string named)
     {
         var name = Encoding.UTF8.GetString(DataNames.WithoutArguments(type.AsSpan()));
-        var states = DataNames.Of(DataNames.States, named);
+        var states = DataKinds.NamesOf(named).First();
         var providers = Entries.Where(entry => entry.GrainType == name).SelectMany(entry => entry.Places).ToList();
         return providers.Count == 0 || providers.Contains(states)
             ? Route(states, named)

@@ -72,7 +72,7 @@ internal static class CatalogRules
         bool Exists(string name, string place) => DataNames.KindOf(name) switch
         {
             DataNames.Service or DataNames.Group => true,
-            DataNames.Grain => DataNames.Split(place) is (DataNames.States, var group) ? IsGroup(group) : place != DataNames.Outside,
+            DataNames.Grain => DataKinds.GroupIn(place) is { } group ? IsGroup(group) : place != DataNames.Outside,
             _ => IsGroup(place),
         };
 
@@ -125,7 +125,7 @@ internal static class CatalogRules
         where entry.Move is not { IsCopying: true } || left != entry.Move.To
         let provider = isGrain ? left : entry.Name
         let place = isGrain ? catalog.PlaceOf(left) : left
-        where place is not null && DataRange.TableOf(provider) is not null
+        where place is not null && DataRange.Of(provider) is not null
         select (Place: place, Fence: new Fence
         {
             Provider = provider,
@@ -146,8 +146,8 @@ internal static class CatalogRules
     {
         var keys = own.SelectMany(KeysOf).ToHashSet(StringComparer.Ordinal);
         var all = new Lazy<IReadOnlySet<string>?>(ofAll);
-        foreach (var entry in catalog.Entries.Where(entry => entry.Replicas == 0
-            && DataNames.KindOf(entry.Name) is not (DataNames.Service or DataNames.States or DataNames.MoveIn or DataNames.MoveOut)))
+        foreach (var entry in catalog.Entries.Where(entry => entry.Replicas == 0 && DataKinds.GroupIn(entry.Name) is null
+            && DataNames.KindOf(entry.Name) is not (DataNames.Service or DataNames.MoveIn or DataNames.MoveOut)))
         {
             foreach (var place in entry.Places.Where(place => !keys.Contains(KeyOf(entry.Name, place))))
             {
@@ -175,7 +175,7 @@ internal static class CatalogRules
     {
         (DataNames.Grain, [_, ..]) => places.All(place => place == DataNames.Outside || DataRange.HasGrains(place))
             ? null
-            : "Name states/GROUP, storage/PROVIDER, journals/PROVIDER, transactions/PROVIDER or outside.",
+            : $"Name {string.Join(", ", PlacesOfGrains())} or outside.",
         (_, not [{ Length: > 0 }]) => "Name one place.",
         (DataNames.Service, _) => null,
         (DataNames.MoveIn or DataNames.MoveOut, _) => "Only the move changes this name. 'catalog forget' gives the move up.",
@@ -186,6 +186,9 @@ internal static class CatalogRules
         (DataNames.Group, _) => DataNames.CountOf(entry.Places[0]) == 0 ? null : "The number of shards cannot change. Use 'move'.",
         _ => RaftGroupOptions.IsName(places[0]) ? null : "Name a group or a shard set.",
     };
+
+    private static IEnumerable<string> PlacesOfGrains() => DataKinds.All.OrderBy(kind => kind.Scope != DataScope.Group)
+        .Select(kind => DataNames.Of(kind.Kind, kind.Scope.ToString().ToUpperInvariant())).Where(DataRange.HasGrains);
 
     private static void AddDetails(RepeatedField<string> known, IEnumerable<string> reported) =>
         Replace(known, known.Union(reported).Take(MaxDetails));

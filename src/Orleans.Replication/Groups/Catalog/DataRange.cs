@@ -1,5 +1,4 @@
 using System.Text;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tables;
@@ -7,7 +6,6 @@ using Orleans.Replication.Tables;
 namespace Orleans.Replication.Groups.Catalog;
 
 /// <summary>The records of a provider in a group: all of them, or those of one state of a grain type.</summary>
-/// <remarks><see cref="ProviderTable{TCommand}"/> lists the keys of the tables.</remarks>
 internal sealed class DataRange
 {
     /// <summary>The number of records of a grain type in which <see cref="HasRecords"/> looks for a state name.</summary>
@@ -33,43 +31,26 @@ internal sealed class DataRange
     /// <param name="provider">The provider's name in the catalog.</param>
     /// <param name="grainType">Empty for all grains.</param>
     /// <param name="stateName">Empty for all states of the grain.</param>
-    public static DataRange? Of(string provider, string grainType = "", string stateName = "")
-    {
-        var (kind, name) = DataNames.Split(provider);
-        var prefix = kind is DataNames.States or DataNames.Reminders ? [] : FieldWriter.Key().Text(name).ToArray();
-        return TablesOf(provider) is [_, ..] tables ? new(tables, prefix, grainType, stateName) : null;
-    }
-
-    /// <summary>The table of a provider; null if <see cref="Of"/> returns null.</summary>
-    public static string? TableOf(string provider) => DataNames.KindOf(provider) switch
-    {
-        DataNames.States => IStatesTable.TableName,
-        DataNames.Storage => "grain-storage",
-        DataNames.Journals => "journals",
-        DataNames.DurableJournals => "durable-journals",
-        DataNames.Transactions => "transactions",
-        DataNames.Reminders => "reminders",
-        _ => null,
-    };
+    public static DataRange? Of(string provider, string grainType = "", string stateName = "") =>
+        TablesOf(provider) is [_, ..] tables ? new(tables, DataKinds.Of(provider)!.PrefixOf(provider), grainType, stateName) : null;
 
     /// <summary>All tables of a provider. Fences and moves cover each of them.</summary>
-    public static IReadOnlyList<string> TablesOf(string provider) => TableOf(provider) switch
-    {
-        null => [],
-        IStatesTable.TableName => [IStatesTable.TableName, ICollectionsTable.TableName],
-        var table => [table],
-    };
+    public static IReadOnlyList<string> TablesOf(string provider) =>
+    [
+        .. DataKinds.All.Where(kind => kind.CanMove && kind.CatalogKind == DataNames.KindOf(provider))
+            .Select(kind => kind.Table).Distinct(),
+    ];
 
     /// <summary>True for a provider whose keys continue with a grain.</summary>
-    public static bool HasGrains(string provider) => DataNames.Split(provider)
-        is (DataNames.States or DataNames.Storage or DataNames.Journals or DataNames.Transactions, { Length: > 0 });
+    public static bool HasGrains(string provider) => DataKinds.Of(provider) is { SortsByGrain: true } kind
+        && kind.Kind == kind.CatalogKind && DataNames.Split(provider).Name.Length > 0;
 
     /// <summary>Returns the names in the catalog of all named providers that have records in a group.</summary>
     public static IEnumerable<string> ProvidersIn(RaftGroup replica) =>
-        from kind in (string[])[DataNames.Storage, DataNames.Journals, DataNames.DurableJournals, DataNames.Transactions]
-        where replica.Tables.Any(table => table.Name == TableOf(kind))
-        from name in FieldsAfter([], replica.GetReader(TableOf(kind)!))
-        select DataNames.Of(kind, Encoding.UTF8.GetString(name));
+        from kind in DataKinds.All
+        where kind is { CanMove: true, Scope: DataScope.Provider } && replica.Tables.Any(table => table.Name == kind.Table)
+        from name in FieldsAfter([], replica.GetReader(kind.Table))
+        select DataNames.Of(kind.CatalogKind, Encoding.UTF8.GetString(name));
 
     /// <summary>True if a key of any table is in this range.</summary>
     public bool Contains(string table, ReadOnlySpan<byte> key) => _tables.Contains(table) && Contains(key);

@@ -50,17 +50,6 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
     /// <summary>True if the logs of this grain are the queues of a stream provider.</summary>
     public static bool IsOwner(GrainId grain) => grain.Type == Owner;
 
-    /// <summary>Refuses to replace or delete a queue. Its offsets would start again, and a running agent would skip new events.</summary>
-    /// <exception cref="ArgumentException">The grain is the owner of a queue.</exception>
-    public static void RefuseOwner(GrainId grain)
-    {
-        if (IsOwner(grain))
-        {
-            throw new ArgumentException(
-                $"{grain} is a queue of a stream provider, and only that provider can change it. To copy events, restore a backup.");
-        }
-    }
-
     public OffsetLog Open(int number) => Open(FormattableString.Invariant($"{number}"));
 
     /// <summary>Returns the number of logs; 0 if no event is known yet.</summary>

@@ -130,7 +130,7 @@ internal static class CollectionQueries
     private static void Write(IGrouping<long, RecordedChange> command, FieldWriter answer)
     {
         var header = command.FirstOrDefault(IsHeader);
-        var (generation, clearedAt) = header.State.IsEmpty ? default : StoredDictionary.ReadClear(header.State.ToArray());
+        var (generation, clearedAt, _, _) = header.State.IsEmpty ? default : DictionaryHead.Of(header.State.ToArray());
         var isCleared = clearedAt == command.Key;
 
         // One command can empty the dictionary and start a new generation. Then the later change of a key counts.

@@ -57,8 +57,8 @@ internal sealed class StoredDictionary
 
         Version = record.Version;
         var reader = FieldReader.Record(record.Value);
-        (_, _generation, _clearedAt) = (reader.Int64(), reader.Int64(), reader.Int64());
-        (_keyType, _count, _garbage) = (reader.Text(), reader.Int64(), reader.Span().ToArray());
+        (_generation, _clearedAt, _keyType, _count) = DictionaryHead.Read(ref reader);
+        _garbage = reader.Span().ToArray();
         (_items, _expiries) = (RunOf(_generation, ItemsPart), RunOf(_generation, ExpiriesPart));
         _items.Read(ref reader);
         _expiries.Read(ref reader);
@@ -75,14 +75,6 @@ internal sealed class StoredDictionary
     public bool HasGarbage => _garbage.Length > 0;
 
     private IStateTransaction Changes => (IStateTransaction)_records;
-
-    /// <summary>Reads the fields of a header that a watch needs.</summary>
-    public static (long Generation, long ClearedAt) ReadClear(ReadOnlyMemory<byte> header)
-    {
-        var reader = FieldReader.Record(header);
-        reader.Int64();
-        return (reader.Int64(), reader.Int64());
-    }
 
     /// <summary>True if the part of a key after the kind belongs to an item, and not to the order of expiry.</summary>
     public static bool IsItem(ReadOnlySpan<byte> rest) => rest.Length > sizeof(long) && rest[sizeof(long)] == ItemsPart;
@@ -262,4 +254,20 @@ internal readonly record struct StoredItem(byte[] Key, long Version, long Expiry
     public static StoredItem Read(ref FieldReader answer) => new(answer.Span().ToArray(), answer.Int64(), answer.Int64(), answer.Bytes());
 
     public void Write(FieldWriter answer) => answer.Bytes(Key).Int64(Version).Int64(Expiry).Bytes(Value.Span);
+}
+
+/// <summary>The first fields of a dictionary's header.</summary>
+internal readonly record struct DictionaryHead(long Generation, long ClearedAt, string KeyType, long Count)
+{
+    public static DictionaryHead Of(ReadOnlyMemory<byte> header)
+    {
+        var reader = FieldReader.Record(header);
+        return Read(ref reader);
+    }
+
+    public static DictionaryHead Read(ref FieldReader header)
+    {
+        header.Int64();
+        return new(header.Int64(), header.Int64(), header.Text(), header.Int64());
+    }
 }

@@ -49,8 +49,7 @@ internal sealed class StoredLog
         if (!records.TryGet(header, out var record))
             return;
         var reader = FieldReader.Record(record.Value);
-        reader.Int64();
-        (_swept, _head, _tail, Consumed) = (reader.Int64(), reader.Int64(), reader.Int64(), reader.Int64());
+        ((_swept, _head, _tail), Consumed) = (LogOffsets.Read(ref reader), reader.Int64());
         (_headBytes, _tailBytes, _headTime) = (reader.Int64(), reader.Int64(), reader.Int64());
         (_rules, _isDeleted) = (LogRules.Read(ref reader), reader.Byte() != 0);
         Expire();
@@ -271,4 +270,20 @@ internal sealed class SweepBudget(long keyBytes)
     public bool HasRoom => _keyBytes > 0 && _valueBytes > 0;
 
     public void Spend(int key, long value) => (_keyBytes, _valueBytes) = (_keyBytes - key, _valueBytes - value);
+}
+
+/// <summary>The first fields of a log's header. The items are those from the head to before the tail.</summary>
+internal readonly record struct LogOffsets(long Swept, long Head, long Tail)
+{
+    public static LogOffsets Of(ReadOnlyMemory<byte> header)
+    {
+        var reader = FieldReader.Record(header);
+        return Read(ref reader);
+    }
+
+    public static LogOffsets Read(ref FieldReader header)
+    {
+        header.Int64();
+        return new(header.Int64(), header.Int64(), header.Int64());
+    }
 }

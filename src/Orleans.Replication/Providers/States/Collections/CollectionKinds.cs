@@ -1,0 +1,99 @@
+using System.Buffers.Binary;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Data;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Collections;
+using Orleans.Replication.Groups.Tables;
+
+namespace Orleans.Replication.Providers.States.Collections;
+
+/// <summary>Collections are where the replicated states of their group are. The items come before the head.</summary>
+internal abstract class CollectionKind(string kind, params Type[] facets)
+    : RecordLayout(kind, ICollectionsTable.TableName, facets)
+{
+    public override string CatalogKind => DataNames.States;
+
+    public override bool HasParts => true;
+
+    public override bool IgnoresLooseParts => true;
+
+    public override bool IsContiguous => false;
+
+    public override DataScope Scope => DataScope.Group;
+
+    public override bool HasFixedSerializer => true;
+
+    public override void AddTo(IServiceCollection services) => CollectionsTable.Register(services);
+
+    public override bool Has(ReadOnlySpan<byte> key) => HeadSuffix[0] - key[CollectionKeys.KindAt(key)] is 0 or 1;
+
+    public override byte[] HeadKey(EntryId entry, string? service) =>
+        entry.Name.Length > 0 ? base.HeadKey(entry, service) : throw new ArgumentException("A collection needs a 'name'.");
+
+    public override IReadOnlyList<RecordRange> PartRanges(ReadOnlyMemory<byte> head) =>
+        [RecordRange.Prefix(CollectionKeys.ItemsOf(head.Span))];
+
+    /// <remarks>Each call reads a replica, and watches report a load.</remarks>
+    public override bool IsKeptByGrain(EntryId entry) => false;
+}
+
+/// <summary>The name of a part is its key after the kind, in hexadecimal. The garbage of a clear is left out.</summary>
+internal sealed class DictionaryKind() : CollectionKind("dictionaries", typeof(IReplicatedDictionary<,>))
+{
+    public override ReadOnlySpan<byte> Frame => [FieldWriter.Format, 0, 0, 0, 0, 0, 0, 0, 0, FieldWriter.Format];
+
+    protected override ReadOnlySpan<byte> HeadSuffix => [CollectionKeys.DictionaryHeader];
+
+    public override string? PartName(in ScannedRecord head, ReadOnlySpan<byte> key) =>
+        GenerationOf(key, head.Key.Length) == DictionaryHead.Of(head.Value).Generation
+            ? Convert.ToHexStringLower(key[head.Key.Length..])
+            : null;
+
+    public override byte[] PartKey(ReadOnlySpan<byte> head, string part) => part.Length > 2 * (sizeof(long) + 1)
+        ? [.. CollectionKeys.ItemsOf(head), .. Convert.FromHexString(part)]
+        : throw new FormatException($"A dictionary has no part '{part}'.");
+
+    public override int ValueStart(string? part, ReadOnlyMemory<byte> record) =>
+        part is not null && part.AsSpan(2 * sizeof(long)).StartsWith("00") ? Frame.Length : -1;
+
+    public override void RequireWhole(byte[] head, RecordLine line, in PartKeys parts)
+    {
+        var (generation, _, _, count) = DictionaryHead.Of(line.Bytes ?? default);
+        if (parts.Count < count || parts.Count > 2 * count || (count > 0
+            && (GenerationOf(parts.First.One, head.Length) != generation || GenerationOf(parts.Last, head.Length) != generation)))
+        {
+            throw new FormatException($"The dictionary needs the {count} items of its export. Only their values can be edited.");
+        }
+    }
+
+    private static long GenerationOf(ReadOnlySpan<byte> key, int headBytes) =>
+        BinaryPrimitives.ReadInt64BigEndian(key[headBytes..]);
+}
+
+/// <summary>Logs and queues. The parts are the items, by their offsets.</summary>
+internal sealed class LogKind() : CollectionKind("logs", typeof(IReplicatedLog<>), typeof(IReplicatedQueue<>))
+{
+    /// <summary>The format, the time, the bytes of the earlier items, and the format of the value.</summary>
+    private const int FrameBytes = 2 + (2 * sizeof(long));
+
+    protected override ReadOnlySpan<byte> HeadSuffix => [CollectionKeys.LogHeader];
+
+    public override string? PartName(in ScannedRecord head, ReadOnlySpan<byte> key) =>
+        (PartNumbers.Of(key), LogOffsets.Of(head.Value)) is var (offset, (_, first, end)) && offset >= first && offset < end
+            ? PartNumbers.Format(offset)
+            : null;
+
+    public override byte[] PartKey(ReadOnlySpan<byte> head, string part) =>
+        FieldWriter.Key().Rest(CollectionKeys.ItemsOf(head)).Int64(PartNumbers.Parse(part)).ToArray();
+
+    public override int ValueStart(string? part, ReadOnlyMemory<byte> record) =>
+        part is null ? -1 : record.Length == FrameBytes - 1 ? record.Length : FrameBytes;
+
+    public override void RequireWhole(byte[] head, RecordLine line, in PartKeys parts)
+    {
+        var (_, first, end) = LogOffsets.Of(line.Bytes ?? default);
+        if (!PartNumbers.AreAll(first, end, parts.Count, parts.First.One, parts.Last))
+            throw new FormatException($"The log needs its {end - first} items, from part \"{first}\" on.");
+    }
+}

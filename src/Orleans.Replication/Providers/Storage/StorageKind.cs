@@ -1,0 +1,69 @@
+using System.Reflection;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
+using Orleans.Providers;
+using Orleans.Replication.Cluster.Stores;
+using Orleans.Replication.Data;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Runtime;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Providers.Storage;
+
+/// <summary>Grain storage: one record for each state.</summary>
+internal sealed class StorageKind()
+    : RecordLayout(DataNames.Storage, GrainStorageTable.TableName, typeof(IPersistentState<>), typeof(Grain<>))
+{
+    public override ReadOnlySpan<byte> Frame => GrainRecord.StateHeader;
+
+    public override ReadOnlyMemory<byte> Tombstone => GrainRecord.Tombstone;
+
+    public override void AddTo(IServiceCollection services) => GrainStorageTable.Register(services);
+
+    public override bool IsValid(string? part, ReadOnlyMemory<byte> record, IServiceProvider services) =>
+        record.Span.StartsWith(Frame);
+
+    public override IGrainStorageSerializer? SerializerOf(IServiceProvider services, string name) =>
+        OptionsOf<RaftGrainStorageOptions>(services, name).GrainStorageSerializer;
+
+    public override bool KeepsTombstone(IServiceProvider services, string name) =>
+        !OptionsOf<RaftGrainStorageOptions>(services, name).DeleteStateOnClear;
+
+    public override Declaration? DeclaredBy(ParameterInfo parameter, IFacetMetadata facet, IProviderNames providers) =>
+        facet is PersistentStateAttribute state
+        ? new(
+            state.StateName is { Length: > 0 } name ? name : parameter.Name!,
+            providers.Find<IGrainStorage>(Kind, state.StorageName),
+            parameter.ParameterType)
+        : null;
+
+    /// <remarks>Orleans gives the state of a <see cref="Grain{TGrainState}"/> the name "state".</remarks>
+    public override IEnumerable<Declaration> DeclaredBy(Type grainClass, Type baseClass, IProviderNames providers)
+    {
+        var name = grainClass.GetCustomAttributes<StorageProviderAttribute>(inherit: true).FirstOrDefault()?.ProviderName;
+        return TypeIn(baseClass) is null ? [] : [new("state", providers.Find<IGrainStorage>(Kind, name), baseClass)];
+    }
+
+    public override bool IsKeptByGrain(EntryId entry) => entry.Grain.Type != MovedRow.Type;
+
+    /// <remarks>Grains look for rows of a former store only if the catalog has the mark of a move.</remarks>
+    public override async Task PrepareLoadAsync(
+        IEnumerable<DecodedEntry> entries, bool writes, IServiceProvider services, CancellationToken cancellationToken)
+    {
+        var rows = entries.Where(entry => entry.Id.Grain.Type == MovedRow.Type);
+        foreach (var row in rows.DistinctBy(entry => (entry.Id.Provider, entry.Id.Name)))
+        {
+            var (mark, format) = (MoveMark.In(services.GetRequiredService<DataRoutes>(), row.Id.Provider), row.Id.Name);
+            if (format is not (OldKeys.Redis or OldKeys.RedisByGrain or OldKeys.AdoNet) || (mark.KeyFormat ?? format) != format)
+            {
+                throw new ArgumentException(
+                    $"Line {row.Line} is a row of a former store whose kind does not fit '{mark.Name}' in this cluster.");
+            }
+
+            if (writes)
+                await mark.AddAsync(format, store: "", prepare: null, cancellationToken).ConfigureAwait(false);
+        }
+    }
+}
