@@ -20,7 +20,9 @@ internal sealed class LeaseFilter(LeasedActivations activations, SiloLease lease
             : FinishAsync(context, activation, running);
     }
 
-    private LeasedActivation? Find(IIncomingGrainCallContext call) => activations.Find(call.TargetContext.ActivationId);
+    /// <remarks>Calls to observers in the silo's process pass the filters too. Their context throws for an activation id.</remarks>
+    private LeasedActivation? Find(IIncomingGrainCallContext call) =>
+        call.TargetId.IsClient() ? null : activations.Find(call.TargetContext.ActivationId);
 
     private async Task StartLaterAsync(IIncomingGrainCallContext call, LeasedActivation activation)
     {
