@@ -25,6 +25,12 @@ public sealed class PackageTests
 
     [Theory]
     [MemberData(nameof(Packages))]
+    public void No_package_accepts_the_next_major_version_of_Orleans(string package) => Assert.All(
+        Feed.Dependencies(Path.Combine(Feed.Folder, package)).Where(other => other.Key.StartsWith("Microsoft.Orleans", StringComparison.Ordinal)),
+        orleans => Assert.Matches(@"^\[10\.[^,]+(\]|, ?11\.0\.0\))$", orleans.Value));
+
+    [Theory]
+    [MemberData(nameof(Packages))]
     public void The_version_of_a_package_is_above_those_of_all_releases(string package)
     {
         var version = Version.Parse(Regex.Match(package, @"\d+\.\d+\.\d+").Value);

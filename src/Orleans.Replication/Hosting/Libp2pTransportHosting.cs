@@ -22,7 +22,7 @@ public static partial class RaftReplicationExtensions
     /// used. The ports in <see cref="EndpointOptions"/> are only numbers: a <see cref="EndpointOptions.GatewayPort"/> of 0 still means that the silo accepts no clients.
     /// </remarks>
     /// <param name="builder">The silo. It needs replicas.</param>
-    /// <exception cref="ReplicationConfigurationException">The silo uses the groups of other silos.</exception>
+    /// <exception cref="ReplicationConfigurationException">The silo uses the groups of other silos, or Orleans has no connection factory.</exception>
     public static ISiloBuilder UseLibp2pTransport(this ISiloBuilder builder)
     {
         ArgumentNullException.ThrowIfNull(builder);
@@ -77,6 +77,13 @@ public static partial class RaftReplicationExtensions
         where TImplementation : class, TService
     {
         var replaced = services.Where(service => service.IsKeyedService && service.ServiceType == typeof(TService)).ToList();
+        if (replaced.Count == 0)
+        {
+            throw new ReplicationConfigurationException(
+                $"UseLibp2pTransport() has found no {typeof(TService).Name} of Orleans to replace, so grain calls would not be "
+                + "encrypted. Use Orleans 10, and keep its own transport registered.");
+        }
+
         foreach (var service in replaced)
         {
             services.Remove(service);

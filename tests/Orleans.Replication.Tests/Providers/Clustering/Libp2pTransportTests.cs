@@ -1,5 +1,7 @@
 using System.Net.NetworkInformation;
+using Microsoft.AspNetCore.Connections;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
@@ -37,6 +39,23 @@ public sealed class Libp2pTransportTests(Libp2pSilos silos) : IClassFixture<Libp
 
         var ports = IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpListeners().Select(listener => listener.Port).ToHashSet();
         Assert.DoesNotContain(Enumerable.Range(0, 3), i => ports.Contains(cluster.GatewayPort(i)) || ports.Contains(cluster.Address(i).Endpoint.Port));
+    }
+
+    [Theory]
+    [InlineData(typeof(IConnectionFactory), false)]
+    [InlineData(typeof(IConnectionListenerFactory), false)]
+    [InlineData(typeof(IConnectionFactory), true)]
+    public void Without_a_factory_to_replace_the_process_does_not_start_unencrypted(Type factory, bool isClient)
+    {
+        var services = new ServiceCollection();
+
+        var error = Assert.Throws<ReplicationConfigurationException>(() => isClient
+            ? services.AddOrleansClient(client => client.ConfigureServices(Remove).UseLibp2pTransport())
+            : services.AddOrleans(silo => silo.ConfigureServices(Remove).UseLibp2pTransport()));
+
+        Assert.Contains(factory.Name, error.Message, StringComparison.Ordinal);
+
+        void Remove(IServiceCollection all) => all.Where(one => one.ServiceType == factory).ToList().ForEach(one => all.Remove(one));
     }
 
     [Fact]
