@@ -109,20 +109,24 @@ internal sealed class AdoNetStates : IOldStates, IDisposable
         await using var ending = reader.ConfigureAwait(false);
         var cursor = first.ToString(CultureInfo.InvariantCulture);
         while (await reader.ReadAsync(cancellationToken).ConfigureAwait(false))
-            yield return ToRow(reader, cursor);
+        {
+            foreach (var row in ToRows(reader, cursor))
+                yield return row;
+        }
     }
 
-    private OldRow ToRow(DbDataReader reader, string cursor)
+    /// <summary>Returns the row once for each grain key that reads it. Nothing shows which of them has written it.</summary>
+    private IEnumerable<OldRow> ToRows(DbDataReader reader, string cursor)
     {
         var (name, first, second) = (reader.GetString(0), NumberOf(reader, 3), NumberOf(reader, 4));
         var (extension, payload) = (reader.GetValue(5) as string, reader.GetValue(6) as byte[]);
-        return _keys.FindKey(name, (int)NumberOf(reader, 1), (int)NumberOf(reader, 2), first, second, extension) is { } key
-            ? new(OldKeys.OfRow(name, key), payload, cursor)
-            : new(
+        return _keys.FindKeys(name, (int)NumberOf(reader, 1), (int)NumberOf(reader, 2), first, second, extension)
+            .Select(key => new OldRow(OldKeys.OfRow(name, key), payload, cursor))
+            .DefaultIfEmpty(new(
                 OldKeys.OfRow(name, string.Create(CultureInfo.InvariantCulture, $"{first},{second},{extension}")),
                 null,
                 cursor,
                 "Its hashes do not fit its key. Give the move the HashPicker of the old provider. "
-                + "If that provider could not read the row either, delete it.");
+                + "If that provider could not read the row either, delete it."));
     }
 }

@@ -9,6 +9,7 @@ namespace Orleans.Replication.AdoNet;
 /// <summary>
 /// Converts between grain keys and the columns of <c>OrleansStorage</c>. A Guid fills both numbers, an integer the second, and a
 /// string only the extension. So the string "a" and the integer 0 with the extension "a" differ only in their hash.
+/// With the hasher of Orleans 3, they have the same row.
 /// </summary>
 internal sealed class RowKeys(IStorageHasherPicker hashers, string serviceId, string provider)
 {
@@ -26,8 +27,8 @@ internal sealed class RowKeys(IStorageHasherPicker hashers, string serviceId, st
         return HasherOf(stateName, grain).Hash(bytes);
     }
 
-    /// <summary>Returns the grain key with which Orleans finds a row; null if it never finds the row with this hasher.</summary>
-    public string? FindKey(string stateName, int nameHash, int keyHash, long first, long second, string? extension)
+    /// <summary>Returns the grain keys with which Orleans finds a row; none if it never finds the row with this hasher.</summary>
+    public IEnumerable<string> FindKeys(string stateName, int nameHash, int keyHash, long first, long second, string? extension)
     {
         string?[] candidates =
         [
@@ -35,7 +36,7 @@ internal sealed class RowKeys(IStorageHasherPicker hashers, string serviceId, st
             first == 0 ? OldKeys.IntegerKey(second, extension) : null,
             first == 0 && second == 0 ? extension : null,
         ];
-        return Array.Find(candidates, key => key is not null && HashOf(stateName, key) == keyHash
+        return candidates.OfType<string>().Where(key => HashOf(stateName, key) == keyHash
             && HasherOf(stateName, IdOf(key)).Hash(Encoding.UTF8.GetBytes(stateName)) == nameHash);
     }
 

@@ -33,6 +33,7 @@ public sealed class RealStoreTests : IDisposable
     private readonly Stopwatch _clock = Stopwatch.StartNew();
     private readonly string?[] _texts = new string?[Count];
     private readonly int[] _hours = new int[Count];
+    private readonly ConcurrentBag<Stopwatch> _writeTimes = [];
     private StateId[] _states = [];
 
     private static CancellationToken Token => TestContext.Current.CancellationToken;
@@ -82,7 +83,8 @@ public sealed class RealStoreTests : IDisposable
             silo => silo.AddAdoNetGrainStorage(Other, Configure),
             silo => silo.UseAdoNetReminderService(options => (options.Invariant, options.ConnectionString) = ("Npgsql", address)),
             (silo, move) => silo.MoveStatesFromAdoNet(Notes.Provider, Configure, move),
-            TakesBraces: false));
+            TakesBraces: false,
+            hasOldHashes));
 
         void Configure(AdoNetGrainStorageOptions options)
         {
@@ -93,7 +95,7 @@ public sealed class RealStoreTests : IDisposable
     }
 
     /// <summary>Three grain types have the state name "state". No two states have the same row in a database.</summary>
-    private static StateId StateOf(IGrainFactory grains, int i, bool mayHaveBraces) => (i % 13) switch
+    private static StateId StateOf(IGrainFactory grains, int i, Store store) => (i % 13) switch
     {
         0 => new(grains.GetGrain<INumberNote>(i).GetGrainId(), "state"),
         1 => new(grains.GetGrain<INumberNote>(-i).GetGrainId(), "state"),
@@ -102,9 +104,10 @@ public sealed class RealStoreTests : IDisposable
         4 => new(grains.GetGrain<IGuidNote>(new Guid(i, 1, 2, 3, 4, 5, 6, 7, 8, 9, 200), "é").GetGrainId(), "state"),
         5 => new(GrainId.Create(grains.GetGrain<IGuidNote>(Guid.Empty, "x").GetGrainId().Type, $"{0:x16}{i:x16}"), "state"),
         6 => new(grains.GetGrain<ITextNote>($"user-{i}").GetGrainId(), "note"),
+        7 when store.HasOldHashes => new(grains.GetGrain<IOtherNumberNote>(0, $"user-{i}").GetGrainId(), "state"),
         7 => new(grains.GetGrain<ITextNote>($"0+user-{i - 1}").GetGrainId(), "note"),
         8 => new(grains.GetGrain<ITextNote>($"00ab{i}").GetGrainId(), "note"),
-        9 => new(grains.GetGrain<ITextNote>($"/a/{(mayHaveBraces ? $"{{{i}}}" : i)} *?[\\\"'%\t名😀/").GetGrainId(), "note"),
+        9 => new(grains.GetGrain<ITextNote>($"/a/{(store.TakesBraces ? $"{{{i}}}" : i)} *?[\\\"'%\t名😀/").GetGrainId(), "note"),
         10 => new(grains.GetGrain<ITextNote>($"{i:X32}").GetGrainId(), "note"),
         11 => new(grains.GetGrain<IGenericNote<int>>($"g{i}").GetGrainId(), "a/b"),
         _ => new(grains.GetGrain<IGenericNote<Dictionary<string, Guid>>>($"g{i}").GetGrainId(), "a/b"),
@@ -131,7 +134,7 @@ public sealed class RealStoreTests : IDisposable
         Token,
         TimeSpan.FromSeconds(120 + (Count / 100)));
 
-    private static Task WaitForCompletionAsync(IServiceProvider services, int moves)
+    private Task WaitForCompletionAsync(IServiceProvider services, int moves)
     {
         var last = "";
         return WaitAsync("all moves to be complete", async () =>
@@ -142,7 +145,11 @@ public sealed class RealStoreTests : IDisposable
             if (text != last)
                 TestContext.Current.TestOutputHelper!.WriteLine(last = text);
 
-            // A slow write looks like a conflict until the next pass. A real conflict prevents the completion.
+            // Only on the way out, a write that takes more than a second may count as a conflict until the next pass.
+            var hasSlowWrite = _writeTimes.Any(write => write.Elapsed >= TimeSpan.FromSeconds(1));
+            Assert.All(
+                all.Where(move => !hasSlowWrite || move.Name.StartsWith("move-in", StringComparison.Ordinal)),
+                move => Assert.Equal(0, move.Conflicts));
             return all.Count(move => move.Phase == StoreMovePhase.Complete) == moves;
         });
     }
@@ -151,7 +158,7 @@ public sealed class RealStoreTests : IDisposable
     {
         await UseOldSiloAsync(store, async old =>
         {
-            _states = [.. Enumerable.Range(0, Count).Select(i => StateOf(old.Grains, i, store.TakesBraces))];
+            _states = [.. Enumerable.Range(0, Count).Select(i => StateOf(old.Grains, i, store))];
             await ForAllAsync(i => ChangeAsync(old.Services, Other, i, $"old {i}", hours: 1));
             await ChangeAsync(old.Services, Other, 20, text: null, hours: 0);
         });
@@ -184,7 +191,7 @@ public sealed class RealStoreTests : IDisposable
         Report("moved in");
 
         // No silo has the setting for the old store from here on.
-        setting = silo => store.AddStorage(silo.MoveStatesTo(Notes.Provider, Other, Often).MoveRemindersTo(store.UseReminders, Often));
+        setting = silo => store.AddStorage(silo.MoveStatesTo(Notes.Provider, Other, StatesOut).MoveRemindersTo(store.UseReminders, Often));
         for (var i = 0; i < 3; i++)
             await silos.RestartAsync((runner + i) % 3);
         await AssertEqualAsync(silos.Services(0), Notes.Provider);
@@ -195,6 +202,12 @@ public sealed class RealStoreTests : IDisposable
         await WhileWritingAsync(silos.Services(1), () => WaitForCompletionAsync(silos.Services(2), moves: 4));
         await UseOldSiloAsync(store, old => AssertEqualAsync(old.Services, Other));
         Report("moved out and compared");
+
+        void StatesOut(StateMoveOutOptions options)
+        {
+            Often(options);
+            options.LeaveWaitingRows = store.HasOldHashes;
+        }
 
         static void Often(StoreMoveOptions options) => options.CompareInterval = TimeSpan.FromSeconds(1);
     }
@@ -211,6 +224,7 @@ public sealed class RealStoreTests : IDisposable
     {
         const int Writers = 4;
         var (writes, hasEnded) = (0, false);
+        _writeTimes.Clear();
         var writing = Task.WhenAll(Enumerable.Range(0, Writers).Select(writer => Task.Run(async () =>
         {
             using var pace = new PeriodicTimer(TimeSpan.FromMilliseconds(Count > 1000 ? 10 : 100));
@@ -219,7 +233,10 @@ public sealed class RealStoreTests : IDisposable
             {
                 var (i, number) = ((random.Next(Count / Writers) * Writers) + writer, Interlocked.Increment(ref writes));
                 var text = number % 3 == 0 ? null : $"{_clock.ElapsedTicks}"; // A failed attempt may have written it.
+                var time = Stopwatch.StartNew();
+                _writeTimes.Add(time);
                 await WaitAsync("a write", () => TryChangeAsync(i, text, number % 3 * 2));
+                time.Stop();
             }
         })));
         try
@@ -277,7 +294,8 @@ public sealed class RealStoreTests : IDisposable
         TestContext.Current.TestOutputHelper!.WriteLine($"{Count} states: {step} after {_clock.Elapsed.TotalSeconds:F1} s");
 
     /// <param name="TakesBraces">Orleans' ADO.NET provider throws a <see cref="FormatException"/> for a key with braces.</param>
+    /// <param name="HasOldHashes">True if the keys "a" and "0+a" share a row. The copy for the unused key keeps waiting.</param>
     private sealed record Store(
         Action<ISiloBuilder> AddStorage, Action<ISiloBuilder> UseReminders,
-        Action<ISiloBuilder, Action<StateMoveInOptions>> MoveFrom, bool TakesBraces);
+        Action<ISiloBuilder, Action<StateMoveInOptions>> MoveFrom, bool TakesBraces, bool HasOldHashes = false);
 }
