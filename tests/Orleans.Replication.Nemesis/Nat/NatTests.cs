@@ -91,9 +91,7 @@ public sealed class NatTests(ITestOutputHelper output)
             });
             await Console.Out.WriteLineAsync(json);
             output.WriteLine(json);
-
-            // Only a long run has the machine to itself.
-            if (becomesDirect && NemesisSettings.IsLong)
+            if (becomesDirect)
                 Assert.All(withoutRelay, operation => Assert.True(operation.Value < Watch.TotalSeconds - 1, $"'{operation.Key}' stopped without the relay, although the homes had a direct connection."));
         }
         finally

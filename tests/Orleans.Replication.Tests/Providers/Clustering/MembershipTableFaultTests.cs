@@ -16,9 +16,23 @@ public sealed class MembershipTableFaultTests
     {
         await using var group = new TestGroup(3, new() { ReadTimeout = TimeSpan.FromMilliseconds(200) });
         await group.Members[0].StartAsync();
-        var initialized = group.Members[0].CreateMembershipTable("c").InitializeMembershipTableAsync(true, TestContext.Current.CancellationToken);
-        await Task.WhenAll(group.Members[1].StartAsync(), group.Members[2].StartAsync());
-        await initialized;
+        var table = group.Members[0].CreateMembershipTable("c");
+        await AssertWaitsForOthersAsync();
+
+        // Now the member has data, and may still know a leader.
+        await group.Members[1].StopAsync();
+        await group.Members[2].StopAsync();
+        await AssertWaitsForOthersAsync();
+
+        async Task AssertWaitsForOthersAsync()
+        {
+            var initialized = table.InitializeMembershipTableAsync(true, TestContext.Current.CancellationToken);
+            for (var i = 0; i < 2; i++)
+                await Assert.ThrowsAnyAsync<ReplicationUnavailableException>(() => table.ReadAllAsync());
+            Assert.False(initialized.IsCompleted, "It has not outlasted two reads that timed out.");
+            await Task.WhenAll(group.Members[1].StartAsync(), group.Members[2].StartAsync());
+            await initialized;
+        }
     }
 
     [Fact]

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.GrainDirectory;
+using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
@@ -47,6 +48,11 @@ public sealed class ActivationLeaseTests(LeasedSilos silos) : IClassFixture<Leas
         await _links[0].WaitInLapseAsync();
         Assert.Equal((1, timers, reminders), (Count("call"), Count("timer"), Count("reminder")));
         Assert.False(running.IsCompleted || waiting.IsCompleted);
+
+        // No silo has reached the leader for the length of the lease. That outage ends no lease, even if another silo is back first.
+        var request = new LeaseRequest(silos.Address(1), LeaseWish.Nothing, 0, LeaseHolder.MinLength, Seen: 0, Dead: []);
+        var answer = await silos.Services(1).GetRequiredService<LeaseClient>().AskAsync(request, TestContext.Current.CancellationToken);
+        Assert.False(answer.Records.Single(record => record.Silo.Equals(silos.Address(0))).HasEnded);
 
         Cut(false, 0);
         await running;
