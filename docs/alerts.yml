@@ -23,7 +23,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The silos have different data in {{ $labels.group }}{{ $labels.set }}."
-          description: "Keep all data folders, and decide which one is right. A restart does not help."
+          description: "Keep all data folders, and follow the steps in docs/alarms.md. A restart does not help."
 
       - alert: ReplicationDiskNearlyFull
         expr: orleans_replication_raft_disk_alarm > 0
@@ -55,6 +55,39 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a folder that the cluster does not use, or has met a cluster with the same name."
           description: "Delete nothing. Read the silo's log, and search docs/alarms.md for the message."
+
+      - alert: ReplicationCatalogConflict
+        expr: orleans_replication_catalog_conflicts > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The settings of {{ $labels.instance }} contradict the catalog."
+          description: "Run 'orleans-replication catalog', and correct the settings or the catalog."
+
+      # Without a Raft grain directory, the metric does not exist.
+      - alert: ReplicationLeaseLapsed
+        expr: orleans_replication_lease_lapsed > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "The grains of the directory on {{ $labels.instance }} wait for its activation lease."
+          description: "If all silos report this, restore the majority of 'default'. Otherwise, check this silo's network."
+
+      - alert: ReplicationUnclaimedData
+        expr: orleans_replication_catalog_unclaimed > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has data that no silo claims."
+          description: "Run 'orleans-replication catalog'. A provider or a grain class may have been renamed."
+
+      - alert: ReplicationThreadPoolStarved
+        expr: orleans_replication_threads_starved > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The thread pool of {{ $labels.instance }} is starved, which causes elections."
+          description: "Remove blocking calls, raise ThreadPoolMinThreads, or add processor time."
 
       - alert: ReplicationSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(orleans_replication_raft_flush_duration_seconds_bucket[2m]))) > 0.05

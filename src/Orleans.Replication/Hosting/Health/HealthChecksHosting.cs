@@ -15,6 +15,7 @@ public static partial class RaftReplicationExtensions
     /// <c>raft-replication-disk</c>, tagged <c>live</c> and <c>ready</c>, fails while a flush on this silo's own disk has hung for
     /// <see cref="Configuration.RaftReplicationOptions.DiskStallTimeout"/>.
     /// <c>raft-replication-progress</c>, tagged <c>progress</c>, fails while a group commits nothing although writes wait.
+    /// <c>raft-replication-threads</c>, tagged <c>threads</c>, is degraded while the thread pool is starved, which causes elections.
     /// <c>raft-replication-serving</c>, tagged <c>ready</c>, fails until the silo serves grain calls.
     /// <c>raft-replication-ready</c>, tagged <c>ready</c>, fails while a replica knows no leader, has many committed entries to apply, or is new and a lost voter is not replaced yet.
     /// <c>raft-replication-equal</c>, tagged <c>equal</c>, fails while the members of a group have different states and no majority has the same state.
@@ -49,6 +50,7 @@ public static partial class RaftReplicationExtensions
             .AddReplicaCheck("raft-replication-live", failureStatus, "live", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Fault))
             .AddStallCheck("raft-replication-disk", failureStatus, ["live", "ready"], watch => watch.Disk?.Problem)
             .AddStallCheck("raft-replication-progress", failureStatus, ["progress"], watch => watch.Progress.Problem)
+            .AddStallCheck("raft-replication-threads", HealthStatus.Degraded, ["threads"], watch => watch.Pool?.Problem)
             .AddReplicaCheck("raft-replication-ready", failureStatus, "ready", (manager, services) => ActivatorUtilities.CreateInstance<ReplicasReadyCheck>(services, manager))
             .AddReplicaCheck("raft-replication-equal", failureStatus, "equal", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Divergence))
             .AddReplicaCheck("raft-replication-clocks", HealthStatus.Degraded, "clocks", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Clock))

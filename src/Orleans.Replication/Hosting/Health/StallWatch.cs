@@ -12,7 +12,7 @@ using Orleans.Runtime;
 
 namespace Orleans.Replication.Hosting.Health;
 
-/// <summary>Watches this silo's disk and the progress of its groups, for the log, the metrics and the health checks.</summary>
+/// <summary>Watches this silo's disk, its thread pool and the progress of its groups, for the log, the metrics and the health checks.</summary>
 internal sealed partial class StallWatch(
     IReplicationHost host, ShardReplicas shards, IOptions<RaftReplicationOptions> options, TimeProvider time, LifecycleLoops loops,
     ILoggerFactory loggers)
@@ -31,6 +31,9 @@ internal sealed partial class StallWatch(
     /// <summary>Null before the silo starts, because the options may be invalid before.</summary>
     public DiskStalls? Disk { get; private set; }
 
+    /// <inheritdoc cref="Disk"/>
+    public PoolStalls? Pool { get; private set; }
+
     public ProgressStalls Progress { get; } = new(loggers.CreateLogger(LogCategories.StallWatch));
 
     /// <summary>Starts before the groups, because the disk may hang while they open.</summary>
@@ -40,7 +43,11 @@ internal sealed partial class StallWatch(
     private async Task RunAsync(CancellationToken cancellationToken)
     {
         var disk = Disk = new DiskStalls(Path.GetFullPath(options.Value.DataDirectory), options.Value.DiskStallTimeout, _logger);
+        var electionTime = (options.Value.MinElectionTimeout + options.Value.MaxElectionTimeout) / 2;
+        var pool = Pool = new PoolStalls(electionTime, work => ThreadPool.UnsafeQueueUserWorkItem(_ => work(), null), time, _logger);
         using var meter = new Meter("Orleans.Replication");
+        meter.CreateObservableGauge(
+            "orleans.replication.threads.starved", () => pool.Problem is null ? 0 : 1, "{pool}", "1 while the thread pool is starved, else 0.");
         meter.CreateObservableGauge(
             "orleans.replication.disk.stalled", () => disk.Problem is null ? 0 : 1, "{disk}", "1 while the disk of this silo hangs, else 0.");
         meter.CreateObservableGauge(
@@ -50,6 +57,9 @@ internal sealed partial class StallWatch(
         {
             try
             {
+                // A virtual clock fires its timers on another thread, and its jumps say nothing about the pool.
+                if (Thread.CurrentThread.IsThreadPoolThread)
+                    pool.Check();
                 disk.Check(DiskWork.Running);
                 Progress.Check([.. SampleReplicas().Concat(SampleOtherSilos()).DistinctBy(sample => sample.Group)]);
             }

@@ -93,6 +93,7 @@ public sealed class HealthCheckTests
     [InlineData("clocks")]
     [InlineData("shards")]
     [InlineData("progress")]
+    [InlineData("threads")]
     public async Task A_silo_or_client_without_a_replica_is_healthy(string tag) => Assert.Equal(HealthStatus.Healthy, await CheckAsync(null, tag));
 
     private static RaftGroupStatus Status(RaftRole role, string? leader) => new()
