@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Orleans.Concurrency;
+using Orleans.Replication.Providers.States;
 
 namespace Orleans.Replication.Recipes;
 
@@ -69,9 +70,12 @@ internal sealed class ConfigurationGrain([ReplicatedState("configuration")] IRep
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.ConfigurationState")]
-internal sealed record ConfigurationState
+internal sealed record ConfigurationState : IHasTokens<ConfigurationState>
 {
     [Id(0)] public Settings Settings { get; init; } = new(0, ImmutableSortedDictionary.Create<string, string>(StringComparer.Ordinal));
+
+    public ConfigurationState After(ConfigurationState former, long version) =>
+        new() { Settings = Settings with { Version = Math.Max(Settings.Version, version + 1) } };
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.ChangeSettings")]

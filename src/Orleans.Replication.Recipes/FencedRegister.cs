@@ -1,4 +1,5 @@
 using Orleans.Concurrency;
+using Orleans.Replication.Providers.States;
 
 namespace Orleans.Replication.Recipes;
 
@@ -58,9 +59,12 @@ internal sealed class FencedRegisterGrain<TValue>([ReplicatedState("fenced")] IR
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.FencedState`1")]
-internal sealed record FencedState<TValue>
+internal sealed record FencedState<TValue> : IHasTokens<FencedState<TValue>>
 {
     [Id(0)] public FencedValue<TValue> Current { get; init; }
+
+    public FencedState<TValue> After(FencedState<TValue> former, long version) =>
+        new() { Current = Current with { Fence = Math.Max(Current.Fence, former.Current.Fence) } };
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.RaiseFence`1")]

@@ -1,4 +1,5 @@
 using Orleans.Concurrency;
+using Orleans.Replication.Providers.States;
 
 namespace Orleans.Replication.Recipes;
 
@@ -87,7 +88,7 @@ internal sealed class LockGrain([ReplicatedState("lock")] IReplicatedState<LockS
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.LockState")]
-internal sealed record LockState
+internal sealed record LockState : IHasTokens<LockState>
 {
     /// <summary>The current grant; null when the lock was released.</summary>
     [Id(0)] public LockGrant? Grant { get; init; }
@@ -99,6 +100,9 @@ internal sealed record LockState
     public bool IsHeld(DateTimeOffset now) => Grant is not null && now < Grant.ExpiresAt;
 
     public bool IsHeldBy(string owner, long token, DateTimeOffset now) => IsHeld(now) && Grant!.Owner == owner && Grant.Token == token;
+
+    /// <remarks>A load can free the lock, but brings back no grant that has ended, and shortens no lease.</remarks>
+    public LockState After(LockState former, long version) => Grant?.Token <= version ? former : this;
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.AcquireLock")]

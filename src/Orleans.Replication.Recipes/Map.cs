@@ -54,16 +54,16 @@ internal sealed class MapGrain<TValue>([ReplicatedState("map")] IReplicatedState
 {
     private readonly ConvertedState<MapState<TValue>, string, MapItem<TValue>> _map = new(whole, services);
 
-    public async ValueTask<MapEntry<TValue>> Get(string key, ReadConsistency consistency) =>
-        await _map.ReadWholeAsync(consistency) is { } state ? state.Find(key)
-        : await _map.Items.TryGetValueAsync(ShortKey.Of(key), consistency) is { } item ? new(true, item.Value.Value)
-        : default;
+    public ValueTask<MapEntry<TValue>> Get(string key, ReadConsistency consistency) => _map.ReadAsync(
+        consistency,
+        state => state.Find(key),
+        async items => await items.TryGetValueAsync(ShortKey.Of(key), consistency) is { } item ? new(true, item.Value.Value) : default);
 
-    public async ValueTask<ImmutableSortedDictionary<string, TValue>> GetAll(ReadConsistency consistency)
+    public ValueTask<ImmutableSortedDictionary<string, TValue>> GetAll(ReadConsistency consistency) =>
+        _map.ReadAsync(consistency, state => state.Values, _ => ReadItemsAsync(consistency));
+
+    private async ValueTask<ImmutableSortedDictionary<string, TValue>> ReadItemsAsync(ReadConsistency consistency)
     {
-        if (await _map.ReadWholeAsync(consistency) is { } state)
-            return state.Values;
-
         // The replica of this silo returns one page. Only pages of another silo can have different versions; then it starts again.
         var all = ImmutableSortedDictionary.CreateBuilder<string, TValue>(StringComparer.Ordinal);
         for ((ItemRange<string>? Range, long? Version) next = (default(ItemRange<string>), null); next.Range is { } range;)

@@ -1,4 +1,5 @@
 using Orleans.Concurrency;
+using Orleans.Replication.Providers.States;
 
 namespace Orleans.Replication.Recipes;
 
@@ -52,9 +53,12 @@ internal sealed class RegisterGrain<TValue>([ReplicatedState("register")] IRepli
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.RegisterState`1")]
-internal sealed record RegisterState<TValue>
+internal sealed record RegisterState<TValue> : IHasTokens<RegisterState<TValue>>
 {
     [Id(0)] public RegisterValue<TValue> Current { get; init; }
+
+    public RegisterState<TValue> After(RegisterState<TValue> former, long version) =>
+        new() { Current = Current with { Version = Math.Max(Current.Version, version + 1) } };
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.SetRegister`1")]

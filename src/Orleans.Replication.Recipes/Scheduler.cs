@@ -145,7 +145,6 @@ internal sealed class SchedulerGrain([ReplicatedState("scheduler")] IReplicatedS
 
     public ValueTask<bool> Remove(string id) => _work.ApplyAsync(new RemoveWork(id), items => items.ApplyAsync(new RemoveItem(id)));
 
-    public async ValueTask<WorkItem?> Get(string id, ReadConsistency consistency) => await _work.ReadWholeAsync(consistency) is { } state
-        ? state.Find(id)
-        : (await _work.Items.TryGetValueAsync(WorkList.KeyOf(id), consistency))?.Value.Item;
+    public ValueTask<WorkItem?> Get(string id, ReadConsistency consistency) => _work.ReadAsync(
+        consistency, state => state.Find(id), async items => (await items.TryGetValueAsync(WorkList.KeyOf(id), consistency))?.Value.Item);
 }

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Orleans.Concurrency;
+using Orleans.Replication.Providers.States;
 
 namespace Orleans.Replication.Recipes;
 
@@ -65,7 +66,7 @@ internal sealed class SemaphoreGrain([ReplicatedState("semaphore")] IReplicatedS
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.SemaphoreState")]
-internal sealed record SemaphoreState
+internal sealed record SemaphoreState : IHasTokens<SemaphoreState>
 {
     [Id(0)] public int Permits { get; init; }
 
@@ -77,6 +78,10 @@ internal sealed record SemaphoreState
         : this with { Holders = [.. Holders.Where(holder => now < holder.ExpiresAt).Select(holder => holder.At(now))] };
 
     public LockGrant? Find(string owner) => Holders.FirstOrDefault(holder => holder.Owner == owner);
+
+    /// <remarks>As for a <see cref="LockState"/>.</remarks>
+    public SemaphoreState After(SemaphoreState former, long version) =>
+        Holders.Any(holder => holder.Token <= version) ? this with { Holders = former.Holders } : this;
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.SetPermits")]

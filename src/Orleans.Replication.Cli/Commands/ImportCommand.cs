@@ -6,9 +6,6 @@ namespace Orleans.Replication.Cli;
 /// <summary><c>import</c>: checks a file of JSON Lines, raises the versions of the target, and then writes the entries.</summary>
 internal sealed class ImportCommand : WritingCommand
 {
-    /// <summary>A larger import deactivates no grains, because each one needs a call.</summary>
-    private const int MaxDeactivated = 1000;
-
     private readonly Argument<string> _path = DataFiles.PathArgument(
         "An export or hand-written lines, or - for the standard input.");
     private readonly Option<bool> _keep = new("--keep-existing")
@@ -69,11 +66,10 @@ internal sealed class ImportCommand : WritingCommand
             return ExitCodes.Done;
         }
 
-        var deactivates = check.Entries <= MaxDeactivated;
-        var write = new ImportRun(client, Input, new(request) { Writes = true, Deactivates = deactivates }, fromLine);
+        var write = new ImportRun(client, Input, new(request) { Writes = true, Deactivates = true }, fromLine);
         await WriteAsync(client, write, check, request.Overwrites ? _overwrite : _keep, cancellationToken).ConfigureAwait(false);
         var skipped = write.Existing.Count;
-        var mayBeActive = write.Entries > skipped && (!deactivates || write.MayBeActive);
+        var mayBeActive = write.Entries > skipped && write.MayBeActive;
         report.Write(
             new { write.Entries, Existing = skipped, Written = write.Entries - skipped, MayBeActive = mayBeActive },
             people => people.Line($"Imported {write.Entries - skipped:N0} of {write.Entries:N0} entries."

@@ -80,7 +80,16 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
     };
 
     private Task<DataReply> SendAsync(LineBatch batch, CancellationToken cancellationToken) => client.AskDataAsync(
-        new() { Import = new(template) { Lines = batch.Lines, FirstLine = batch.FirstLine, PartsBefore = batch.PartsBefore } },
+        new()
+        {
+            Import = new(template)
+            {
+                Lines = batch.Lines,
+                FirstLine = batch.FirstLine,
+                PartsBefore = batch.PartsBefore,
+                Copy = batch.PartsBefore > 0 ? Last.Import.Copy : 0,
+            },
+        },
         destination: null,
         cancellationToken);
 

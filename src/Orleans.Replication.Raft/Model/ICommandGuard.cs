@@ -5,8 +5,12 @@ internal interface ICommandGuard
 {
     /// <summary>Called on the leader before each command runs, and after all earlier log entries were applied.</summary>
     /// <returns>The reason for the caller; null to run the command.</returns>
-    string? Refuse(IReplicatedTable table, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload);
+    CommandRefusal? Refuse(IReplicatedTable table, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload);
 
     /// <summary>Like <see cref="Refuse"/>, for one record of a load (<see cref="LoadTable"/>).</summary>
-    string? RefuseRecord(string table, ReadOnlySpan<byte> key) => null;
+    CommandRefusal? RefuseRecord(string table, ReadOnlySpan<byte> key) => null;
 }
+
+/// <param name="Reason">For people.</param>
+/// <param name="Code">For the caller's code, as <see cref="CommandFailedException.Code"/>. The guard defines it.</param>
+internal sealed record CommandRefusal(string Reason, int Code);

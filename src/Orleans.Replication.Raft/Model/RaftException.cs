@@ -31,7 +31,11 @@ public sealed class OutcomeUnknownException(string message, Exception? innerExce
 }
 
 /// <summary>The leader could not run the command, because the table threw an exception or took too long. Nothing was written. A retry fails again until the cause is removed.</summary>
-public sealed class CommandFailedException(string message, Exception? innerException = null) : RaftException(message, innerException);
+public sealed class CommandFailedException(string message, Exception? innerException = null) : RaftException(message, innerException)
+{
+    /// <summary>The code of a guard's refusal; 0 for other failures, and from a leader of release 0.2.0.</summary>
+    internal int Code { get; init; }
+}
 
 /// <summary>A data folder cannot be used: it is damaged or in use, has an unknown version, or belongs to another cluster, group or member. Nothing in the folder was changed.</summary>
 public sealed class RaftStorageException(string message, Exception? innerException = null) : RaftException(message, innerException)

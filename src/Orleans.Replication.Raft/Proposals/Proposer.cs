@@ -196,7 +196,11 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
             return;
         _pace.OnApplied(pending.Place, _router.AppliedIndex);
         if (result.Status == CommandStatus.Failed)
-            pending.TrySetException(new CommandFailedException($"The leader of group '{_options.Name}' could not run the command. {Encoding.UTF8.GetString(result.Payload.Span)} Nothing was written."));
+            pending.TrySetException(new CommandFailedException(
+                $"The leader of group '{_options.Name}' could not run the command. {Encoding.UTF8.GetString(result.Payload.Span)} Nothing was written.")
+            {
+                Code = (int)result.Version,
+            });
         else
             pending.TrySetResult(result);
     }

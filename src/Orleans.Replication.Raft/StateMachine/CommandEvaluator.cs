@@ -198,7 +198,7 @@ internal sealed class CommandEvaluator : IOtherTables
             }
 
             if (_guard?.Refuse(table.Table, command.Key.Span, command.Payload) is { } refusal)
-                return Failed(refusal);
+                return Failed(refusal.Reason, refusal.Code);
             if (command.ExpectedVersion is { } expected && state.VersionOf(command.Key.Span) is var current && current != expected)
                 return (new CommandResult(CommandStatus.VersionMismatch, current, default), default);
             var outcome = table.Table.Apply(
@@ -234,7 +234,7 @@ internal sealed class CommandEvaluator : IOtherTables
         foreach (var record in flags.HasFlag(LoadFlags.PastFences) ? [] : records)
         {
             if (_guard?.RefuseRecord(table.Name, record.Key.Span) is { } refusal)
-                return Failed(refusal);
+                return Failed(refusal.Reason, refusal.Code);
         }
 
         var outcome = RecordLoad.Run(records, flags.HasFlag(LoadFlags.SkipConflicts), _commands, state);
@@ -251,8 +251,12 @@ internal sealed class CommandEvaluator : IOtherTables
         state.Begin(_commands);
     }
 
-    private static (CommandResult Result, ReadOnlyMemory<byte> Note) Failed(string reason) =>
-        (new CommandResult(CommandStatus.Failed, 0, Encoding.UTF8.GetBytes(reason)), default);
+    /// <remarks>A failure has no version, so that field carries the code.</remarks>
+    private static (CommandResult Result, ReadOnlyMemory<byte> Note) Failed(string reason, int code = 0) =>
+        (new CommandResult(CommandStatus.Failed, code, Encoding.UTF8.GetBytes(reason)), default);
+
+    private long KeptVersionOf(StoredValue? record) =>
+        record is not null && RecordFormat.VersionOf(record) is var version && version != _commands ? version : 0;
 
     /// <returns>False if the effect is too large for the log.</returns>
     private bool TryWriteEffect(in CommandFormat command, in CommandResult result, ReadOnlyMemory<byte> note)
@@ -268,15 +272,14 @@ internal sealed class CommandEvaluator : IOtherTables
             _batch.TryGet(key, out var after);
             _builtBytes += after?.Length ?? 0;
             var elsewhere = _other!.Value.Name;
-            EffectFormat.WriteChange(_effect, key.AsSpan(StateKeys.TablePrefixBytes(elsewhere.Length)), before, after, table: elsewhere);
+            EffectFormat.WriteChange(_effect, key.AsSpan(StateKeys.TablePrefixBytes(elsewhere.Length)), before, after, KeptVersionOf(after), elsewhere);
         }
 
         foreach (var (key, before) in changes)
         {
             _batch.TryGet(key, out var after);
             _builtBytes += after?.Length ?? 0;
-            var kept = after is not null && RecordFormat.VersionOf(after) is var version && version != _commands ? version : 0;
-            EffectFormat.WriteChange(_effect, key.AsSpan(StateKeys.TablePrefixBytes(name.Length)), before, after, kept);
+            EffectFormat.WriteChange(_effect, key.AsSpan(StateKeys.TablePrefixBytes(name.Length)), before, after, KeptVersionOf(after));
         }
 
         return _effect.WrittenCount <= _options.MaxCommandBytes + (WireVersion.OverheadBytes / 2);

@@ -10,7 +10,8 @@ namespace Orleans.Replication.Recipes;
 /// <remarks>
 /// The state is frozen, copied in several transactions, and then replaced by a mark. Each transaction requires the version of the frozen
 /// state. So any number of silos may convert at once, and the next write continues after a crash. Until the mark is written, reads use the
-/// state, and only copies are written to the dictionary.
+/// state, and only copies are written to the dictionary. An operator may load a whole state over the mark at any time, so each
+/// use of the dictionary checks the version of the mark.
 /// </remarks>
 /// <param name="whole">The state.</param>
 /// <param name="group">The group of the state.</param>
@@ -24,7 +25,9 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
     private const int ItemsInTransaction = 256;
 
     private Task _converting = Task.CompletedTask;
-    private bool _isConverted;
+
+    /// <summary>The version of the mark; 0 while this activation knows of none.</summary>
+    private long _mark;
 
     /// <summary>True if the group has refused the items. The next activation tries again.</summary>
     private bool _staysWhole;
@@ -39,35 +42,45 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
     {
     }
 
-    /// <summary>The dictionary. Read it only after <see cref="ReadWholeAsync"/> has returned null.</summary>
     public IReplicatedDictionary<TKey, TValue> Items { get; } =
         group.GetDictionary(new DictionaryReference<TKey, TValue>(whole.Reference.Grain, whole.Reference.StateName, whole.Reference.Group));
 
-    /// <returns>Null if the data is in <see cref="Items"/>.</returns>
-    public async ValueTask<TState?> ReadWholeAsync(ReadConsistency consistency)
+    /// <summary>Reads the data in the form that it has.</summary>
+    public async ValueTask<TResult> ReadAsync<TResult>(
+        ReadConsistency consistency, Func<TState, TResult> ofState, Func<IReplicatedDictionary<TKey, TValue>, ValueTask<TResult>> ofItems)
     {
-        var state = _isConverted ? null : await whole.ReadAsync(consistency);
-        _isConverted |= state?.Phase == ConversionPhase.Converted;
-        return _isConverted ? null : state;
+        if (_mark is > 0 and var mark)
+        {
+            // The read has brought the replica up to date, so the check of the mark needs no request.
+            var result = await ofItems(Items);
+            if (await whole.ReadVersionedAsync(ReadConsistency.Stale) is var (_, current) && current == mark)
+                return result;
+        }
+
+        var (state, version) = await whole.ReadVersionedAsync(consistency);
+        _mark = state.Phase == ConversionPhase.Converted ? version : 0;
+        return _mark == 0 ? ofState(state) : await ofItems(Items);
     }
 
     /// <summary>Makes a change in the form that the data has.</summary>
     public async ValueTask<TResult> ApplyAsync<TResult>(
-        IReplicatedOperation<TState, TResult> onState, Func<IReplicatedDictionary<TKey, TValue>, ValueTask<TResult>> onItems)
+        IReplicatedOperation<TState, TResult> onState, Func<MarkedItems, ValueTask<TResult>> onItems)
     {
         for (var isFrozen = false; ; isFrozen = true)
         {
-            if (!_isConverted && (isFrozen || (!_staysWhole && hasCollections())))
+            if (_mark == 0 && (isFrozen || (!_staysWhole && hasCollections())))
                 await (_converting.IsCompleted ? _converting = ConvertAsync() : _converting);
-            if (_isConverted)
-                return await onItems(Items);
             try
             {
-                return await whole.ApplyAsync(onState);
+                return _mark == 0 ? await whole.ApplyAsync(onState) : await onItems(new(this, _mark));
             }
             catch (OperationRejectedException error) when (error.ErrorType == typeof(StateIsFrozenException).FullName)
             {
                 // Another silo has learned of the version first.
+            }
+            catch (MarkReplacedException)
+            {
+                _mark = 0;
             }
         }
     }
@@ -75,12 +88,12 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
     /// <summary>Ends with a state that is converted, or whole again.</summary>
     private async Task ConvertAsync()
     {
-        while (!_isConverted)
+        while (_mark == 0)
         {
             var (state, version) = await whole.ReadVersionedAsync(ReadConsistency.Linearizable);
             try
             {
-                _isConverted = state.Phase == ConversionPhase.Converted || await AdvanceAsync(state, version);
+                _mark = state.Phase == ConversionPhase.Converted ? version : await AdvanceAsync(state, version);
             }
             catch (Exception error) when (error is ReplicationDiskFullException or OperationRejectedException or ArgumentException)
             {
@@ -98,22 +111,25 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
         }
     }
 
-    /// <returns>True if the state is converted; false if it must be read again.</returns>
-    private async Task<bool> AdvanceAsync(TState state, long version)
+    /// <returns>The version of the mark; 0 if the state must be read again.</returns>
+    private async Task<long> AdvanceAsync(TState state, long version)
     {
         if (state.Phase == ConversionPhase.Whole && state.ToItems().Any())
         {
             await group.TransactAsync(At(version).Clear(Items.Reference).Apply(whole.Reference, new Freeze<TState>()));
-            return false;
+            return 0;
         }
 
         foreach (var items in state.ToItems().Chunk(ItemsInTransaction))
         {
             if (!await CopyAsync(items, version))
-                return false;
+                return 0;
         }
 
-        return (await group.TransactAsync(At(version).Write(whole.Reference, new TState().In(ConversionPhase.Converted)))).Committed;
+        // An empty state that was loaded replaces the items too. Without a state, the items may have been loaded alone.
+        var marking = state.Phase == ConversionPhase.Whole && version > 0 ? At(version).Clear(Items.Reference) : At(version);
+        var marked = await group.TransactAsync(marking.Write(whole.Reference, new TState().In(ConversionPhase.Converted)));
+        return marked.Committed ? marked.Version : 0;
     }
 
     /// <returns>False if the state has another version by now.</returns>
@@ -135,6 +151,23 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
     }
 
     private GroupTransaction At(long version) => new GroupTransaction().Require(whole.Reference, version);
+
+    private async ValueTask<TransactionResult> TransactAsync(GroupTransaction change, long mark)
+    {
+        // Of the two conditions that a change can have, only that of the mark expects a version above 0.
+        var result = await group.TransactAsync(change);
+        return result.Conflicts.Any(conflict => conflict.ExpectedVersion == mark) ? throw new MarkReplacedException() : result;
+    }
+
+    /// <summary>Changes the dictionary, on the condition that the state still is a certain mark.</summary>
+    internal readonly struct MarkedItems(ConvertedState<TState, TKey, TValue> owner, long mark)
+    {
+        public async ValueTask<TResult> ApplyAsync<TResult>(IDictionaryOperation<TKey, TValue, TResult> operation) =>
+            (await owner.TransactAsync(owner.At(mark).Apply(owner.Items.Reference, operation, out var step), mark)).ResultOf(step);
+
+        public async ValueTask<bool> TryAddAsync(TKey key, TValue value) => (await owner.TransactAsync(
+            owner.At(mark).Require(owner.Items.Reference, key, 0).Set(owner.Items.Reference, key, value), mark)).Committed;
+    }
 }
 
 /// <summary>The numbers are stored.</summary>
@@ -168,6 +201,8 @@ internal static partial class WholeStates
     [LoggerMessage(Level = LogLevel.Warning, Message = "The state {State} could not be converted into a dictionary, and stays whole: {Reason}")]
     public static partial void StaysWhole(this ILogger logger, string state, string reason);
 }
+
+internal sealed class MarkReplacedException() : InvalidOperationException("The state was replaced. Nothing was written.");
 
 internal sealed class StateIsFrozenException() : InvalidOperationException("The state is converted into a dictionary. Nothing was written.");
 

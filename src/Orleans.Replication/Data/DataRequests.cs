@@ -1,6 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
-using Orleans.Core.Internal;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Stores;
@@ -8,7 +7,6 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
-using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;
 
@@ -17,12 +15,8 @@ internal sealed partial class DataRequests(
     StateListing listing, DataRoutes routes, TimeProvider time, ILoggerFactory loggers, IServiceProvider services)
     : IDataRequests
 {
-    private const int MaxDeactivating = 32;
-
     /// <summary>The clocks of two silos that work together differ by less.</summary>
     private static readonly TimeSpan ClockMargin = TimeSpan.FromMinutes(1);
-
-    private static readonly TimeSpan DeactivationTimeout = TimeSpan.FromSeconds(5);
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Data);
 
@@ -44,8 +38,9 @@ internal sealed partial class DataRequests(
                 Usage = await services.GetRequiredService<DataUsage>().MeasureAsync(cancellationToken).ConfigureAwait(false),
             };
         var reader = await listing.OpenAsync(cancellationToken).ConfigureAwait(false);
-        var writer = new EntryWriter(reader, routes, services.GetRequiredService<IReplicationHost>()
-            .GetGroup(ReplicationGroups.Default).Settings.MaxCommandBytes, time);
+        var cluster = services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default);
+        var canStage = cluster.ClusterVersion >= ReplacementTable.SinceVersion;
+        var writer = new EntryWriter(reader, routes, cluster.Settings.MaxCommandBytes, canStage, time);
         call.MayHaveChanged = request.KindCase != DataRequest.KindOneofCase.Read;
         switch (request.KindCase)
         {
@@ -84,17 +79,18 @@ internal sealed partial class DataRequests(
             .ConfigureAwait(false);
         foreach (var same in entries.GroupBy(entry => entry.Place.Layout))
             await same.Key.PrepareLoadAsync(same, request.Writes, services, cancellationToken).ConfigureAwait(false);
-        var import = new EntryImport(request, reader, writer);
+        var import = new EntryImport(request, reader, writer, services);
         var reply = new DataReply { Import = await import.RunAsync(entries, cancellationToken).ConfigureAwait(false) };
         if (request is { Writes: true, Deactivates: true })
         {
             var written = entries.Where(entry => entry.Head is not null)
                 .ExceptBy(import.Existing.Select(entry => entry.Line), entry => entry.Line);
-            await DeactivateAsync(written.Select(entry => entry.Id), reply, cancellationToken).ConfigureAwait(false);
+            reply.MayBeActive = !await new LoadNotice(services, time, _logger)
+                .SendAsync(written.Select(entry => entry.Id), areNew: import.Expected == 0).ConfigureAwait(false);
         }
 
         if (request is { Writes: true, HasEtag: true } && entries is [{ Head: not null } put])
-            await ChangedAsync(peer, "replaced", put.Id, reply, cancellationToken).ConfigureAwait(false);
+            await ChangedAsync(peer, "replaced", put.Id, reply).ConfigureAwait(false);
         return reply;
     }
 
@@ -170,46 +166,15 @@ internal sealed partial class DataRequests(
         }
 
         var reply = new DataReply();
-        await ChangedAsync(peer, "deleted", entry, reply, cancellationToken).ConfigureAwait(false);
+        await ChangedAsync(peer, "deleted", entry, reply).ConfigureAwait(false);
         return reply;
     }
 
-    private Task ChangedAsync(
-        string peer, string change, EntryId entry, DataReply reply, CancellationToken cancellationToken)
+    private async Task ChangedAsync(string peer, string change, EntryId entry, DataReply reply)
     {
         LogChanged(peer, change, entry);
         reply.Changed = entry.ToString();
-        return DeactivateAsync([entry], reply, cancellationToken);
-    }
-
-    /// <summary>
-    /// Deactivates the grains, because they have copies of the former values. Without that, their next writes would fail.
-    /// </summary>
-    private Task DeactivateAsync(IEnumerable<EntryId> entries, DataReply reply, CancellationToken cancellationToken) =>
-        Parallel.ForEachAsync(
-            entries.Where(entry => RecordLayout.Of(entry.Provider)!.IsKeptByGrain(entry)).Select(entry => entry.Grain).Distinct(),
-            new ParallelOptions { MaxDegreeOfParallelism = MaxDeactivating, CancellationToken = cancellationToken },
-            (grain, stop) => DeactivateGrainAsync(grain, reply, stop));
-
-    private async ValueTask DeactivateGrainAsync(GrainId id, DataReply reply, CancellationToken cancellationToken)
-    {
-        try
-        {
-            var grains = services.GetRequiredService<IGrainFactory>();
-            var grain = grains.GetGrain(id);
-            if (await grains.GetGrain<IManagementGrain>(0).GetActivationAddress(grain, cancellationToken).AsTask()
-                .WaitAsync(DeactivationTimeout, time, cancellationToken).ConfigureAwait(false) is not null)
-            {
-                await grain.AsReference<IGrainManagementExtension>().DeactivateOnIdle(cancellationToken).AsTask()
-                    .WaitAsync(DeactivationTimeout, time, cancellationToken).ConfigureAwait(false);
-            }
-        }
-        catch (Exception error) when (error is not OutOfMemoryException)
-        {
-            // For example, no silo has the grain class, or the grain is busy.
-            LogNotDeactivated(error, id);
-            reply.MayBeActive = true;
-        }
+        reply.MayBeActive = !await new LoadNotice(services, time, _logger).SendAsync([entry], areNew: false).ConfigureAwait(false);
     }
 
     [LoggerMessage(Level = LogLevel.Information, Message = "{Peer} reads stored data: {Form}.")]
@@ -220,9 +185,6 @@ internal sealed partial class DataRequests(
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "{Peer} has {Change} {Entry}.")]
     private partial void LogChanged(string peer, string change, EntryId entry);
-
-    [LoggerMessage(Level = LogLevel.Debug, Message = "Could not deactivate {Grain} after an operator has changed its state.")]
-    private partial void LogNotDeactivated(Exception error, GrainId grain);
 
     /// <summary>
     /// Sends the chunks of an answer, and empty ones while there are none. So the caller's time limit measures silence.

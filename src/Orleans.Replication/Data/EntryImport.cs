@@ -8,7 +8,7 @@ using Orleans.Replication.Raft.Model;
 namespace Orleans.Replication.Data;
 
 /// <summary>Checks or writes one batch of <c>import</c> or <c>state put</c>. The silo keeps nothing between batches.</summary>
-internal sealed class EntryImport(ImportRequest request, EntryReader reader, EntryWriter writer)
+internal sealed class EntryImport(ImportRequest request, EntryReader reader, EntryWriter writer, IServiceProvider services)
 {
     /// <summary>The number of entries with parts that are written at the same time.</summary>
     private const int MaxParallel = 16;
@@ -22,6 +22,13 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         Comparer<ReadOnlyMemory<byte>>.Create(static (one, other) => one.Span.SequenceCompareTo(other.Span));
 
     private readonly ConcurrentBag<DecodedEntry> _existing = [];
+    private readonly Dictionary<(string Provider, Runtime.GrainType Type, string Name), TokenMerge?> _merges = [];
+
+    /// <summary>The staged copy of the entry that continues in the next batch.</summary>
+    private long _openCopy;
+
+    /// <summary>The version that each entry must have; 0 if it must not exist; null for any.</summary>
+    public long? Expected => request.Overwrites ? null : request.Etag;
 
     /// <summary>The entries that exist, or were not written for that reason.</summary>
     public IEnumerable<DecodedEntry> Existing => _existing;
@@ -36,6 +43,17 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
     /// <exception cref="RpcException">An entry does not have the etag of the request.</exception>
     public async Task<ImportReply> RunAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
     {
+        // A tool of release 0.2.0 does not pass a staged copy on to its next batch.
+        if (!request.HasCopy && Expected != 0 && entries is [.., { Head: null } large])
+            throw new RpcException(FailureKind.Rejected, $"To replace the large entry {large.Id}, update the tool.");
+        if (!request.Writes && Expected != 0 && !writer.CanStage)
+        {
+            await Parallel.ForEachAsync(
+                entries.Where(entry => entry is { Place.Layout.HasParts: true, PartsBefore: 0 }),
+                new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken },
+                writer.RequireReplaceableAsync).ConfigureAwait(false);
+        }
+
         if (request.Writes)
             await WriteAsync(entries, cancellationToken).ConfigureAwait(false);
         else if (!request.Overwrites)
@@ -47,6 +65,7 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
             Untyped = Count(entries.Where(
                 entry => entry is { Head: not null, Format.KnowsType: false, Place.Layout.IsContiguous: true })),
             Groups = { entries.Select(entry => entry.Place.Group).Distinct() },
+            Copy = _openCopy,
             SkipsRest = _existing.Any(entry => entry.Head is null),
         };
         if (entries.FindAll(entry => entry.Doubt is not null) is [var first, ..] doubtful)
@@ -92,10 +111,10 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
     private async Task WriteAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
     {
         var limits = new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken };
-        var single = entries.Where(entry => !entry.Place.Layout.HasParts).GroupBy(entry => entry.Place.Group);
-        await Parallel.ForEachAsync(single, limits, LoadAsync).ConfigureAwait(false);
-        await Parallel.ForEachAsync(entries.Where(entry => entry.Place.Layout.HasParts), limits, WriteWithPartsAsync)
-            .ConfigureAwait(false);
+        var byNeed = entries.ToLookup(entry => entry.Place.Layout.HasParts || TokensOf(entry) is not null);
+        var alone = byNeed[true].Select(entry => (Entry: entry, Merge: TokensOf(entry))).ToList();
+        await Parallel.ForEachAsync(byNeed[false].GroupBy(entry => entry.Place.Group), limits, LoadAsync).ConfigureAwait(false);
+        await Parallel.ForEachAsync(alone, limits, (one, stop) => WriteAloneAsync(one.Entry, one.Merge, stop)).ConfigureAwait(false);
     }
 
     /// <summary>Writes entries of one record each, many in a command.</summary>
@@ -106,31 +125,41 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         var load = writer.CreateLoad(entries.Key, skipped => _existing.Add(byKey[skipped.Key]));
         foreach (var entry in entries.OrderBy(entry => entry.Place.Layout.Table, StringComparer.Ordinal))
         {
-            var record = new LoadedRecord(entry.Place.Head, entry.Head, 0, request.Overwrites ? null : request.Etag);
+            var record = new LoadedRecord(entry.Place.Head, entry.Head, 0, Expected);
             await load.AddAsync(entry.Place.Layout.Table, record, 0, cancellationToken).ConfigureAwait(false);
         }
 
         await load.FlushAsync(cancellationToken).ConfigureAwait(false);
     }
 
-    private async ValueTask WriteWithPartsAsync(DecodedEntry entry, CancellationToken cancellationToken)
+    private async ValueTask WriteAloneAsync(DecodedEntry entry, TokenMerge? merge, CancellationToken cancellationToken)
     {
-        var place = entry.Place;
-        bool isWritten;
-        if (entry.PartsBefore > 0)
-        {
-            var count = entry.PartsBefore + entry.Parts.Count;
-            isWritten = await writer.ContinueAsync(place, entry.Parts, entry.Head, count, cancellationToken)
-                .ConfigureAwait(false);
-        }
-        else
-        {
-            long? expected = request.Overwrites ? null : request.Etag;
-            isWritten = await writer.ReplaceAsync(place, entry.Parts, entry.Head, expected, cancellationToken)
-                .ConfigureAwait(false);
-        }
-
-        if (!isWritten)
+        var writing = merge is not null ? writer.MergeAsync(entry.Place, entry.Head!.Value, merge, Expected, cancellationToken)
+            : entry is { PartsBefore: 0, Head: not null } ? writer.ReplaceAsync(entry.Place, entry.Parts, entry.Head, Expected, cancellationToken)
+            : WriteShareAsync(entry, cancellationToken);
+        if (!await writing.ConfigureAwait(false))
             _existing.Add(entry);
+    }
+
+    /// <summary>Writes this batch's share of a large entry.</summary>
+    private async Task<bool> WriteShareAsync(DecodedEntry entry, CancellationToken cancellationToken)
+    {
+        var writing = entry.PartsBefore == 0
+            ? writer.BeginAsync(entry.Place, entry.Parts, Expected, cancellationToken)
+            : writer.ContinueAsync(entry.Place, request.Copy, entry.Parts, cancellationToken);
+        if (await writing.ConfigureAwait(false) is not { } copy)
+            return false;
+        if (entry.Head is null)
+            _openCopy = copy;
+        return entry.Head is null || await writer
+            .EndAsync(entry.Place, copy, entry.Head, entry.PartsBefore + entry.Parts.Count, Expected, cancellationToken).ConfigureAwait(false);
+    }
+
+    private TokenMerge? TokensOf(DecodedEntry entry)
+    {
+        if (Expected == 0)
+            return null;
+        var key = (entry.Id.Provider, entry.Id.Grain.Type, entry.Id.Name);
+        return _merges.TryGetValue(key, out var known) ? known : _merges[key] = entry.Place.Layout.FindTokens(entry.Id, services);
     }
 }

@@ -1,4 +1,6 @@
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 
@@ -8,10 +10,12 @@ namespace Orleans.Replication.Data;
 internal sealed record EntryPlace(RecordLayout Layout, string Group, byte[] Head);
 
 /// <summary>
-/// Replaces and deletes whole entries. An entry that fits one command changes atomically. Of a larger one, the head is deleted
-/// first and written last, and each command between requires that there is no head. So a grain sees all of an entry, or nothing.
+/// Replaces and deletes entries, whole or not at all. An entry that fits one command changes in that command. A larger one is
+/// replaced through a <see cref="StagedCopy"/>. A large entry that is new needs no copy: its parts are written first, each on the
+/// condition that there is no head, and the head last.
 /// </summary>
-internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int maxCommandBytes, TimeProvider time)
+/// <param name="canStage">False before the cluster version has staged copies.</param>
+internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int maxCommandBytes, bool canStage, TimeProvider time)
 {
     /// <summary>The bytes of a load command without its records.</summary>
     private const int CommandOverheadBytes = 128;
@@ -19,8 +23,10 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
     /// <summary>A command deletes at most this many parts, so that it does not delay the group.</summary>
     private const int MaxDeleted = 4096;
 
-    /// <summary>Each command that frees space in a collection changes its head. A replacement outlasts this many.</summary>
+    /// <summary>Each write or sweep changes the head. A replacement outlasts this many, unless a staged copy can hold them.</summary>
     private const int MaxAttempts = 16;
+
+    public bool CanStage => canStage;
 
     /// <summary>The maximum size of the records of one command.</summary>
     public int MaxBytes => maxCommandBytes - CommandOverheadBytes;
@@ -45,26 +51,29 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
         return result.Status == CommandStatus.Ok;
     }
 
-    /// <summary>Replaces an entry.</summary>
-    /// <param name="place">The entry.</param>
-    /// <param name="parts">The new parts.</param>
-    /// <param name="head">The new head; null to leave the entry without one.</param>
+    /// <summary>Refuses an overwrite that would need a staged copy.</summary>
+    public async ValueTask RequireReplaceableAsync(DecodedEntry entry, CancellationToken cancellationToken)
+    {
+        if (await FindAsync(entry.Place, cancellationToken).ConfigureAwait(false) is not null
+            && (entry.Head is null || await PlanAsync(entry.Place, entry.Parts, entry.Head, 0, cancellationToken).ConfigureAwait(false) is null))
+        {
+            throw TooLarge($"Line {entry.Line}: {entry.Id}");
+        }
+    }
+
+    /// <summary>Replaces an entry whose parts are all here.</summary>
+    /// <param name="head">The new head; null to delete the entry.</param>
     /// <param name="expected">The version of the head; 0 if there must be none; null for any.</param>
     /// <param name="cancellationToken">Stops waiting. The change may still happen.</param>
-    /// <returns>False if the head has another version, or if the grain writes it meanwhile.</returns>
+    /// <returns>False if the head has another version, or if the grain writes it meanwhile. Then the entry is unchanged.</returns>
     public async Task<bool> ReplaceAsync(
         EntryPlace place, IReadOnlyList<LoadedRecord> parts, ReadOnlyMemory<byte>? head, long? expected,
         CancellationToken cancellationToken)
     {
-        for (var attempt = 1; ; attempt++)
+        for (var attempt = 1; attempt == 1 || !canStage; attempt++)
         {
-            // The parts change only together with their head, so the condition also covers these keys.
             var version = expected ?? (await FindAsync(place, cancellationToken).ConfigureAwait(false))?.Version ?? 0;
-            var former = await PartsOf(place, cancellationToken).Take(MaxDeleted + 1).ToListAsync(cancellationToken)
-                .ConfigureAwait(false);
-            List<LoadedRecord> all =
-                [.. former.Select(part => LoadedRecord.Delete(part.Key)), .. parts, new(place.Head, head, 0, version)];
-            if (place.Layout.IgnoresLooseParts && (former.Count > MaxDeleted || all.Sum(record => (long)record.Bytes) > MaxBytes))
+            if (await PlanAsync(place, parts, head, version, cancellationToken).ConfigureAwait(false) is not { } all)
                 break;
             if (await TryWriteAsync(place, all, cancellationToken).ConfigureAwait(false))
                 return true;
@@ -72,32 +81,130 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
                 return false;
         }
 
+        if (head is not null || canStage)
+        {
+            return await BeginAsync(place, parts, expected, cancellationToken).ConfigureAwait(false) is { } copy
+                && await EndAsync(place, copy, head, parts.Count, expected, cancellationToken).ConfigureAwait(false);
+        }
+
+        // Without its head, the entry is gone, also if a new one keeps some former parts from being deleted.
         if (!await TryWriteAsync(place, [LoadedRecord.Delete(place.Head, expected)], cancellationToken).ConfigureAwait(false))
             return false;
-        var deletions = PartsOf(place, cancellationToken).Select(part => LoadedRecord.Delete(part.Key));
-        return await WriteLooseAsync(place, deletions, cancellationToken).ConfigureAwait(false)
-            && await ContinueAsync(place, parts, head, parts.Count, cancellationToken).ConfigureAwait(false);
+        await DeleteLooseAsync(place, cancellationToken).ConfigureAwait(false);
+        return true;
     }
 
-    /// <summary>Adds parts to an entry that has no head. With a head, completes the entry.</summary>
-    /// <param name="place">The entry.</param>
-    /// <param name="parts">The next parts.</param>
-    /// <param name="head">The head; null if more parts follow.</param>
-    /// <param name="count">The number of all parts.</param>
-    /// <param name="cancellationToken">Stops waiting. The change may still happen.</param>
-    /// <returns>False if the grain has written the entry meanwhile.</returns>
-    public async Task<bool> ContinueAsync(
-        EntryPlace place, IReadOnlyList<LoadedRecord> parts, ReadOnlyMemory<byte>? head, long count,
-        CancellationToken cancellationToken)
+    /// <summary>Like <see cref="ReplaceAsync"/>, for an entry of one record with tokens in its value.</summary>
+    public async Task<bool> MergeAsync(
+        EntryPlace place, ReadOnlyMemory<byte> head, TokenMerge merge, long? expected, CancellationToken cancellationToken)
     {
-        if (!await WriteLooseAsync(place, parts.ToAsyncEnumerable(), cancellationToken).ConfigureAwait(false))
-            return false;
+        for (var attempt = 0; attempt < (expected is null ? MaxAttempts : 1); attempt++)
+        {
+            var former = await reader.ScanAsync(place.Group, new(place.Layout.Table, [RecordRange.Key(place.Head)]), cancellationToken)
+                .SingleOrDefaultAsync(cancellationToken).ConfigureAwait(false);
+            var record = new LoadedRecord(place.Head, former.Version == 0 ? head : merge(head, former), 0, expected ?? former.Version);
+            if (await TryWriteAsync(place, [record], cancellationToken).ConfigureAwait(false))
+                return true;
+        }
 
-        // A grain that has written and cleared its journal meanwhile has taken some parts with it.
-        return head is null
-            || (await PartsOf(place, cancellationToken).LongCountAsync(cancellationToken).ConfigureAwait(false) == count
-                && await TryWriteAsync(place, [new(place.Head, head, 0, 0)], cancellationToken).ConfigureAwait(false));
+        return false;
     }
+
+    /// <summary>Writes the first parts of a large entry. No grain sees them before <see cref="EndAsync"/>.</summary>
+    /// <returns>The id of the staged copy; 0 if the entry needs none; null if the head has another version.</returns>
+    public async Task<long?> BeginAsync(
+        EntryPlace place, IReadOnlyList<LoadedRecord> parts, long? expected, CancellationToken cancellationToken)
+    {
+        var version = (await FindAsync(place, cancellationToken).ConfigureAwait(false))?.Version ?? 0;
+        if (version != (expected ?? version))
+            return null;
+
+        // Parts without a head may be those of another import that still runs.
+        if (canStage && (expected != 0 || !place.Layout.IgnoresLooseParts
+            || await PartsOf(place, cancellationToken).AnyAsync(cancellationToken).ConfigureAwait(false)))
+        {
+            return await StageAsync(CopyOf(place, 0), parts, cancellationToken).ConfigureAwait(false);
+        }
+
+        if (version != 0 || !place.Layout.IgnoresLooseParts)
+            throw TooLarge("An entry");
+        return await DeleteLooseAsync(place, cancellationToken).ConfigureAwait(false)
+            ? await ContinueAsync(place, 0, parts, cancellationToken).ConfigureAwait(false)
+            : null;
+    }
+
+    /// <summary>Writes the next parts.</summary>
+    /// <returns><paramref name="copy"/>; null if the grain has created the entry meanwhile.</returns>
+    public async Task<long?> ContinueAsync(EntryPlace place, long copy, IReadOnlyList<LoadedRecord> parts, CancellationToken cancellationToken)
+    {
+        if (copy != 0)
+            return await StageAsync(CopyOf(place, copy), parts, cancellationToken).ConfigureAwait(false);
+        return await WriteLooseAsync(place, parts.ToAsyncEnumerable(), cancellationToken).ConfigureAwait(false) ? 0 : null;
+    }
+
+    /// <summary>Writes the head of a large entry. Returns like <see cref="ReplaceAsync"/>.</summary>
+    /// <param name="count">The number of all parts.</param>
+    public async Task<bool> EndAsync(
+        EntryPlace place, long copy, ReadOnlyMemory<byte>? head, long count, long? expected, CancellationToken cancellationToken)
+    {
+        if (copy == 0)
+        {
+            // A grain that has written and cleared its journal meanwhile has taken some parts with it.
+            return await PartsOf(place, cancellationToken).LongCountAsync(cancellationToken).ConfigureAwait(false) == count
+                && await TryWriteAsync(place, [new(place.Head, head, 0, 0)], cancellationToken).ConfigureAwait(false);
+        }
+
+        var (staged, hasSwitched) = (CopyOf(place, copy), false);
+        try
+        {
+            // A group that was restored meanwhile has the copy with fewer parts.
+            var scan = EntryReader.WithoutValues(ReplacementTable.TableName, [RecordRange.Prefix(ReplacementTable.PartsOf(copy))]);
+            if (await reader.ScanAsync(place.Group, scan, cancellationToken).LongCountAsync(cancellationToken).ConfigureAwait(false) != count)
+                throw StagedCopy.Lost();
+            return hasSwitched = await staged.SwitchAsync(head, expected, cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            // The outcome is decided. If this fails, the leader does the rest.
+            await (hasSwitched ? staged.RepeatAsync(ReplacementStep.Settle, cancellationToken) : staged.AbandonAsync())
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    private static RpcException TooLarge(string entry) => new(
+        FailureKind.Rejected,
+        $"{entry} is too large to be replaced in one command, and is unchanged. That needs cluster version "
+        + $"{ReplacementTable.SinceVersion}: 'status' shows what the rise waits for.");
+
+    private static async Task<long> StageAsync(StagedCopy copy, IReadOnlyList<LoadedRecord> parts, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await copy.AddAsync(parts, cancellationToken).ConfigureAwait(false);
+            return copy.Id;
+        }
+        catch when (copy.Id != 0)
+        {
+            await copy.AbandonAsync().ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    private StagedCopy CopyOf(EntryPlace place, long id) =>
+        new(routes.ClientOf(place.Group), StagedCopy.Describe(place, id), maxCommandBytes, time);
+
+    /// <returns>The changes that replace an entry; null if they do not fit one command.</returns>
+    private async Task<List<LoadedRecord>?> PlanAsync(
+        EntryPlace place, IReadOnlyList<LoadedRecord> parts, ReadOnlyMemory<byte>? head, long version, CancellationToken cancellationToken)
+    {
+        // The parts change only together with their head, so the condition also covers these keys.
+        var former = await PartsOf(place, cancellationToken).Take(MaxDeleted + 1).ToListAsync(cancellationToken).ConfigureAwait(false);
+        List<LoadedRecord> all = [.. former.Select(part => LoadedRecord.Delete(part.Key)), .. parts, new(place.Head, head, 0, version)];
+        return place.Layout.HasParts && (former.Count > MaxDeleted || all.Sum(record => (long)record.Bytes) > MaxBytes) ? null : all;
+    }
+
+    private Task<bool> DeleteLooseAsync(EntryPlace place, CancellationToken cancellationToken) =>
+        WriteLooseAsync(place, PartsOf(place, cancellationToken).Select(part => LoadedRecord.Delete(part.Key)), cancellationToken);
 
     private IAsyncEnumerable<ScannedRecord> PartsOf(EntryPlace place, CancellationToken cancellationToken) =>
         place.Layout.HasParts

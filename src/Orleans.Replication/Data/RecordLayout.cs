@@ -22,10 +22,8 @@ internal abstract class RecordLayout(string kind, string table, params Type[] fa
 {
     public static IEnumerable<RecordLayout> All => DataKinds.All.OfType<RecordLayout>();
 
-    public virtual bool HasParts => false;
-
     /// <summary>
-    /// True if parts without a head do no harm. Then a large entry is written in several commands, the head last.
+    /// True if parts without a head do no harm. Only then can an entry be larger than a command.
     /// </summary>
     public virtual bool IgnoresLooseParts => false;
 
@@ -139,6 +137,9 @@ internal abstract class RecordLayout(string kind, string table, params Type[] fa
     /// <summary>True if an active grain keeps a copy of an entry. Then a load deactivates the grain.</summary>
     public virtual bool IsKeptByGrain(EntryId entry) => true;
 
+    /// <summary>Returns how to keep the tokens in the value of an entry from falling; null if it has none.</summary>
+    public virtual TokenMerge? FindTokens(EntryId entry, IServiceProvider services) => null;
+
     /// <summary>Called before a batch of entries is checked, and again before it is written.</summary>
     /// <exception cref="ArgumentException">An entry does not fit this cluster.</exception>
     public virtual Task PrepareLoadAsync(
@@ -148,6 +149,9 @@ internal abstract class RecordLayout(string kind, string table, params Type[] fa
     protected static TOptions OptionsOf<TOptions>(IServiceProvider services, string name) =>
         services.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name);
 }
+
+/// <summary>Returns the record to store when a load replaces another one.</summary>
+internal delegate ReadOnlyMemory<byte> TokenMerge(ReadOnlyMemory<byte> loaded, ScannedRecord former);
 
 /// <summary>An entry that a grain class declares.</summary>
 /// <param name="Place">The name of its provider in the catalog; null if this silo has none.</param>

@@ -1,3 +1,4 @@
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 
@@ -39,6 +40,9 @@ internal sealed class BulkLoad(IGroupClient group, int maxCommandBytes, TimeProv
 
     /// <summary>How long a command is repeated while the group is unavailable or busy.</summary>
     public TimeSpan Patience { get; init; } = TimeSpan.FromMinutes(2);
+
+    /// <summary>False to fail at once when the disks are nearly full.</summary>
+    public bool WaitsForSpace { get; init; } = true;
 
     /// <summary>Receives each record that <see cref="LoadFlags.SkipConflicts"/> has skipped.</summary>
     public Action<LoadedRecord>? Skipped { get; init; }
@@ -146,7 +150,12 @@ internal sealed class BulkLoad(IGroupClient group, int maxCommandBytes, TimeProv
         return result.Status == CommandStatus.Ok ? conflicts : throw new LoadRejectedException(table, conflicts);
     }
 
-    private async Task<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken)
+    private bool WillPass(ReplicationException error) => error is ReplicationDiskFullException
+        ? WaitsForSpace
+        : error is ReplicationUnavailableException || RefusalCodes.Of(error) == RefusalCode.Replacing;
+
+    /// <summary>Runs any command with the <see cref="Patience"/> of this load.</summary>
+    public async Task<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken)
     {
         var began = time.GetTimestamp();
         for (var pause = FirstPause; ; pause = pause < LongestPause ? pause * 2 : LongestPause)
@@ -155,7 +164,7 @@ internal sealed class BulkLoad(IGroupClient group, int maxCommandBytes, TimeProv
             {
                 return await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
             }
-            catch (ReplicationUnavailableException) when (time.GetElapsedTime(began) < Patience)
+            catch (ReplicationException error) when (WillPass(error) && time.GetElapsedTime(began) < Patience)
             {
                 await Task.Delay(pause, time, cancellationToken).ConfigureAwait(false);
             }

@@ -110,7 +110,7 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
         var began = since ?? time.GetTimestamp();
         var waited = time.GetElapsedTime(began);
         if (waited >= 2 * options.Value.ProposalTimeout)
-            throw new ReplicationUnavailableException($"The call has waited {waited.TotalSeconds:F0} s for a move. {refusal.Message}");
+            throw new ReplicationUnavailableException($"The call has waited {waited.TotalSeconds:F0} s. {refusal.Message}");
         await Task.Delay(TimeSpan.FromTicks(Math.Clamp(waited.Ticks / 4, ShortestDelay.Ticks, RetryDelay.Ticks)), time, cancellationToken)
             .ConfigureAwait(false);
         return began;

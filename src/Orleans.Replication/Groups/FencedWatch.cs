@@ -1,5 +1,7 @@
 using System.Runtime.CompilerServices;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Model;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Groups;
 
@@ -19,7 +21,7 @@ internal static class FencedWatch
     {
         // Never disposed, because the fences may still cancel it. It has no timer.
         var fenced = new CancellationTokenSource();
-        string? reason = null;
+        CommandRefusal? reason = null;
         using var following = fences.Updated.Add(Check);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(fenced.Token, cancellationToken);
         Check();
@@ -31,7 +33,7 @@ internal static class FencedWatch
         }
 
         if (reason is not null)
-            throw new ReplicationConfigurationException($"{reason} The watch has ended.");
+            throw new ReplicationConfigurationException($"{reason.Reason} The watch has ended.").WithCode(reason.Code);
 
         void Check()
         {

@@ -18,6 +18,10 @@ internal sealed class GroupTables(IServiceProvider services, IOptions<RaftReplic
     /// <summary>Gives every group its own instance of a table.</summary>
     /// <param name="create">Creates the table. It receives the silo's services and the name of the group.</param>
     public static void Register(IServiceCollection services, Func<IServiceProvider, string, IReplicatedTable> create) =>
+        RegisterAll(services, (provider, group) => [create(provider, group)]);
+
+    /// <summary>Like <see cref="Register"/>, for tables that know each other.</summary>
+    public static void RegisterAll(IServiceCollection services, Func<IServiceProvider, string, IReplicatedTable[]> create) =>
         services.AddSingleton(new Registration(create));
 
     /// <summary>
@@ -32,7 +36,7 @@ internal sealed class GroupTables(IServiceProvider services, IOptions<RaftReplic
     {
         IReplicatedTable[] tables =
         [
-            .. services.GetServices<Registration>().Select(table => table.Create(services, group)),
+            .. services.GetServices<Registration>().SelectMany(table => table.Create(services, group)),
             .. services.GetKeyedServices<IReplicatedTable>(group),
             .. ShardSets.SetOf(options.Value, group) is { } set ? services.GetKeyedServices<IReplicatedTable>(set) : [],
         ];
@@ -42,5 +46,5 @@ internal sealed class GroupTables(IServiceProvider services, IOptions<RaftReplic
             $"Group '{group}' has {taken.Count()} tables named '{taken.Key}'. Give each table a different name.");
     }
 
-    private sealed record Registration(Func<IServiceProvider, string, IReplicatedTable> Create);
+    private sealed record Registration(Func<IServiceProvider, string, IReplicatedTable[]> Create);
 }

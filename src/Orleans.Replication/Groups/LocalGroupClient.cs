@@ -177,7 +177,7 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
         var table = _collections ?? throw new InvalidOperationException($"Group '{Name}' has no table of collections.");
         using var pin = group.Pin();
         _fences?.RequireHere(ICollectionsTable.TableName, query.Header);
-        return table.Answer(query, new(pin.Table(ICollectionsTable.TableName), pin.Position.Commands, pin.Position.Time));
+        return table.Answer(query, new(ReplacedRecords.Of(pin, ICollectionsTable.TableName), pin.Position.Commands, pin.Position.Time));
     }
 
     private ValueTask<IStateSnapshot> OpenAsync(
@@ -189,7 +189,7 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     private LocalSnapshot Open(string table, IReadOnlyList<RecordRange> ranges)
     {
         RequireHere(table, ranges);
-        var snapshot = new LocalSnapshot(group.OpenSnapshot(table), group.Name);
+        var snapshot = new LocalSnapshot(ReplacedRecords.Open(group, table), group.Name);
         try
         {
             RequireHere(table, ranges);

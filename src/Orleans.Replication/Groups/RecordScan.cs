@@ -32,7 +32,7 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     /// <summary>Values up to this size are reported also before <see cref="ValuesAfter"/>.</summary>
     public int SmallBytes { get; init; }
 
-    /// <summary>True to read data that has left the group. Only for members of the cluster.</summary>
+    /// <summary>True to read the records as they are stored, also if they have left the group. Only for members of the cluster.</summary>
     public bool PastFences { get; init; }
 
     /// <summary>Returns the rest of this scan after a key. Ranges must have no <see cref="RecordRange.MaxRecords"/>.</summary>
@@ -66,7 +66,7 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     /// <summary>Scans a pinned state, for example a backup. Returns at least one page. Only the last one can be empty.</summary>
     public IEnumerable<RecordPage> Read(PinnedState pin)
     {
-        var table = pin.Table(Table);
+        var table = PastFences ? pin.Table(Table) : ReplacedRecords.Of(pin, Table);
         List<ScannedRecord> records = [];
         var bytes = 0L;
         foreach (var range in Ranges)

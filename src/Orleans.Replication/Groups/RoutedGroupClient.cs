@@ -1,8 +1,8 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.ExceptionServices;
-using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -87,7 +87,7 @@ internal sealed class RoutedGroupClient : IGroupClient
         {
             return Current.TryReadReplica(state, out record);
         }
-        catch (ReplicationConfigurationException error) when (MoveGates.HasRefused(error))
+        catch (ReplicationConfigurationException error) when (RefusalCodes.Of(error) == RefusalCode.Moving)
         {
             record = default;
             return false;
@@ -187,7 +187,7 @@ internal sealed class RoutedGroupClient : IGroupClient
             _route.RequireIn(_pinned);
         if (Current.Name != group.Name)
             return waitsSince;
-        if (!MoveGates.HasRefused(error))
+        if (RefusalCodes.Of(error) is not (RefusalCode.Moving or RefusalCode.Replacing))
             ExceptionDispatchInfo.Throw(error);
         return await _route.Routes.PauseAsync(error, waitsSince, cancellationToken).ConfigureAwait(false);
     }

@@ -28,7 +28,7 @@ internal static class BuiltInTables
     [
         MembershipStateTable.TableName, DirectoryStateTable.TableName, LeaseTable.TableName, TypeNameTable.TableName,
         StoreMoveTable.TableName, ShardTable.TableName, HoldTable.TableName, FenceTable.TableName, CatalogTable.TableName,
-        IncarnationTable.TableName, MoveTable.TableName, BackupLedgerTable.TableName,
+        IncarnationTable.TableName, MoveTable.TableName, BackupLedgerTable.TableName, ReplacementTable.TableName,
     ];
 
     public static void AddTo(IServiceCollection services)
@@ -42,7 +42,11 @@ internal static class BuiltInTables
         StoreMoveTable.Register(services);
         ShardTable.Register(services);
         GroupTables.Register(services, (_, _) => new HoldTable());
-        GroupTables.Register(services, (_, _) => new FenceTable());
+        GroupTables.RegisterAll(services, (_, _) =>
+        {
+            var fences = new FenceTable();
+            return [fences, fences.Replacements];
+        });
         services.AddKeyedSingleton<IReplicatedTable, CatalogTable>(ReplicationGroups.Default);
         IncarnationTable.Register(services);
     }

@@ -17,6 +17,7 @@ internal sealed class DeclaredStates(
 
     /// <summary>Adds what a silo with replicas needs to show and change the data of grains.</summary>
     public static void AddDataRequests(IServiceCollection services) => services
+        .AddSingleton<ILifecycleParticipant<ISiloLifecycle>, ReplacementKeeper>()
         .AddSingleton<IStateDeclarations, DeclaredStates>()
         .AddSingleton<IDeclaredStates, DeclaredStates>().AddSingleton<DataUsage>().AddSingleton<IDataRequests, DataRequests>();
 

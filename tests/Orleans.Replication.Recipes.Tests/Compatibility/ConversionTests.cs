@@ -55,11 +55,28 @@ public sealed class ConversionTests(ThreeSilos silos)
         _group.Fail = transaction => transaction == 4 ? new ReplicationOutcomeUnknownException("Lost.") : null;
         await Assert.ThrowsAsync<ReplicationOutcomeUnknownException>(() => SetAsync(Activate(), "lost"));
         var next = Activate();
-        Assert.Equal(600, (await next.ReadWholeAsync(ReadConsistency.Stale))!.Values.Count);
+        Assert.Equal(600, await next.ReadAsync(ReadConsistency.Stale, state => state.Values.Count, _ => new(-1)));
 
         await SetAsync(next, "new");
 
-        Assert.Equal((601, 6), (await next.Items.CountAsync(), _group.Transactions));
+        Assert.Equal((601, 7), (await next.Items.CountAsync(), _group.Transactions));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3)]
+    public async Task Activations_notice_a_whole_state_that_is_loaded_over_the_mark(int count)
+    {
+        var (reader, writer) = (Activate(), Activate());
+        await SetAsync(reader, "wrong");
+        await SetAsync(writer, "wrong");
+
+        await State.WriteAsync(Map(count));
+
+        Assert.Equal(count, await reader.ReadAsync(ReadConsistency.Linearizable, state => state.Values.Count, _ => new(-1)));
+        await SetAsync(writer, "later");
+        await SetAsync(Activate(), "next");
+        Assert.Equal([.. Map(count).Values.Keys, "later", "next"], (await reader.Items.GetRangeAsync()).Items.Select(item => item.Key));
     }
 
     /// <summary>The transactions are the freeze, two copies and the mark.</summary>

@@ -250,11 +250,15 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
     }
 
     [Fact]
-    public async Task A_large_import_says_that_grains_stay_active()
+    public async Task A_large_import_deactivates_its_active_grains()
     {
-        var file = _sharded.Save(Enumerable.Range(0, 1001).Select(key => $$"""{"grain":"order/{{key:X}}","name":"order","value":{} }"""));
+        var active = _sharded.Grains.GetGrain<IOrderGrain>(700);
+        Assert.Equal(0, await active.CountNotes());
+        var file = _sharded.Save(
+            Enumerable.Range(0, 1001).Select(key => $$"""{"grain":"order/{{key:X}}","name":"order","value":{"Notes":[{}]} }"""));
 
-        Assert.Contains("\"mayBeActive\": true", await _sharded.SucceedAsync("import", file, "--json"), StringComparison.Ordinal);
+        Assert.Contains("\"mayBeActive\": false", await _sharded.SucceedAsync("import", file, "--json"), StringComparison.Ordinal);
+        Assert.Equal(1, await active.CountNotes());
     }
 
     [Fact]
@@ -380,7 +384,7 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
         Assert.Equal([whole], await ListAsync());
         var replacing = _sharded.SucceedAsync("import", file, "--overwrite");
         while (await Task.WhenAny(replacing, Task.Delay(20)) != replacing)
-            Assert.All(await ListAsync(), state => Assert.Equal(whole.Bytes, state.Bytes));
+            Assert.Equal(whole.Bytes, Assert.Single(await ListAsync()).Bytes);
         await replacing;
 
         var replaced = Assert.Single(await ListAsync());

@@ -127,6 +127,9 @@ internal sealed class MoveWorker(MoveLayout layout, int source, RaftGroup replic
         var (began, isRetry, wasCompared) = (time.GetTimestamp(), _unsent.Count > 0, _differences is null);
         var hold = _fences.Gates.Closed.FirstOrDefault(gate => gate.Provider == layout.Name && gate.State == GateState.Held);
 
+        // A replacement settles also behind a gate. Until then, some of its records are not in the moved tables.
+        var isSettling = _fences.Replacements.Current?.Copy is { } copy && DataRange.Of(layout.Name)!.Contains(copy.Table, copy.Head.Span);
+
         // After this, the entry of the hold is applied, so the keys of all accepted writes are collected.
         await replica.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
         if (!isRetry)
@@ -142,7 +145,7 @@ internal sealed class MoveWorker(MoveLayout layout, int source, RaftGroup replic
         }
 
         var (records, bytes) = (_unsent.Count, await SendAsync(pin, cancellationToken).ConfigureAwait(false));
-        var isComplete = !isRetry && _differences is null;
+        var isComplete = !isRetry && !isSettling && _differences is null;
         _pace = isComplete && wasCompared ? MoveRules.After(_pace, records, bytes) : Pace.Start;
         if (hold is null)
             report.RoundTicks = time.GetElapsedTime(began).Ticks;

@@ -376,6 +376,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
         {
             // A silo that offers no session answers the request itself. So it reads nothing, from a table that the write needs too.
             var request = table is "" or IStatesTable.TableName or LoadTable.TableName
+                or Catalog.FenceTable.TableName or Catalog.ReplacementTable.TableName
                 ? new AccessRequest { Read = new() { Keys = { ByteString.CopyFrom(0) }, Consistency = Consistency.Linearizable } }
                 : new AccessRequest { Scan = new() { Table = table } };
             request.OpenSession = true;

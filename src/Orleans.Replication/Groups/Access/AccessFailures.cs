@@ -1,4 +1,5 @@
 using Orleans.Replication.Groups.Messages;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
 
@@ -21,11 +22,12 @@ internal static class AccessFailures
         FailureKind.DiskFull => new ReplicationDiskFullException(failure.Message),
         FailureKind.Busy => new ReplicationBusyException(failure.Message),
         FailureKind.Unavailable => new ReplicationUnavailableException(failure.Message),
-        FailureKind.Rejected => new OperationRejectedException(failure.Message),
+        FailureKind.Rejected => new OperationRejectedException(failure.Message).WithCode(failure.Code),
         FailureKind.NotKept => new VersionNotKeptException(request.ReadAt?.Version ?? 0, failure.Version),
         FailureKind.NotReached => NotReached(request.ReadAt?.Version ?? 0, failure.Message),
         FailureKind.Invalid or FailureKind.Malformed => new ArgumentException(failure.Message),
-        FailureKind.Unreadable or FailureKind.NotAllowed or FailureKind.WrongVersion or FailureKind.OtherCluster or FailureKind.NoGroup => new ReplicationConfigurationException(failure.Message),
+        FailureKind.Unreadable or FailureKind.NotAllowed or FailureKind.WrongVersion or FailureKind.OtherCluster or FailureKind.NoGroup =>
+            new ReplicationConfigurationException(failure.Message).WithCode(failure.Code),
         FailureKind.SessionEnded => new SessionEndedException(failure.Message),
 
         // Also for failure kinds of later versions.

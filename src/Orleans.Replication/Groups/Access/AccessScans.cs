@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Messages;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
@@ -41,7 +42,7 @@ internal static class AccessScans
         }
 
         await group.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
-        using var snapshot = group.OpenSnapshot(request.Table);
+        using var snapshot = ReplacedRecords.Open(group, request.Table);
         await SendAsync(request.Ranges.SelectMany(range => Read(snapshot, range)), send).ConfigureAwait(false);
     }
 

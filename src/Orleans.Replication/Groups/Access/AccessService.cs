@@ -60,7 +60,7 @@ internal sealed class AccessService(
                 var command = ToCommand(request.Propose);
                 if (command.Table is IStatesTable.TableName or ICollectionsTable.TableName)
                     CheckOrigin(command, call.Peer);
-                else if (command.Table is not (LoadTable.TableName or FenceTable.TableName))
+                else if (command.Table is not (LoadTable.TableName or FenceTable.TableName or ReplacementTable.TableName))
                     IRemoteTable.Require(group, command.Table);
                 else if (!IsMember(call.Peer))
                     throw new ArgumentException($"Table '{command.Table}' is only for silos with a replica. Nothing was written.");
@@ -121,14 +121,16 @@ internal sealed class AccessService(
     }
 
     /// <summary>
-    /// Refuses a caller that is too old. Only silos use the tables of providers, and they must speak the cluster version.
-    /// Clients use only the states, and must know the layout of that table.
+    /// Refuses a caller that is too old. Only silos write the tables of providers, and they must speak the cluster version.
+    /// Clients must know the layout of the states. From version 3 on, they also use collections, and read other tables.
     /// </summary>
     private static void RequireVersion(RpcCall<AccessResponse> call, AccessRequest request)
     {
         if (call.Speaks >= call.Group.ClusterVersion)
             return;
-        var isSilo = request is { Propose.Table: not ("" or IStatesTable.TableName) } or { Scan.Ranges.Count: > 0 } or { WatchTable: not null };
+        var isSilo = call.Speaks > ClusterVersions.Unstated
+            ? request is { Propose.Table: not ("" or IStatesTable.TableName or ICollectionsTable.TableName) }
+            : request is { Propose.Table: not ("" or IStatesTable.TableName) } or { Scan.Ranges.Count: > 0 } or { WatchTable: not null };
         if (isSilo)
             call.RequireVersion(call.Group.ClusterVersion, "The calling silo");
         else if (call.Group.Replica is { } replica)

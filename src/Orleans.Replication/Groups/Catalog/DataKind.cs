@@ -37,6 +37,9 @@ internal abstract class DataKind(string kind, string table) : IGrainTable
     /// <summary>False if a grain has at most one entry in a provider, so that the keys have no name.</summary>
     public virtual bool HasNames => true;
 
+    /// <summary>True if an entry has several records. Its commands must have the key of its head.</summary>
+    public virtual bool HasParts => false;
+
     /// <summary>Gives every group the table.</summary>
     public abstract void AddTo(IServiceCollection services);
 
@@ -67,6 +70,9 @@ internal abstract class DataKind(string kind, string table) : IGrainTable
     /// <param name="moved">The name of the data that would move.</param>
     /// <param name="move">The planned move.</param>
     public virtual string? FindObstacle(CatalogEntry own, string moved, DataMove move) => null;
+
+    /// <summary>Notifies this kind's own holders of data after entries of any kind were replaced. The grains are deactivated.</summary>
+    public virtual Task NotifyAsync(IReadOnlySet<GrainId> grains, IServiceProvider services) => Task.CompletedTask;
 
     /// <summary>Like <see cref="FindOwner"/>, but may throw for a malformed key.</summary>
     protected virtual RecordOwner? ReadOwner(ReadOnlySpan<byte> key)

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Collections.Immutable;
 using Google.Protobuf;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 
@@ -26,6 +27,9 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
 
     public MoveGates Gates { get; } = new();
 
+    /// <summary>Another table of the group. A group has only one guard, so this one refuses commands for both.</summary>
+    public ReplacementTable Replacements { get; } = new();
+
     /// <summary>Notified after a fence or a gate has changed, on the thread that applies entries.</summary>
     public Subscribers Updated { get; } = new();
 
@@ -46,19 +50,23 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
     /// <exception cref="ReplicationConfigurationException">The data has left this group, or is being moved.</exception>
     public void RequireHere(string table, ReadOnlySpan<byte> key, bool mayBeStale = false)
     {
-        if (!IsEmpty && FindReason(table, key, mayBeStale) is { } reason)
-            throw new ReplicationConfigurationException($"{reason} Nothing was read.");
+        if (!IsEmpty && FindReason(table, key, mayBeStale) is var (reason, code))
+            throw new ReplicationConfigurationException($"{reason} Nothing was read.").WithCode(code);
     }
 
-    public string? Refuse(IReplicatedTable table, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
+    public CommandRefusal? Refuse(IReplicatedTable table, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
     {
-        if (IsEmpty)
+        if (IsEmpty && Replacements.Current is null)
             return null;
-        return FindReason(table.Name, key) ?? (table as IKeysInPayload)?.KeysOf(payload)
-            .Select(other => FindReason(table.Name, other.Span)).FirstOrDefault(reason => reason is not null);
+        if (table == Replacements)
+            return ReplacementTable.FindTarget(payload) is { } entry ? FindReason(entry.Table, entry.Head.Span) : null;
+        return RefuseRecord(table.Name, key) ?? (table as IKeysInPayload)?.KeysOf(payload)
+            .Select(other => FindReason(table.Name, other.Span) ?? Replacements.RefuseStep(other.Span))
+            .FirstOrDefault(reason => reason is not null);
     }
 
-    public string? RefuseRecord(string table, ReadOnlySpan<byte> key) => FindReason(table, key);
+    public CommandRefusal? RefuseRecord(string table, ReadOnlySpan<byte> key) =>
+        FindReason(table, key) ?? Replacements.Refuse(table, key);
 
     public CommandOutcome Apply(in CommandContext context, IStateTransaction state)
     {
@@ -98,7 +106,7 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
     }
 
     /// <inheritdoc cref="MoveGates.FindReason"/>
-    public string? FindReason(string table, ReadOnlySpan<byte> key, bool mayBeStale = false)
+    public CommandRefusal? FindReason(string table, ReadOnlySpan<byte> key, bool mayBeStale = false)
     {
         // A gate comes first, because its caller waits for the catalog.
         if (Gates.FindReason(table, key, mayBeStale) is { } moving)
@@ -106,7 +114,7 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
         foreach (var (fence, range) in _fences)
         {
             if (range?.Contains(table, key) == true)
-                return fence.Reason;
+                return new(fence.Reason, (int)RefusalCode.Left);
         }
 
         return null;

@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using Google.Protobuf;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 
@@ -14,20 +15,12 @@ namespace Orleans.Replication.Groups.Catalog;
 /// <remarks>A gate has the key <c>0 | provider</c>, and a ticket <c>0 | provider | source</c>. No fence starts with 0.</remarks>
 internal sealed class MoveGates
 {
-    private const string Moving = "is being moved to another group";
-
     private volatile ImmutableList<(Gate Gate, DataRange? Range)> _closed = [];
 
     /// <summary>The gates that this replica has applied, and that are not open.</summary>
     public IEnumerable<Gate> Closed => _closed.Select(known => known.Gate);
 
     public bool AreOpen => _closed.IsEmpty;
-
-    /// <summary>True if a closed gate has refused a call. Nothing was written, and the call will succeed soon, here or elsewhere.</summary>
-    /// <remarks>Only the message of a refusal reaches a caller on another silo.</remarks>
-    public static bool HasRefused(Exception error) =>
-        error is ReplicationConfigurationException or OperationRejectedException
-        && error.Message.Contains(Moving, StringComparison.Ordinal);
 
     /// <summary>True for the key of a gate or a ticket.</summary>
     public static bool IsOwn(ReadOnlySpan<byte> key) => key is [0, ..];
@@ -54,12 +47,12 @@ internal sealed class MoveGates
     /// <param name="table">The table.</param>
     /// <param name="key">The key of the record, or the first key of a range.</param>
     /// <param name="mayBeStale">True if the caller accepts data that another group may have changed since.</param>
-    public string? FindReason(string table, ReadOnlySpan<byte> key, bool mayBeStale)
+    public CommandRefusal? FindReason(string table, ReadOnlySpan<byte> key, bool mayBeStale)
     {
         foreach (var (gate, range) in _closed)
         {
             if (range?.Contains(table, key) == true && !(mayBeStale && gate.State == GateState.Held))
-                return $"The data of '{gate.Provider}' {Moving}. Retry in a moment.";
+                return new($"The data of '{gate.Provider}' {RefusalCodes.MovingText}. Retry in a moment.", (int)RefusalCode.Moving);
         }
 
         return null;

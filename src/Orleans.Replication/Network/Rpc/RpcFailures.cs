@@ -41,7 +41,8 @@ internal static class RpcFailures
             _ => new Failure { Kind = mayHaveChanged ? FailureKind.OutcomeUnknown : FailureKind.Unavailable, Message = $"{error.GetType().Name}: {error.Message}" },
         };
 
-        Failure Failed(FailureKind kind, long version = 0) => new() { Kind = kind, Message = error.Message, Version = version };
+        Failure Failed(FailureKind kind, long version = 0) =>
+            new() { Kind = kind, Message = error.Message, Version = version, Code = (int)RefusalCodes.Of(error) };
     }
 
     private static FailureKind KindOf(MembershipChangeRefusal reason) => reason switch

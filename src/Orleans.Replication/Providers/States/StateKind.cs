@@ -1,8 +1,11 @@
 using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Data;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.States;
 
@@ -32,4 +35,36 @@ internal sealed class StateKind()
 
     /// <remarks>Each read compares the version of its copy with the replica.</remarks>
     public override bool IsKeptByGrain(EntryId entry) => false;
+
+    public override TokenMerge? FindTokens(EntryId entry, IServiceProvider services) =>
+        services.GetRequiredService<IDeclaredStates>().FindDeclaration(entry.Grain.Type, entry.Provider, entry.Name) is { } declared
+        && TypeIn(declared) is { } type && type.IsAssignableTo(typeof(IHasTokens<>).MakeGenericType(type))
+            ? typeof(StateKind).GetMethod(nameof(Merge))!.MakeGenericMethod(type)
+                .CreateDelegate<TokenMerge>(services.GetRequiredService<Serializer>())
+            : null;
+
+    /// <inheritdoc cref="TokenMerge"/>
+    public static ReadOnlyMemory<byte> Merge<TState>(Serializer serializer, ReadOnlyMemory<byte> loaded, ScannedRecord former)
+        where TState : IHasTokens<TState>
+    {
+        try
+        {
+            var merged = serializer.Deserialize<TState>(loaded[1..])!.After(serializer.Deserialize<TState>(former.Value[1..])!, former.Version);
+            return (byte[])[FieldWriter.Format, .. serializer.SerializeToArray(merged)];
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // A load must be able to repair a record that no grain can read.
+            return loaded;
+        }
+    }
+}
+
+/// <summary>A replicated state whose value has tokens or versions that callers have seen, and that must never fall.</summary>
+internal interface IHasTokens<TSelf>
+{
+    /// <summary>Returns the state to store when an operator replaces another one with this one.</summary>
+    /// <param name="former">The state that is replaced.</param>
+    /// <param name="version">Its version. No token of it is higher, and all later tokens are above the next number.</param>
+    TSelf After(TSelf former, long version);
 }

@@ -23,5 +23,8 @@ internal sealed class StreamKind() : DataKind(DataNames.Streams, StreamPositionT
             ? $"'{own.Name}' has its events or its state changes in '{own.Places[0]}', and cannot follow. Remove it first."
             : null;
 
+    public override Task NotifyAsync(IReadOnlySet<GrainId> grains, IServiceProvider services) =>
+        AgentRestart.AfterLoadAsync(grains, services);
+
     protected override RecordOwner? ReadOwner(ReadOnlySpan<byte> key) => null;
 }

@@ -1,3 +1,4 @@
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
@@ -10,7 +11,7 @@ namespace Orleans.Replication.Providers.States.Collections;
 internal sealed class CollectionChanges(OperationRunner runner)
 {
     /// <summary>The note of a command that deletes only records which a clear has removed already. It is not a valid origin.</summary>
-    public static readonly byte[] GarbageNote = [byte.MaxValue];
+    public static readonly byte[] GarbageNote = ReplacementTable.UnseenNote;
 
     private readonly DictionaryOperations _operations = new(runner);
 

@@ -129,13 +129,24 @@ internal static class CollectionQueries
 
     private static void Write(IGrouping<long, RecordedChange> command, FieldWriter answer)
     {
-        var header = command.FirstOrDefault(IsHeader);
+        // A load has no origin. A large one changes the items in other commands than the header, which makes them visible.
+        if (!command.Any(IsHeader))
+            return;
+        var header = command.First(IsHeader);
+        if (header.Origin.IsEmpty && command.All(IsHeader))
+        {
+            Begin(answer, StateChangeKind.Compacted, header).Count(0).Count(0);
+            return;
+        }
+
         var (generation, clearedAt, _, _) = header.State.IsEmpty ? default : DictionaryHead.Of(header.State.ToArray());
         var isCleared = clearedAt == command.Key;
 
         // One command can empty the dictionary and start a new generation. Then the later change of a key counts.
+        // The header's generation is the last one, also if a load has brought back a lower number.
         var items = new SortedDictionary<byte[], RecordedChange>(ByteKeyComparer.Instance);
-        foreach (var change in command.Where(change => !IsHeader(change)).OrderBy(change => StoredDictionary.Split(change.Item).Generation))
+        foreach (var change in command.Where(change => !IsHeader(change))
+            .OrderBy(change => StoredDictionary.Split(change.Item).Generation is var own && own != generation ? own : long.MaxValue))
         {
             if (StoredDictionary.Split(change.Item) is var item && (!isCleared || item.Generation == generation))
                 items[item.Key.ToArray()] = change;

@@ -1,0 +1,73 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
+using Orleans.Providers;
+using Orleans.Providers.Streams.Common;
+using Orleans.Runtime;
+using Orleans.Serialization.Configuration;
+
+namespace Orleans.Replication.Providers.Streams;
+
+/// <summary>
+/// Restarts the pulling agents of a stream provider after its subscriptions were loaded. An agent keeps the subscribers of each
+/// stream, and registers itself once in the stream's record. After a load it has the wrong subscribers, and learns of no new ones.
+/// </summary>
+/// <remarks>Each silo stops and starts its own agents, so the loss of the calling silo cannot leave them stopped.</remarks>
+internal sealed class AgentRestart(IServiceProvider services) : IControllable
+{
+    private const string Name = "Orleans.Replication.AgentRestart";
+
+    /// <summary>Orleans' grain for the subscriptions of a stream. Its key is <c>PROVIDER/NAMESPACE/KEY</c>.</summary>
+    private static readonly GrainType Subscriptions = GrainType.Create("pubsubrendezvous");
+
+    private readonly Lock _lock = new();
+    private Task<object?> _last = Task.FromResult<object?>(null);
+
+    /// <summary>Adds the service to a silo, with or without replicas.</summary>
+    public static void AddTo(IServiceCollection services) => services
+        .AddKeyedSingleton<IControllable, AgentRestart>(Name)
+        .Configure<TypeManifestOptions>(types => types.AllowedTypes.Add(typeof(AgentRestart).FullName!));
+
+    public static Task AfterLoadAsync(IEnumerable<GrainId> grains, IServiceProvider services)
+    {
+        // The name of a provider may contain slashes. Each silo ignores the names that it does not have.
+        var names =
+            from grain in grains
+            where grain.Type == Subscriptions
+            let parts = grain.Key.ToString().Split('/')
+            from count in Enumerable.Range(1, Math.Max(0, parts.Length - 2))
+            select string.Join('/', parts[..count]);
+        return names.Distinct().ToArray() is [_, ..] providers
+            ? services.GetRequiredService<IGrainFactory>().GetGrain<IManagementGrain>(0)
+                .SendControlCommandToProvider<AgentRestart>(Name, 0, providers, CancellationToken.None)
+            : Task.CompletedTask;
+    }
+
+    /// <remarks>Orleans drops a command when a later one has arrived. So restarts run one after the other.</remarks>
+    public Task<object?> ExecuteCommand(int command, object? arg)
+    {
+        lock (_lock)
+            return _last = RestartAsync(_last, (string[])arg!);
+    }
+
+    private async Task<object?> RestartAsync(Task before, string[] names)
+    {
+        await before.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        foreach (var provider in names.SelectMany(services.GetKeyedServices<IControllable>).OfType<PersistentStreamProvider>())
+        {
+            if (await RunAsync(PersistentStreamProviderCommand.GetAgentsState).ConfigureAwait(false) is not StreamLifecycleOptions.RunState.AgentsStarted)
+                continue;
+            try
+            {
+                await RunAsync(PersistentStreamProviderCommand.StopAgents).ConfigureAwait(false);
+            }
+            finally
+            {
+                await RunAsync(PersistentStreamProviderCommand.StartAgents).ConfigureAwait(false);
+            }
+
+            Task<object?> RunAsync(PersistentStreamProviderCommand step) => provider.ExecuteCommand((int)step, null);
+        }
+
+        return null;
+    }
+}
