@@ -4,11 +4,12 @@
 # Builds the commit, and lets that build write the data that tests/Orleans.Replication.Releases.Tests opens from then on.
 # Then marks the public API of the commit as shipped, and raises the package version. Commit the result.
 # FORMAT is the data format of the release. Default: that of the release before it.
-# For a commit that is listed already, only its data is written again. Needs the ports 31001 to 31006.
+# For a commit that is listed already, only its data is written again. Needs the ports 31001 to 31007, and redis-server.
 # The tests need a clock that is later than the one here: a silo declares only older incarnations of itself dead.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1 LC_ALL=C
+source build/environment.sh
+export LC_ALL=C
 
 refuse() { echo "$1 Nothing was changed." >&2; exit "${2:-1}"; }
 version_in() { sed -n 's|.*<VersionPrefix>\(.*\)</VersionPrefix>.*|\1|p'; }
@@ -33,7 +34,7 @@ fi
 release="$(build/build-release.sh "$commit")"
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
-cp -R tests/Orleans.Replication.Releases.Writer/{Writer.csproj,Program.cs,Application} "$work"
+cp -R tests/Orleans.Replication.Releases.Writer/{Writer.csproj,*.cs,Application} "$work"
 orleans="$(sed -n 's|.*"Microsoft.Orleans.Server" Version="\([^"]*\)".*|\1|p' "$release/source/Directory.Packages.props")"
 dotnet build "$work/Writer.csproj" --configuration Release --verbosity quiet --output "$work/out" -p:DataFormat="$format" \
   -p:ReleaseVersion="0.0.0-r$commit" -p:OrleansVersion="$orleans" -p:RestoreAdditionalProjectSources="$release/feed"

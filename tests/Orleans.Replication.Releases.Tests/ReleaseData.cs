@@ -58,14 +58,46 @@ internal sealed class ReleaseData : IDisposable
         var found = await Records.ReadAsync(silos);
         AssertNone(expected.Where(old => found[old.Key] != old.Value), found);
 
-        await Records.WriteAsync(silos, round: 3);
-        var changed = await Records.ReadAsync(silos);
+        if (folder == "killed" && _format >= 3)
+        {
+            Assert.Contains("has moved from", await AskAsync(silos, "move", $"storage/{Silos.Moving}"), StringComparison.Ordinal);
+            found = await Records.ReadAsync(silos);
+            AssertNone(expected.Where(old => found[old.Key] != old.Value), found);
+        }
+
+        await WriteOnAsync(silos, expected);
+    }
+
+    /// <summary>Imports the export into a new cluster, compares the values, and changes every record.</summary>
+    public async Task ImportAndWriteOnAsync()
+    {
+        // An export has no streams, no tables of the application, and no history, which the large state is read from.
+        var expected = Records.Load(this["whole"])
+            .Where(record => record.Key is not ("stream" or "own-table" or "other/consensus" or "states/large" or "constant/stream-positions"))
+            .Where(record => !record.Key.StartsWith(Records.OfCluster, StringComparison.Ordinal)).ToDictionary();
+        await using var silos = await Silos.StartAsync(this["imported"], _format, FreePorts.Take(Silos.PortCount));
+        await AskAsync(silos, "import", this["whole/export.jsonl"]);
+        var found = await Records.ReadAsync(silos, expected.Keys);
+        AssertNone(expected.Where(old => found[old.Key].Value != old.Value.Value || found[old.Key].Version < old.Value.Version), found);
+        await WriteOnAsync(silos, expected);
+    }
+
+    public void Dispose() => Directory.Delete(_root, recursive: true);
+
+    private async Task<string> AskAsync(Silos silos, params string[] command)
+    {
+        await File.WriteAllTextAsync(this["token"], Silos.AdminToken);
+        return await Tool.SucceedAsync([.. command, "--at", silos.Address, "--token-file", this["token"], "--timeout", "2min"]);
+    }
+
+    private static async Task WriteOnAsync(Silos silos, Dictionary<string, Stored> expected)
+    {
+        await Records.WriteAsync(silos, round: 3, expected.Keys);
+        var changed = await Records.ReadAsync(silos, expected.Keys);
         var written = expected.Where(old => !old.Key.StartsWith(Records.Constant, StringComparison.Ordinal));
         AssertNone(written.Where(old => !HasGrown(old.Value, changed[old.Key])), changed);
         TestContext.Current.TestOutputHelper?.WriteLine($"{expected.Count} records compared and written.");
     }
-
-    public void Dispose() => Directory.Delete(_root, recursive: true);
 
     private static bool HasGrown(Stored before, Stored after) => after != before && (before.Version == 0 || after.Version > before.Version);
 

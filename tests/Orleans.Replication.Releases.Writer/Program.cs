@@ -2,8 +2,9 @@
 //
 //   stopped/    three data folders after round 1, stopped in good order
 //   backups/    the backups of the same data
-//   killed/     the same folders after round 2 and a SIGKILL; round 2 is only in the logs
-//   restarted/  the backups that the release took after it had started a copy of killed/
+//   whole/      from format 3: the backup of the cluster, and an export, of the same data
+//   killed/     the same folders after round 2 and a SIGKILL; round 2 is only in the logs. From format 3, a move is under way
+//   restarted/  before format 3: the backups that the release took after it had started a copy of killed/
 //
 // Each of these folders has expected.json: the records, as the public API of the release returned them.
 using System.Diagnostics;
@@ -15,39 +16,57 @@ using Orleans.Replication.Releases;
 // These ports stay in the stored data. No test listens on them, so a silo never meets a copy of its peer from another test.
 int[] ports = [.. Enumerable.Range(31_001, Silos.PortCount)];
 var format = int.Parse(args[0], CultureInfo.InvariantCulture);
-if (args[1] == "--die")
+var (tool, archive) = (args[1], args[2]);
+Records.IsWriter = true;
+if (args is [_, _, "--die", var dyingIn])
 {
-    var dying = await Silos.StartAsync(args[2], format, ports);
+    var dying = await Silos.StartAsync(dyingIn, format, ports, KillDuringMove.AddTo);
     await Records.WriteAsync(dying, round: 2);
-    Records.Save(await Records.ReadAsync(dying), args[2]);
-    Process.GetCurrentProcess().Kill();
+    Records.Save(await Records.ReadAsync(dying), dyingIn);
+    if (format < 3)
+        Process.GetCurrentProcess().Kill();
+    await RunAsync(0, tool, "move", $"storage/{Silos.Moving}", "--to", "default", "--yes", "--no-wait", "--at", dying.Address);
+    await Task.Delay(TimeSpan.FromMinutes(1));
+    throw new TimeoutException("The move has not reached its hold.");
 }
 
-var (tool, archive) = (args[1], args[2]);
 var work = Directory.CreateTempSubdirectory("release-").FullName;
 var content = Path.Combine(work, "content");
 try
 {
     var stopped = Path.Combine(content, "stopped");
+#if !FORMAT_1 && !FORMAT_2
+    await OldRedis.MoveInAsync(stopped, format, ports);
+#endif
     await using (var silos = await Silos.StartAsync(stopped, format, ports))
     {
         // Round 0 is in a snapshot, and round 1 in the log after it.
         await Records.WriteAsync(silos, round: 0);
+        if (format >= 3)
+            await RunAsync(0, tool, "move", $"storage/{Silos.Moved}", "--shards", "2", "--to", Silos.Moved, "--yes", "--at", silos.Address);
         await Task.WhenAll(silos.Replicas.Select(group => group.TakeSnapshotAsync()));
         await Records.WriteAsync(silos, round: 1);
         Records.Save(await Records.ReadAsync(silos), stopped);
         await BackUpAsync(silos, Path.Combine(content, "backups"));
+        if (format >= 3)
+        {
+            var whole = Directory.CreateDirectory(Path.Combine(content, "whole")).FullName;
+            Records.Save(await Records.ReadAsync(silos), whole);
+            await RunAsync(0, tool, "backup", Path.Combine(whole, "cluster.backup"), "--at", silos.Address);
+            await RunAsync(0, tool, "export", Path.Combine(whole, "export.jsonl"), "--at", silos.Address);
+        }
     }
 
     var killed = Copy(stopped, Path.Combine(content, "killed"));
     const int KilledBySignal9 = 128 + 9;
-    await RunAsync(KilledBySignal9, typeof(Silos).Assembly.Location, args[0], "--die", killed);
+    await RunAsync(KilledBySignal9, typeof(Silos).Assembly.Location, args[0], tool, "--die", killed);
 
     await using (var silos = await Silos.StartAsync(Copy(killed, Path.Combine(work, "again")), format, ports))
     {
         if (Records.Load(killed).Except(await Records.ReadAsync(silos)).ToList() is [var lost, ..])
             throw new InvalidOperationException($"The release has lost {lost} in the kill.");
-        await BackUpAsync(silos, Path.Combine(content, "restarted"));
+        if (format < 3)
+            await BackUpAsync(silos, Path.Combine(content, "restarted"));
     }
 
     Pack();
@@ -65,6 +84,8 @@ async Task BackUpAsync(Silos silos, string folder)
         await RunAsync(0, tool, "backup", Path.Combine(folder, group + ".backup"), "--group", group, "--at", silos.Address);
     if (silos.HasShards)
         await RunAsync(0, tool, "backup", Path.Combine(folder, Silos.Set), "--set", Silos.Set, "--at", silos.Address);
+    if (format >= 3)
+        await RunAsync(0, tool, "backup", Path.Combine(folder, Silos.Moved), "--set", Silos.Moved, "--at", silos.Address);
 }
 
 static async Task RunAsync(int expectedExitCode, params string[] arguments)

@@ -56,13 +56,17 @@ internal sealed class Records(Silos silos)
 
     private sealed record Item(string Name, Func<Task<Stored>> Read, Func<int, Task> Write);
 
+    /// <summary>True in the writer. It leaves events undelivered and a row unread, and returns what they must become.</summary>
+    public static bool IsWriter { get; set; }
+
     private IGrainFactory Grains => Get<IGrainFactory>();
 
-    public static async Task WriteAsync(Silos silos, int round) => await Task.WhenAll(new Records(silos).All().Select(item => item.Write(round)));
+    public static Task WriteAsync(Silos silos, int round, ICollection<string>? only = null) =>
+        Task.WhenAll(Choose(silos, only).Select(item => item.Write(round)));
 
-    public static async Task<SortedDictionary<string, Stored>> ReadAsync(Silos silos)
+    public static async Task<SortedDictionary<string, Stored>> ReadAsync(Silos silos, ICollection<string>? only = null)
     {
-        var found = await Task.WhenAll(new Records(silos).All().Select(async item => (item.Name, await item.Read())));
+        var found = await Task.WhenAll(Choose(silos, only).Select(async item => (item.Name, await item.Read())));
         return new(found.ToDictionary(), StringComparer.Ordinal);
     }
 
@@ -71,6 +75,9 @@ internal sealed class Records(Silos silos)
 
     public static Dictionary<string, Stored> Load(string folder) =>
         JsonSerializer.Deserialize<Dictionary<string, Stored>>(File.ReadAllText(Path.Combine(folder, FileName)))!;
+
+    private static IEnumerable<Item> Choose(Silos silos, ICollection<string>? only) =>
+        new Records(silos).All().Where(item => only?.Contains(item.Name) ?? true);
 
     private static string Json<T>(T value) => JsonSerializer.Serialize(value);
 
@@ -109,7 +116,42 @@ internal sealed class Records(Silos silos)
         Item[] others = [LargeState(), Transaction(), JournalProperties(), Own(), Consensus(), Positions(), Directory(), Membership()];
         foreach (var item in others.Concat(Leases()).Concat(Recipes()))
             yield return item;
+#if !FORMAT_1 && !FORMAT_2
+        foreach (var item in silos.Format >= 3 ? OfFormat3() : [])
+            yield return item;
+#endif
     }
+
+#if !FORMAT_1 && !FORMAT_2
+    private IEnumerable<Item> OfFormat3()
+    {
+        yield return Note("collections", Grains.GetGrain<ICollectionsGrain>("collections"));
+        yield return Note("leased", Grains.GetGrain<ILeasedGrain>("leased"));
+        foreach (var key in Ids.Keys)
+        {
+            yield return Note($"moved/{key}", Grains.GetGrain<IMovedGrain>(key));
+            yield return Note($"moving/{key}", Grains.GetGrain<IMovingGrain>(key));
+        }
+
+        yield return Note("adopted/copied", Grains.GetGrain<IAdoptedGrain>(AdoptedGrain.CopiedKey));
+        var waiting = Grains.GetGrain<IAdoptedGrain>(AdoptedGrain.WaitingKey);
+        yield return new(
+            "adopted/waiting",
+            async () => new(IsWriter ? AdoptedGrain.FirstText : (await waiting.Read()).Value),
+            round => IsWriter ? Task.CompletedTask : waiting.Add(TextOf(round)));
+
+        var inbox = Grains.GetGrain<IInboxGrain>("inbox");
+        yield return new("stream", IsWriter ? inbox.Read : AwaitEventsAsync, round => inbox.Add(TextOf(round)));
+
+        async Task<Stored> AwaitEventsAsync()
+        {
+            var (sent, waited) = ((await inbox.Read()).Value, System.Diagnostics.Stopwatch.StartNew());
+            while (await inbox.Received() != sent && waited.Elapsed < TimeSpan.FromMinutes(2))
+                await Task.Delay(50);
+            return new(await inbox.Received());
+        }
+    }
+#endif
 
     private static Item Note(string name, INoteGrain grain) => new(name, grain.Read, round => grain.Add(TextOf(round)));
 
@@ -268,10 +310,11 @@ internal sealed class Records(Silos silos)
         return new(
             OfCluster + "directory",
             async () => await directory.Lookup(grain) is { } found ? new($"{found.ToFullString()} {found.SiloAddress}") : Missing,
-            async _ =>
+            async round =>
             {
                 // The directory removes the entries of silos that the cluster has declared dead. This one was never a member.
-                var silo = SiloAddress.New(IPAddress.Loopback, 31_010, 1);
+                // Replacing its entry ends its lease, so each round needs another generation.
+                var silo = SiloAddress.New(IPAddress.Loopback, 31_010, round + 1);
                 var address = new GrainAddress { GrainId = grain, ActivationId = ActivationId.NewId(), SiloAddress = silo };
                 await directory.Register(address, await directory.Lookup(grain));
             });

@@ -20,6 +20,11 @@ internal sealed class Silos : IAsyncDisposable
     public const int PortCount = 2 * Count;
     public const string Other = "other";
     public const string Set = "orders";
+    public const string Moved = "moved";
+    public const string Moving = "moving";
+    public const string Adopted = "adopted";
+    public const string Published = "published";
+    public const string Service = "stored-service";
     public const string AdminToken = "admin-token-of-the-stored-test-data";
 
     private readonly List<IHost> _hosts = [];
@@ -28,14 +33,17 @@ internal sealed class Silos : IAsyncDisposable
 
     private Silos(string folder, int format, int[] ports)
     {
-        (HasShards, _ports) = (format >= 2, ports);
+        (Format, _ports) = (format, ports);
         _addresses = [.. PeerIdsIn(folder).Select((peer, i) => $"{ListenAddress(i)}/p2p/{peer}")];
     }
 
     public static IReadOnlyList<string> Groups { get; } = ["default", Other];
 
     /// <summary>True if the cluster has a shard set, and uses Discovery.</summary>
-    public bool HasShards { get; }
+    public bool HasShards => Format >= 2;
+
+    /// <summary>The data format of the release that founded the cluster.</summary>
+    public int Format { get; }
 
     /// <summary>The address of the first silo.</summary>
     public string Address => _addresses[0];
@@ -59,12 +67,13 @@ internal sealed class Silos : IAsyncDisposable
     /// <param name="folder">The folder that contains the data folders.</param>
     /// <param name="format">The data format of the release that founded the cluster. It selects the features.</param>
     /// <param name="ports"><see cref="PortCount"/> free ports.</param>
-    public static async Task<Silos> StartAsync(string folder, int format, int[] ports)
+    /// <param name="configure">Adds settings for this run.</param>
+    public static async Task<Silos> StartAsync(string folder, int format, int[] ports, Action<ISiloBuilder>? configure = null)
     {
         var silos = new Silos(folder, format, ports);
         try
         {
-            silos._hosts.AddRange(FoldersIn(folder).Select(silos.Build));
+            silos._hosts.AddRange(FoldersIn(folder).Select((data, i) => silos.Build(data, i, configure)));
             using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(2));
             await Task.WhenAll(silos._hosts.Select(host => Task.Run(() => host.StartAsync(limit.Token))));
             return silos;
@@ -91,7 +100,7 @@ internal sealed class Silos : IAsyncDisposable
 
     private string ListenAddress(int silo) => $"/ip4/127.0.0.1/tcp/{_ports[silo]}";
 
-    private IHost Build(string data, int index)
+    private IHost Build(string data, int index, Action<ISiloBuilder>? configure)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration.AddInMemoryCollection(SettingsOf(data, index).Select(
@@ -99,10 +108,11 @@ internal sealed class Silos : IAsyncDisposable
         builder.Logging.AddSimpleConsole().SetMinimumLevel(LogLevel.Critical);
         builder.UseOrleans(silo =>
         {
-            silo.Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("stored", "stored-service"));
+            silo.Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("stored", Service));
             silo.Configure<ClusterMembershipOptions>(membership => membership.DefunctSiloCleanupPeriod = null);
             silo.ConfigureEndpoints(IPAddress.Loopback, _ports[Count + index], gatewayPort: 0);
             AddProviders(silo);
+            configure?.Invoke(silo);
         });
         return builder.Build();
     }
@@ -129,6 +139,17 @@ internal sealed class Silos : IAsyncDisposable
 
         var consensus = new StateConsensus<string>("consensus");
         silo.Services.AddSingleton(consensus).AddKeyedSingleton(Other, consensus.Table);
+#if !FORMAT_1 && !FORMAT_2
+        if (Format < 3)
+            return;
+
+        // The groups have tables of the application, so data can move only out of the set.
+        foreach (var name in (string[])[Moved, Moving])
+            silo.AddRaftGrainStorage(name, (RaftGrainStorageOptions options) => options.Group = Set);
+        silo.AddRaftGrainStorage(Adopted).AddRaftStreams(Published);
+        silo.Services.Configure<RaftStreamOptions>(Published, options => (options.Queues, options.StateChanges) = (1, false));
+        silo.Services.Configure<StreamPullingAgentOptions>(Published, options => options.MaxEventDeliveryTime = TimeSpan.FromHours(1));
+#endif
     }
 
     /// <summary>Returns the options as text, so that those of later releases need no conditional compilation.</summary>
