@@ -6,15 +6,16 @@ public sealed class MembershipChangeException : RaftException
     /// <summary>Creates the exception.</summary>
     public MembershipChangeException(MembershipChangeRefusal reason, string message, long lag = 0) : base(message)
     {
-        Reason = reason;
-        Lag = lag;
+        // Serializers that do not know this class still pass on Data.
+        Data[nameof(Reason)] = (int)reason;
+        Data[nameof(Lag)] = lag;
     }
 
     /// <summary>Why the change was refused.</summary>
-    public MembershipChangeRefusal Reason { get; }
+    public MembershipChangeRefusal Reason => (MembershipChangeRefusal)(Data[nameof(Reason)] as int? ?? 0);
 
     /// <summary>For <see cref="MembershipChangeRefusal.Lagging"/>: the number of log entries that the learner is missing. 0 if it has all entries, but is not ready for another reason.</summary>
-    public long Lag { get; }
+    public long Lag => Data[nameof(Lag)] as long? ?? 0;
 }
 
 /// <summary>Why a change of a group's members was refused. The values are part of the wire format.</summary>

@@ -12,6 +12,7 @@ using Orleans.Replication.Placement;
 using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.States;
 using Orleans.Runtime.Hosting;
+using Orleans.Serialization.Serializers;
 
 namespace Orleans.Replication.Hosting;
 
@@ -23,6 +24,7 @@ internal static class StatesServiceCollectionExtensions
     {
         services.TryAddSingleton(TimeProvider.System);
         services.TryAddSingleton<OperationRunner>();
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<IGeneralizedCodec, OtherExceptionsCodec>());
         services.TryAddSingleton<DataRoutes>();
         services.TryAddSingleton<StateListing>();
         services.TryAddSingleton<IStateListing>(provider => provider.GetRequiredService<StateListing>());
