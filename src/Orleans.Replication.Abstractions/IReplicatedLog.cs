@@ -35,8 +35,24 @@ public interface IReplicatedLog<T>
 
     /// <summary>Returns the items from an offset on, and then each new one, until it is cancelled.</summary>
     /// <param name="fromOffset">The first offset; not negative.</param>
-    /// <exception cref="InvalidOperationException">The log was deleted during the watch.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The log was deleted or replaced during the watch. Or it comes from a restore or an import, and ends before the offset.
+    /// </exception>
     IAsyncEnumerable<LogItem<T>> WatchAsync(long fromOffset, CancellationToken cancellationToken = default);
+
+    /// <summary>Like <see cref="ReadAsync"/>, for a reader that keeps its position outside of this group.</summary>
+    /// <param name="cursor">The position after the last item that was read; <see langword="default"/> for the start.</param>
+    /// <param name="maxItems">Maximum number of items; at least 1.</param>
+    /// <exception cref="InvalidOperationException">The cursor is from before a restore, an import or a deletion of the log.</exception>
+    ValueTask<IReadOnlyList<LogItem<T>>> ReadFromAsync(
+        LogCursor cursor, int maxItems = 1_000, ReadConsistency? consistency = null, CancellationToken cancellationToken = default) =>
+        throw new NotSupportedException($"{GetType()} has no cursors.");
+
+    /// <summary>Like <see cref="WatchAsync"/>, for a reader that keeps its position outside of this group.</summary>
+    /// <param name="cursor">The position after the last item that was read; <see langword="default"/> for the start.</param>
+    /// <exception cref="InvalidOperationException">The cursor is from before a restore, an import or a deletion of the log.</exception>
+    IAsyncEnumerable<LogItem<T>> WatchFromAsync(LogCursor cursor, CancellationToken cancellationToken = default) =>
+        throw new NotSupportedException($"{GetType()} has no cursors.");
 
     /// <summary>Returns the offsets and the size of the log.</summary>
     ValueTask<LogExtent> GetExtentAsync(ReadConsistency? consistency = null, CancellationToken cancellationToken = default);
@@ -105,6 +121,14 @@ public interface IReplicatedQueue<T>
     /// <summary>Removes the item with this offset, and all before it. Safe to repeat.</summary>
     ValueTask RemoveThroughAsync(long offset, CancellationToken cancellationToken = default);
 
+    /// <summary>
+    /// Removes the items before a cursor. Unlike <see cref="RemoveThroughAsync"/>, it removes nothing if a restore or an import has
+    /// given their offsets to other items. Safe to repeat.
+    /// </summary>
+    /// <returns>False if the queue no longer has the item of the cursor.</returns>
+    ValueTask<bool> TryRemoveBeforeAsync(LogCursor cursor, CancellationToken cancellationToken = default) =>
+        throw new NotSupportedException($"{GetType()} has no cursors.");
+
     /// <summary>Waits until the queue has an item. Another caller may take it first.</summary>
     ValueTask WaitAsync(CancellationToken cancellationToken = default);
 
@@ -139,6 +163,21 @@ public readonly record struct LogReference<T>(
 [GenerateSerializer]
 [Alias("Orleans.Replication.LogItem`1")]
 public readonly record struct LogItem<T>([property: Id(0)] long Offset, [property: Id(1)] T Value, [property: Id(2)] DateTimeOffset Timestamp);
+
+/// <summary>
+/// A position in one incarnation of a log. After a restore, an import or a deletion, other items can get the same offsets. They
+/// have other times, so the log can tell whether it still continues what the reader has seen.
+/// </summary>
+/// <param name="Offset">The offset of the next item.</param>
+/// <param name="Stamp">Identifies the item before it. Store both numbers exactly.</param>
+[GenerateSerializer, Immutable]
+[Alias("Orleans.Replication.LogCursor")]
+public readonly record struct LogCursor([property: Id(0)] long Offset, [property: Id(1)] long Stamp)
+{
+    /// <summary>Returns the position after an item.</summary>
+    /// <typeparam name="T">The type of the item.</typeparam>
+    public static LogCursor After<T>(LogItem<T> item) => new(item.Offset + 1, item.Timestamp.UtcTicks);
+}
 
 /// <summary>The offsets and the size of a log.</summary>
 /// <param name="FirstOffset">The offset of the oldest item; <paramref name="NextOffset"/> if the log is empty.</param>

@@ -99,7 +99,10 @@ internal enum CollectionRequest : byte
     /// <summary>A query: <c>key type | after version</c>. Answers <c>position | changes</c>.</summary>
     Changes = 35,
 
-    /// <summary>A query: <c>offset | items | bytes</c>. Answers <c>extent | consumed | first offset | time, value…</c>.</summary>
+    /// <summary>
+    /// A query: <c>offset | items | bytes | stamp, if the offset is checked</c>. Answers
+    /// <c>extent | consumed | first offset | time, value…</c>. The first offset is missing if the check fails.
+    /// </summary>
     Read = 36,
 }
 

@@ -57,30 +57,47 @@ internal sealed class OffsetLog(CollectionClient client)
         long fromOffset, int maxItems, int maxBytes, ReadConsistency? consistency, CancellationToken cancellationToken) =>
         Parse(await client.QueryAsync(Read(fromOffset, maxItems, maxBytes), consistency, cancellationToken).ConfigureAwait(false));
 
-    /// <summary>Returns the items from an offset on, and waits for more. No page is empty.</summary>
-    /// <exception cref="InvalidOperationException">The log was deleted, and its offsets have started again.</exception>
+    /// <summary>Reads from a cursor on.</summary>
+    /// <exception cref="InvalidOperationException">The log does not continue at the cursor.</exception>
+    public async ValueTask<LogPage> ReadFromAsync(
+        LogCursor cursor, int maxItems, ReadConsistency? consistency, CancellationToken cancellationToken)
+    {
+        var query = Read(cursor, maxItems, PageBytes);
+        var answer = await client.QueryAsync(query, consistency, cancellationToken).ConfigureAwait(false);
+        return Parse(await RequireContinuedAsync(cursor, query, answer, cancellationToken).ConfigureAwait(false));
+    }
+
+    /// <summary>Returns the items from a cursor on, and waits for more. No page is empty.</summary>
+    /// <param name="cursor">With the stamp 0 if the caller knows only the offset.</param>
+    /// <exception cref="InvalidOperationException">The log does not continue at the cursor, now or later.</exception>
     public async IAsyncEnumerable<LogPage> FollowAsync(
-        long fromOffset, int maxItems, int maxBytes, [EnumeratorCancellation] CancellationToken cancellationToken)
+        LogCursor cursor, int maxItems, int maxBytes, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         using var watch = new CollectionWatch(client);
+        if (cursor is { Stamp: 0, Offset: > 0 }
+            && Parse(await watch.QueryAsync(Read(cursor.Offset - 1, 1, 1), cancellationToken).ConfigureAwait(false)).Items is [var last]
+            && last.Offset < cursor.Offset)
+            cursor = LogCursor.After(last);
         for (var seen = (Version: 0L, NextOffset: 0L); ;)
         {
-            var answer = await watch.QueryAsync(Read(fromOffset, maxItems, maxBytes), cancellationToken).ConfigureAwait(false);
+            var query = Read(cursor, maxItems, maxBytes);
+            var answer = await watch.QueryAsync(query, cancellationToken).ConfigureAwait(false);
+            answer = await RequireContinuedAsync(cursor, query, answer, cancellationToken).ConfigureAwait(false);
             var page = Parse(answer);
             if (answer.Version >= seen.Version)
             {
                 seen = page.Extent.NextOffset >= seen.NextOffset
                     ? (answer.Version, page.Extent.NextOffset)
-                    : throw new InvalidOperationException("The log was deleted, and its offsets have started again. Watch it from offset 0.");
+                    : throw Replaced(cursor, page.Extent);
             }
 
             if (page.Items.Count > 0)
             {
                 yield return page;
-                fromOffset = page.Items[^1].Offset + 1;
+                cursor = LogCursor.After(page.Items[^1]);
             }
 
-            if (fromOffset >= page.Extent.NextOffset || page.Items.Count == 0)
+            if (cursor.Offset >= page.Extent.NextOffset || page.Items.Count == 0)
                 await watch.WaitAsync(cancellationToken).ConfigureAwait(false);
         }
     }
@@ -132,6 +149,13 @@ internal sealed class OffsetLog(CollectionClient client)
     private static byte[] Read(long fromOffset, int maxItems, int maxBytes) =>
         CollectionClient.Begin(CollectionRequest.Read).Int64(fromOffset).Int64(maxItems).Int64(maxBytes).ToArray();
 
+    private static byte[] Read(LogCursor cursor, int maxItems, int maxBytes) =>
+        CollectionClient.Begin(CollectionRequest.Read).Int64(cursor.Offset).Int64(maxItems).Int64(maxBytes).Int64(cursor.Stamp).ToArray();
+
+    private static InvalidOperationException Replaced(LogCursor cursor, LogExtent extent) => new(
+        $"The log was deleted, restored or imported, and does not continue what was read before offset {cursor.Offset}. It has "
+        + $"{extent.Count} items, from offset {extent.FirstOffset} on. Watch it from offset 0.");
+
     private static LogPage Parse(in QueryAnswer answer)
     {
         var reader = FieldReader.Body(answer.Body);
@@ -140,6 +164,17 @@ internal sealed class OffsetLog(CollectionClient client)
         for (var offset = reader.Int64(); !reader.IsEnd; offset++)
             items.Add(new(offset, Timestamp: reader.Time(), Value: reader.Bytes()));
         return new(extent, consumed, items);
+    }
+
+    /// <summary>A replica that is behind does not know the cursor either, so only a linearizable answer refuses it.</summary>
+    private async ValueTask<QueryAnswer> RequireContinuedAsync(
+        LogCursor cursor, byte[] query, QueryAnswer answer, CancellationToken cancellationToken)
+    {
+        if (IsRefused(answer))
+            answer = await client.QueryAsync(query, ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false);
+        return IsRefused(answer) ? throw Replaced(cursor, Parse(answer).Extent) : answer;
+
+        static bool IsRefused(QueryAnswer answer) => FieldReader.Body(answer.Body[(4 * sizeof(long))..]).Int64() == Missing;
     }
 }
 

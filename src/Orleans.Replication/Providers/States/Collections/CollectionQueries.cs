@@ -21,7 +21,7 @@ internal static class CollectionQueries
         if (!CollectionKeys.IsHeader(query.Header) || (query.Header[^1] == CollectionKeys.LogHeader) != (kind == CollectionRequest.Read))
             throw Unknown();
         if (kind == CollectionRequest.Read)
-            return Read(new(state.Records, query.Header, state.Time), ref reader, query, state).ToArray();
+            return Read(new(state.Records, query.Header, state.Time), ref reader, query, state, history).ToArray();
         var dictionary = new StoredDictionary(state.Records, query.Header, state.Time);
         return (kind switch
         {
@@ -33,13 +33,16 @@ internal static class CollectionQueries
         }).ToArray();
     }
 
-    private static FieldWriter Read(StoredLog log, ref FieldReader asked, in CollectionQuery query, in QueriedState state)
+    private static FieldWriter Read(
+        StoredLog log, ref FieldReader asked, in CollectionQuery query, in QueriedState state, StateHistory history)
     {
         var extent = log.Extent;
         var (first, maxItems, maxBytes) = (Math.Max(asked.Int64(), extent.FirstOffset), asked.Int64(), Math.Min(asked.Int64(), query.MaxAnswerBytes));
         var answer = QueryAnswer.Begin(state, log.NextExpiry)
-            .Int64(extent.FirstOffset).Int64(extent.NextOffset).Int64(extent.Bytes).Int64(log.Consumed).Int64(first);
-        var start = answer.WrittenMemory.Length;
+            .Int64(extent.FirstOffset).Int64(extent.NextOffset).Int64(extent.Bytes).Int64(log.Consumed);
+        if (!asked.IsEnd && !log.Continues(new(first, asked.Int64()), isRestored: history.Gaps.Gaps.Count > 0))
+            return answer.Int64(-1);
+        var start = answer.Int64(first).WrittenMemory.Length;
         foreach (var (time, _, value) in log.Read(first, maxBytes > 0 ? Math.Max(maxItems, 0) : 0))
         {
             if (answer.Int64(time).Bytes(value.Span).WrittenMemory.Length - start >= maxBytes)

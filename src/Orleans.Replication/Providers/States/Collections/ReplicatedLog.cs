@@ -39,7 +39,22 @@ internal sealed class ReplicatedLog<T>(CollectionClient client, LogReference<T> 
     public IAsyncEnumerable<LogItem<T>> WatchAsync(long fromOffset, CancellationToken cancellationToken)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(fromOffset);
-        return FollowAsync(fromOffset, cancellationToken);
+        return FollowAsync(new(fromOffset, Stamp: 0), cancellationToken);
+    }
+
+    public async ValueTask<IReadOnlyList<LogItem<T>>> ReadFromAsync(
+        LogCursor cursor, int maxItems, ReadConsistency? consistency, CancellationToken cancellationToken)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(cursor.Offset, nameof(cursor));
+        ArgumentOutOfRangeException.ThrowIfLessThan(maxItems, 1);
+        var page = await _log.ReadFromAsync(cursor, maxItems, consistency, cancellationToken).ConfigureAwait(false);
+        return page.Items.Select(Decode).ToList();
+    }
+
+    public IAsyncEnumerable<LogItem<T>> WatchFromAsync(LogCursor cursor, CancellationToken cancellationToken)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(cursor.Offset, nameof(cursor));
+        return FollowAsync(cursor, cancellationToken);
     }
 
     public async ValueTask<LogExtent> GetExtentAsync(ReadConsistency? consistency, CancellationToken cancellationToken) =>
@@ -114,6 +129,13 @@ internal sealed class ReplicatedLog<T>(CollectionClient client, LogReference<T> 
         await _log.TrimAsync(Math.Min(offset, long.MaxValue - 1) + 1, null, null, null, cancellationToken).ConfigureAwait(false);
     }
 
+    public async ValueTask<bool> TryRemoveBeforeAsync(LogCursor cursor, CancellationToken cancellationToken)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegative(cursor.Offset, nameof(cursor));
+        return cursor.Offset > 0
+            && await _log.TakeAsync(0, cursor.Offset, cursor.Stamp, cursor.Offset, cancellationToken).ConfigureAwait(false) < cursor.Offset;
+    }
+
     public ValueTask WaitAsync(CancellationToken cancellationToken) => _log.WaitAsync(cancellationToken);
 
     public async ValueTask<long> CountAsync(ReadConsistency? consistency, CancellationToken cancellationToken) =>
@@ -122,9 +144,9 @@ internal sealed class ReplicatedLog<T>(CollectionClient client, LogReference<T> 
     public async ValueTask ClearAsync(CancellationToken cancellationToken) =>
         await _log.TrimAsync(null, maxItems: 0, null, null, cancellationToken).ConfigureAwait(false);
 
-    private async IAsyncEnumerable<LogItem<T>> FollowAsync(long fromOffset, [EnumeratorCancellation] CancellationToken cancellationToken)
+    private async IAsyncEnumerable<LogItem<T>> FollowAsync(LogCursor cursor, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        await foreach (var page in _log.FollowAsync(fromOffset, PageItems, OffsetLog.PageBytes, cancellationToken).ConfigureAwait(false))
+        await foreach (var page in _log.FollowAsync(cursor, PageItems, OffsetLog.PageBytes, cancellationToken).ConfigureAwait(false))
         {
             foreach (var item in page.Items)
                 yield return Decode(item);

@@ -13,11 +13,15 @@ namespace Orleans.Replication.Providers.States.Collections;
 /// <remarks>
 /// <code>
 /// header  format | due | swept | head | tail | consumed | bytes before head | bytes before tail | time of head | rules | is deleted
+///         | 1, only if it was imported; earlier releases ignore this byte
 /// item    format | time | bytes of all earlier items | value
 /// </code>
 /// </remarks>
 internal sealed class StoredLog
 {
+    /// <summary>The size of the header of a log that was not imported.</summary>
+    public const int HeaderBytes = 3 + (11 * sizeof(long));
+
     /// <summary>The size of the keys that a write deletes, besides those of as many items as it has appended.</summary>
     private const int KeyBytesInWrite = 256;
 
@@ -25,6 +29,7 @@ internal sealed class StoredLog
     private readonly byte[] _header;
     private readonly byte[] _items;
     private readonly long _now;
+    private readonly bool _isImported;
 
     // _swept <= _head <= _tail. The records from _swept to _tail exist. The items before _head are trimmed.
     private long _swept;
@@ -52,6 +57,7 @@ internal sealed class StoredLog
         ((_swept, _head, _tail), Consumed) = (LogOffsets.Read(ref reader), reader.Int64());
         (_headBytes, _tailBytes, _headTime) = (reader.Int64(), reader.Int64(), reader.Int64());
         (_rules, _isDeleted) = (LogRules.Read(ref reader), reader.Byte() != 0);
+        _isImported = !reader.IsEnd && reader.Byte() != 0;
         Expire();
     }
 
@@ -86,6 +92,13 @@ internal sealed class StoredLog
         for (; offset < end; offset++)
             yield return Get(offset);
     }
+
+    /// <summary>False if a reader at this position would skip items that it has not seen.</summary>
+    /// <param name="cursor">With the stamp 0 if the reader knows only the offset. It may wait for one that was never given.</param>
+    /// <param name="isRestored">True if the group has lost a part of its history.</param>
+    public bool Continues(LogCursor cursor, bool isRestored) => cursor.Offset > _tail
+        ? cursor.Stamp == 0 && !isRestored && !_isImported
+        : cursor.Stamp == 0 || cursor.Offset <= _head || Get(cursor.Offset - 1).Time == cursor.Stamp;
 
     /// <returns>The offset of the first value.</returns>
     /// <exception cref="CollectionFullException">The values do not fit now.</exception>
@@ -179,7 +192,7 @@ internal sealed class StoredLog
 
         var header = FieldWriter.Record().Int64(Due).Int64(_swept).Int64(_head).Int64(_tail).Int64(Consumed)
             .Int64(_headBytes).Int64(_tailBytes).Int64(_headTime);
-        Changes.Put(_header, _rules.Write(header).Byte(_isDeleted ? (byte)1 : (byte)0).ToArray());
+        Changes.Put(_header, _rules.Write(header).Byte(_isDeleted ? (byte)1 : (byte)0).Rest(_isImported ? [1] : []).ToArray());
     }
 
     private static (long Time, long BytesBefore, ReadOnlyMemory<byte> Value) Parse(StateRecord record)
