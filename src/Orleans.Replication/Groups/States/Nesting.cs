@@ -8,6 +8,10 @@ using Orleans.Storage;
 
 namespace Orleans.Replication.Groups.States;
 
+/// <summary>The levels and the bytes of a serialized object.</summary>
+/// <param name="NamesTypes">True if it has the name of a type, because a member does not have its declared type.</param>
+internal readonly record struct WireSize(int Depth, int Length, bool NamesTypes);
+
 /// <summary>
 /// Limits how deeply objects can be nested in states, operations and results. Orleans' serializer calls itself for each level, and a stack overflow would end the process. The
 /// depth is checked before objects enter a group, so that every silo can read the objects in the group.
@@ -26,7 +30,7 @@ internal static class Nesting
     /// <param name="kind">The first words of an error message, such as "The value of".</param>
     /// <param name="state">The key of the state that the object belongs to (<see cref="StateKey"/>).</param>
     /// <exception cref="ArgumentException">The object is nested too deeply.</exception>
-    public static void Serialize<T>(Serializer<T> serializer, T value, FieldWriter destination, string kind, ReadOnlySpan<byte> state)
+    public static WireSize Serialize<T>(Serializer<T> serializer, T value, FieldWriter destination, string kind, ReadOnlySpan<byte> state)
     {
         var start = destination.WrittenMemory.Length;
         try
@@ -38,7 +42,7 @@ internal static class Nesting
             throw TooDeep(kind, state, "so deeply that the stack of this thread is too small to serialize them");
         }
 
-        Check(destination.WrittenMemory.Span[start..], kind, state);
+        return Check(destination.WrittenMemory.Span[start..], kind, state);
     }
 
     /// <summary>Serializes an object for a storage provider. Only Orleans' serializer is checked: other serializers have their own limits.</summary>
@@ -60,28 +64,31 @@ internal static class Nesting
 
     /// <summary>Checks the nesting of a serialized object.</summary>
     /// <exception cref="ArgumentException">The object is nested too deeply, or the bytes are not an object serialized by Orleans.</exception>
-    public static void Check(ReadOnlySpan<byte> serialized, string kind, ReadOnlySpan<byte> state)
+    public static WireSize Check(ReadOnlySpan<byte> serialized, string kind, ReadOnlySpan<byte> state)
     {
-        int depth;
+        WireSize size;
         try
         {
-            depth = DepthOf(serialized);
+            size = Measure(serialized);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
             throw new ArgumentException($"{Subject(kind, state)} cannot be read: {error.Message}", error);
         }
 
-        if (depth > MaxDepth)
-            throw TooDeep(kind, state, $"{depth} levels deep");
+        return size.Depth <= MaxDepth ? size : throw TooDeep(kind, state, $"{size.Depth} levels deep");
     }
 
     /// <summary>Counts the levels of a serialized object, without recursion. Each object that ends with an end tag is one level.</summary>
-    public static int DepthOf(ReadOnlySpan<byte> serialized)
+    public static int DepthOf(ReadOnlySpan<byte> serialized) => Measure(serialized).Depth;
+
+    /// <summary>Steps over the serialized object at the start of some bytes.</summary>
+    public static WireSize Measure(ReadOnlySpan<byte> serialized)
     {
         // The session can be null, because no method that is called here uses it.
         var reader = Reader.Create(serialized, session: null!);
         int depth = 0, deepest = 0;
+        var namesTypes = false;
         do
         {
             var tag = new Tag(reader.ReadByte());
@@ -91,6 +98,7 @@ internal static class Nesting
                 continue;
             }
 
+            namesTypes |= tag.SchemaType == SchemaType.Encoded;
             SkipHeader(ref reader, tag);
             if (tag.WireType == WireType.TagDelimited)
                 deepest = Math.Max(deepest, ++depth);
@@ -98,7 +106,7 @@ internal static class Nesting
                 SkipValue(ref reader, tag.WireType);
         }
         while (depth > 0);
-        return deepest;
+        return new(deepest, (int)reader.Position, namesTypes);
     }
 
     private static void SkipHeader(ref Reader<SpanReaderInput> reader, Tag tag)
@@ -116,7 +124,8 @@ internal static class Nesting
         }
     }
 
-    private static void SkipValue(ref Reader<SpanReaderInput> reader, WireType type)
+    /// <summary>Steps over a field that is not an object, after its header.</summary>
+    public static void SkipValue(ref Reader<SpanReaderInput> reader, WireType type)
     {
         switch (type)
         {

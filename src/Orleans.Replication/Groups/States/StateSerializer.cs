@@ -3,17 +3,21 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
 using Orleans.Serialization.Serializers;
+using Orleans.Serialization.Session;
 
 namespace Orleans.Replication.Groups.States;
 
 /// <summary>Serializes states to records, and deserializes them.</summary>
-internal sealed class StateSerializer<TState>(Serializer<TState> serializer, IActivatorProvider activators)
+internal sealed class StateSerializer<TState>(
+    Serializer<TState> serializer, IActivatorProvider activators, SerializerSessionPool sessions)
 {
     // For a type without a public constructor, Orleans' activators create an object without calling a constructor. Strings, arrays and interfaces have no constructor, so their initial value is null.
     private static readonly bool CanActivate =
         typeof(TState) is { IsAbstract: false, IsInterface: false, IsArray: false } && typeof(TState) != typeof(string);
 
     private readonly Func<TState> _create = CanActivate && !typeof(TState).IsValueType ? activators.GetActivator<TState>().Create : () => default!;
+
+    private readonly RecordedTypes _members = new(sessions);
 
     /// <summary>Null for a type whose objects cannot be shared, or cost less than a lookup.</summary>
     private readonly DecodedStates<TState>? _decoded = Immutability.Of(typeof(TState)) && !typeof(TState).IsValueType ? new() : null;
@@ -29,7 +33,8 @@ internal sealed class StateSerializer<TState>(Serializer<TState> serializer, IAc
     public void Serialize(TState state, FieldWriter destination, ReadOnlySpan<byte> key)
     {
         destination.Byte(FieldWriter.Format);
-        Nesting.Serialize(serializer, state, destination, "The value of", key);
+        var (_, length, namesTypes) = Nesting.Serialize(serializer, state, destination, "The value of", key);
+        destination.Rest(_members.SuffixOf(typeof(TState), destination.WrittenMemory.Span[^length..], namesTypes));
     }
 
     /// <summary>Deserializes a record.</summary>
@@ -49,7 +54,9 @@ internal sealed class StateSerializer<TState>(Serializer<TState> serializer, IAc
     {
         try
         {
-            return (body.IsSingleSegment ? serializer.Deserialize(body.First) : serializer.Deserialize(body))!;
+            var state = body.IsSingleSegment ? serializer.Deserialize(body.First) : serializer.Deserialize(body);
+            _members.Check(typeof(TState), body);
+            return state!;
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -69,7 +76,7 @@ internal static class MissingSerializer
     public static ReplicationConfigurationException ToError(CodecNotFoundException error) => new($"{Explain(error)} Nothing was written.", error);
 }
 
-/// <summary>The record of a state: <c>format | state, serialized by Orleans</c>.</summary>
+/// <summary>The record of a state: <c>format | state, serialized by Orleans | types of its members</c>.</summary>
 internal static class StateFormat
 {
     /// <summary>Returns the serialized state in a record.</summary>

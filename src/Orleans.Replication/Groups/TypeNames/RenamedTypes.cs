@@ -6,8 +6,10 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
 using Newtonsoft.Json;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
+using Orleans.Serialization.Session;
 using Orleans.Serialization.TypeSystem;
 using Orleans.Storage;
 
@@ -38,6 +40,9 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     /// <summary>Deserializes a record.</summary>
     public delegate ValueTask<T?> Reader<T>(IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, CancellationToken cancellationToken);
 
+    /// <summary>Providers add the types of the members to what they write. <see cref="ReadAsync"/> checks them.</summary>
+    public RecordedTypes Members => field ??= new(services.GetRequiredService<SerializerSessionPool>());
+
     private AliasHistory History => field ??= services.GetRequiredService<AliasHistory>();
 
     private TimeProvider Time => services.GetService<TimeProvider>() ?? TimeProvider.System;
@@ -58,11 +63,18 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     /// <param name="read">Calls the serializer; null for <see cref="IGrainStorageSerializer.Deserialize"/>.</param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
     /// <exception cref="ReplicationUnavailableException">A name must be looked up, and the group <c>default</c> did not answer.</exception>
-    /// <exception cref="InvalidDataException">No class was found for a name, or two.</exception>
+    /// <exception cref="InvalidDataException">No class was found for a name, or two; or a member has another type.</exception>
     public async ValueTask<T?> ReadAsync<T>(
         IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, Reader<T>? read = null, CancellationToken cancellationToken = default)
     {
         read ??= static (serializer, record, _) => new(serializer.Deserialize<T>(new BinaryData(record)));
+        if (serializer is OrleansGrainStorageSerializer)
+        {
+            var value = await read(serializer, record, cancellationToken).ConfigureAwait(false);
+            Members.Check(typeof(T), new(record));
+            return value;
+        }
+
         if (History.Reused.Count > 0)
             RefuseReused(record.Span);
         if (!HasSeenName(record.Span))
@@ -89,6 +101,18 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
                 + $"AddRaftFormerTypeName(\"{missing[0]}\", typeof(NEW CLASS)) on all silos. If it is new, finish the rollout. {error.Message}",
                 error);
         }
+    }
+
+    /// <summary>Finds the classes that had other names in the source of an import; null if there are none.</summary>
+    public ImportedNames? ForImport(IEnumerable<TypeAlias> source)
+    {
+        var types = History.Types;
+        var renamed = source.Where(pair => types.ContainsKey(pair.Alias)).GroupBy(pair => pair.Name, pair => types[pair.Alias])
+            .Where(name => name.Distinct().Count() == 1 && name.First().FullName != name.Key)
+            .ToDictionary(name => name.Key, name => name.First());
+        foreach (var former in services.GetServices<FormerTypeName>())
+            renamed.Remove(former.Name);
+        return renamed.Count > 0 ? new(renamed, FindExisting) : null;
     }
 
     private void RefuseReused(ReadOnlySpan<byte> record)

@@ -57,7 +57,9 @@ internal sealed class RaftLogConsistencyProvider(
             // A cluster has a catalog from version 3 on.
             Snapshots = settings is null
                 ? null
-                : new(settings, journal, views.GetSerializer<TLogView>(), () => routes.View.Catalog.Version > 0, services),
+                : new(
+                    settings, journal, views.GetSerializer<TLogView>(), renamed.Members,
+                    () => routes.View.Catalog.Version > 0, services),
         };
     }
 }

@@ -130,7 +130,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     /// <exception cref="ArgumentException">The event is too large, or its objects are nested too deeply.</exception>
     protected override JournalSubmission<TEvent> MakeSubmissionEntry(TEvent entry)
     {
-        var bytes = Nesting.Serialize(serializer, entry, "The event").ToMemory();
+        var bytes = renamed.Members.Append<TEvent>(serializer, Nesting.Serialize(serializer, entry, "The event").ToMemory());
         return bytes.Length <= _maxEventBytes
             ? new() { Entry = entry, Bytes = bytes }
             : throw new ArgumentException(

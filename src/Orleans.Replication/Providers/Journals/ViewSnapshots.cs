@@ -14,7 +14,8 @@ namespace Orleans.Replication.Providers.Journals;
 /// <param name="mayWrite">False before the cluster version has snapshots.</param>
 [SuppressMessage("Design", "CA1031", Justification = "The serializer runs application code, and no failure may reach the grain.")]
 internal sealed class ViewSnapshots<TView>(
-    StoredViewAttribute settings, Journal journal, Serializer<TView> serializer, Func<bool> mayWrite, ILogConsistencyProtocolServices services)
+    StoredViewAttribute settings, Journal journal, Serializer<TView> serializer, RecordedTypes members, Func<bool> mayWrite,
+    ILogConsistencyProtocolServices services)
 {
     private JournalPosition _stored;
     private long _every = settings.Every;
@@ -37,6 +38,7 @@ internal sealed class ViewSnapshots<TView>(
             if (view.Builder != Builder)
                 return null;
             var value = serializer.Deserialize(view.Bytes) ?? throw new InvalidDataException("The view is null.");
+            members.Check(typeof(TView), new(view.Bytes));
             return (value, _stored = new(view.Incarnation, view.Count, Version: 0));
         }
         catch (Exception error) when (error is not OutOfMemoryException)
@@ -60,7 +62,8 @@ internal sealed class ViewSnapshots<TView>(
         try
         {
             using var bytes = new FieldWriter();
-            Nesting.Serialize(serializer, view, bytes, "The view of", default);
+            var size = Nesting.Serialize(serializer, view, bytes, "The view of", default);
+            bytes.Rest(members.SuffixOf(typeof(TView), bytes.WrittenMemory.Span, size.NamesTypes));
             await journal.WriteViewAsync(new(position.Incarnation, position.Count, Builder, bytes.WrittenMemory)).ConfigureAwait(true);
         }
         catch (Exception error) when (error is ReplicationUnavailableException or ReplicationOutcomeUnknownException)

@@ -163,7 +163,9 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
         var record = Write(after, key);
 
         // The state may have changed even if the object is the same: an operation may change the object that it receives, and return it.
-        var isSame = ReferenceEquals(state, after) && unchanged.Length == record.Length && unchanged.Whole().Span.SequenceEqual(record.Span);
+        // A record of an earlier release lacks the types of the members at its end.
+        var isSame = ReferenceEquals(state, after) && unchanged.Length <= record.Length
+            && record.Span.StartsWith(unchanged.Whole().Span);
         return (answer.WrittenMemory.ToArray(), isSame ? default : record, after);
     }
 

@@ -106,6 +106,7 @@ internal sealed partial class RaftGrainStorage(
         try
         {
             var record = await GrainStateSerializer.WriteAsync(options.GrainStorageSerializer, grainState.State, cancellationToken).ConfigureAwait(false);
+            record = Renamed?.Members.Append<T>(options.GrainStorageSerializer, record, GrainRecord.HeaderBytes) ?? record;
             var moves = await PrepareMovesAsync<T>(new(grainId, stateName), grainState.ETag, cancellationToken).ConfigureAwait(false);
             var version = await ChangeAsync("write", stateName, grainId, record, grainState.ETag, cancellationToken).ConfigureAwait(false);
             if (moves is not null)

@@ -85,7 +85,9 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     private PreparedState ToPrepared(PendingTransactionState<TState> pending) => new(
         pending.SequenceId,
         serializer.SerializeToArray(new PreparedTransaction(pending.TransactionId, pending.TimeStamp, pending.TransactionManager)),
-        Nesting.Serialize(states, pending.State, "The state").ToMemory());
+        WithTypes(Nesting.Serialize(states, pending.State, "The state").ToMemory()));
+
+    private ReadOnlyMemory<byte> WithTypes(ReadOnlyMemory<byte> state) => Renamed?.Members.Append<TState>(states, state) ?? state;
 
     private async ValueTask<PendingTransactionState<TState>> ToPendingAsync(KeyValuePair<ReadOnlyMemory<byte>, StateRecord> pair)
     {

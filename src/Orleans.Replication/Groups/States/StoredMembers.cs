@@ -1,0 +1,70 @@
+using System.Reflection;
+using System.Runtime.CompilerServices;
+
+namespace Orleans.Replication.Groups.States;
+
+/// <summary>A field or property that Orleans' generated serializer stores.</summary>
+/// <param name="Section">Each base class has its own ids, and so have the parameters of a record.</param>
+internal readonly record struct StoredMember(int Section, uint Id, MemberInfo Member)
+{
+    public Type Type => (Member as FieldInfo)?.FieldType ?? ((PropertyInfo)Member).PropertyType;
+}
+
+/// <summary>The members of a class with <see cref="GenerateSerializerAttribute"/>, as Orleans numbers them.</summary>
+internal sealed class StoredMembers
+{
+    public const BindingFlags Own =
+        BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.DeclaredOnly;
+
+    private StoredMembers(Type type) => Add(type);
+
+    public List<StoredMember> All { get; } = [];
+
+    public int Sections { get; private set; }
+
+    /// <returns>Null if the type has another serializer.</returns>
+    public static StoredMembers? Of(Type type) =>
+        type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) ? new(type) : null;
+
+    private static bool HasParameterSection(Type type) =>
+        type.CustomAttributes.Where(attribute => attribute.AttributeType == typeof(GenerateSerializerAttribute))
+            .SelectMany(attribute => attribute.NamedArguments)
+            .Where(argument => argument.MemberName == nameof(GenerateSerializerAttribute.IncludePrimaryConstructorParameters))
+            .Select(argument => (bool?)argument.TypedValue.Value).FirstOrDefault()
+        ?? type.GetMember("PrintMembers", Own).Length > 0;
+
+    /// <summary>Reflection does not mark a primary constructor, but the compiler derives <c>Deconstruct</c> from it.</summary>
+    private static ParameterInfo[] ParametersOf(Type type) =>
+        type.GetMethods(Own).FirstOrDefault(
+            method => method.Name == "Deconstruct" && method.IsDefined(typeof(CompilerGeneratedAttribute))) is { } found
+            ? type.GetConstructor(Own, [.. found.GetParameters().Select(one => one.ParameterType.GetElementType()!)])
+                ?.GetParameters() ?? []
+            : [];
+
+    private void Add(Type type)
+    {
+        var isGenerated = type.IsDefined(typeof(GenerateSerializerAttribute), inherit: false);
+        var parent = type.BaseType;
+        while (parent?.IsDefined(typeof(SerializerTransparentAttribute), inherit: false) == true)
+            parent = parent.BaseType;
+        if (isGenerated && type.IsClass && parent is not null && parent != typeof(object))
+            Add(parent);
+        if (isGenerated && HasParameterSection(type))
+        {
+            All.AddRange(
+                from parameter in ParametersOf(type)
+                let property = type.GetProperty(parameter.Name!, Own)
+                where property?.IsDefined(typeof(IdAttribute)) == false
+                let id = parameter.GetCustomAttribute<IdAttribute>()?.Id ?? (uint)parameter.Position
+                select new StoredMember(Sections, id, property));
+            Sections++;
+        }
+
+        All.AddRange(
+            from member in type.GetFields(Own).Concat<MemberInfo>(type.GetProperties(Own))
+            let id = member.GetCustomAttribute<IdAttribute>(inherit: false)
+            where id is not null
+            select new StoredMember(Sections, id.Id, member));
+        Sections++;
+    }
+}

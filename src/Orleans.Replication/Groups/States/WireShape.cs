@@ -1,0 +1,190 @@
+using System.Collections.ObjectModel;
+using System.Globalization;
+using System.Runtime.CompilerServices;
+using System.Text;
+using Orleans.Serialization.Serializers;
+
+namespace Orleans.Replication.Groups.States;
+
+/// <summary>How the bits of a field are meant. The letters are stored: do not change them.</summary>
+internal enum WireKind
+{
+    /// <summary>An abstract type, or one with a serializer of its own.</summary>
+    Unknown = '?',
+    Object = '{',
+    Signed = 'i',
+    Unsigned = 'u',
+    Fraction = 'f',
+    Half = 'h',
+    Text = 's',
+    Guid = 'g',
+    DateTime = 't',
+    TimeSpan = 'p',
+    DateOnly = 'd',
+}
+
+/// <summary>
+/// The fields that Orleans' binary serializer writes for a type, each with its kind. docs/formats.md defines the text.
+/// </summary>
+internal sealed class WireShape(WireKind kind)
+{
+    /// <summary>A dictionary writes keys and values in turn with this id. Its shape has the values under the next one.</summary>
+    public const uint PairId = 2;
+
+    /// <summary>A generic class can have members of ever larger types. Deeper members are unknown.</summary>
+    private const int MaxDepth = 32;
+
+    private const int MaxObjects = 1024;
+
+    private static readonly Type[] Lists =
+        [typeof(List<>), typeof(Queue<>), typeof(Stack<>), typeof(Collection<>), typeof(Memory<>), typeof(ReadOnlyMemory<>)];
+
+    public WireKind Kind => kind;
+
+    public bool IsScalar => kind is not (WireKind.Object or WireKind.Unknown);
+
+    public bool HasPairs { get; private set; }
+
+    public int Sections { get; private set; } = 1;
+
+    /// <summary>Items of collections, and shapes that were parsed, have no names.</summary>
+    public Dictionary<(int Section, uint Id), (WireShape Shape, string? Name)> Members { get; } = [];
+
+    public static WireShape Of(Type type, IFieldCodecProvider codecs) => Create(type, codecs, [], depth: 0);
+
+    /// <summary>Reads one shape, and moves past it.</summary>
+    /// <exception cref="InvalidDataException">The text is not a shape.</exception>
+    public static WireShape Parse(ref ReadOnlySpan<byte> text) => Parse(ref text, [], depth: 0);
+
+    public override string ToString() => Write(new(), []).ToString();
+
+    private static WireKind KindOf(Type type) => Type.GetTypeCode(type) switch
+    {
+        TypeCode.SByte or TypeCode.Int16 or TypeCode.Int32 or TypeCode.Int64 => WireKind.Signed,
+        >= TypeCode.Boolean and <= TypeCode.UInt64 => WireKind.Unsigned,
+        TypeCode.Single or TypeCode.Double or TypeCode.Decimal => WireKind.Fraction,
+        TypeCode.DateTime => WireKind.DateTime,
+        TypeCode.String => WireKind.Text,
+        _ when type == typeof(byte[]) || type == typeof(Memory<byte>) || type == typeof(ReadOnlyMemory<byte>) => WireKind.Text,
+        _ when type == typeof(Int128) => WireKind.Signed,
+        _ when type == typeof(UInt128) => WireKind.Unsigned,
+        _ when type == typeof(Half) => WireKind.Half,
+        _ when type == typeof(Guid) => WireKind.Guid,
+        _ when type == typeof(TimeSpan) || type == typeof(TimeOnly) => WireKind.TimeSpan,
+        _ when type == typeof(DateOnly) => WireKind.DateOnly,
+        _ => WireKind.Unknown,
+    };
+
+    private static WireShape Create(Type type, IFieldCodecProvider codecs, Dictionary<Type, WireShape> known, int depth)
+    {
+        type = Nullable.GetUnderlyingType(type) ?? type;
+        if (known.TryGetValue(type, out var shape))
+            return shape;
+        if (KindOf(type) != WireKind.Unknown || type.IsAbstract || depth >= MaxDepth || known.Count >= MaxObjects)
+            return new(KindOf(type));
+        var (members, firstItem) = (StoredMembers.Of(type), FirstItemOf(type));
+        if (members is null && firstItem is null)
+            return SurrogateOf(type, codecs) is { } other ? Create(other, codecs, known, depth + 1) : new(WireKind.Unknown);
+
+        shape = known[type] = new(WireKind.Object) { Sections = members?.Sections ?? 1 };
+        foreach (var member in members?.All.OrderBy(member => (member.Section, member.Id)).ToList() ?? [])
+            shape.Members[(member.Section, member.Id)] = (Create(member.Type, codecs, known, depth + 1), member.Member.Name);
+        if (firstItem is { } id)
+        {
+            shape.HasPairs = id == PairId && type.GenericTypeArguments.Length == 2;
+            foreach (var item in type.IsArray ? [type.GetElementType()!] : type.GenericTypeArguments)
+                shape.Members[(0, id++)] = (Create(item, codecs, known, depth + 1), null);
+        }
+
+        return shape;
+    }
+
+    /// <summary>Returns the id with which Orleans writes the first type argument of a collection or a tuple.</summary>
+    private static uint? FirstItemOf(Type type) => (type.IsGenericType ? type.GetGenericTypeDefinition() : type) switch
+    {
+        var open when open.IsSZArray || Lists.Contains(open) => 1,
+        var open when open.Namespace == nameof(System) && open.IsAssignableTo(typeof(ITuple)) => 1,
+        var open when open == typeof(HashSet<>) || open == typeof(Dictionary<,>) => PairId,
+        var open when open == typeof(KeyValuePair<,>) => 0,
+        _ => null,
+    };
+
+    /// <summary>Orleans writes its other collections, and types with a converter, as a struct with ids.</summary>
+    private static Type? SurrogateOf(Type type, IFieldCodecProvider codecs)
+    {
+        for (var codec = codecs.TryGetCodec(type)?.GetType(); codec is not null; codec = codec.BaseType)
+        {
+            if (codec.Name.Contains("SurrogateCodec", StringComparison.Ordinal)
+                && codec.Assembly == typeof(IFieldCodecProvider).Assembly
+                && codec.GenericTypeArguments is [_, var surrogate, ..])
+                return surrogate;
+        }
+
+        return null;
+    }
+
+    private static WireShape Parse(ref ReadOnlySpan<byte> text, List<WireShape> objects, int depth)
+    {
+        if (TakeNumber(ref text, '^') is { } earlier)
+            return earlier < objects.Count ? objects[(int)earlier] : throw Damaged();
+        if (text.IsEmpty || depth > MaxDepth)
+            throw Damaged();
+
+        // A later release may add letters.
+        var shape = new WireShape(Enum.IsDefined((WireKind)text[0]) ? (WireKind)text[0] : WireKind.Unknown);
+        text = text[1..];
+        if (shape.Kind != WireKind.Object)
+            return shape;
+        objects.Add(shape);
+        for (var id = 0u; !Take(ref text, '}');)
+        {
+            if (Take(ref text, '|'))
+                (shape.Sections, id) = (shape.Sections + 1, 0);
+            else if (TakeNumber(ref text, ':') is { } next)
+                id = next;
+            else
+                shape.Members[(shape.Sections - 1, id++)] = (Parse(ref text, objects, depth + 1), null);
+        }
+
+        return shape;
+
+        static InvalidDataException Damaged() => new("The types that are recorded after the value are damaged.");
+    }
+
+    private static bool Take(ref ReadOnlySpan<byte> text, char sign)
+    {
+        var isThere = text.StartsWith((byte)sign);
+        text = text[(isThere ? 1 : 0)..];
+        return isThere;
+    }
+
+    private static uint? TakeNumber(ref ReadOnlySpan<byte> text, char sign)
+    {
+        var end = text.IndexOfAnyExceptInRange((byte)'0', (byte)'9');
+        if (end <= 0 || text[end] != sign || !uint.TryParse(text[..end], CultureInfo.InvariantCulture, out var number))
+            return null;
+        text = text[(end + 1)..];
+        return number;
+    }
+
+    private StringBuilder Write(StringBuilder text, List<WireShape> objects)
+    {
+        if (kind != WireKind.Object)
+            return text.Append((char)kind);
+        if (objects.IndexOf(this) is >= 0 and var earlier)
+            return text.Append(earlier).Append('^');
+        objects.Add(this);
+        text.Append('{');
+        var next = (Section: 0, Id: 0u);
+        foreach (var ((section, id), (shape, _)) in Members.OrderBy(member => member.Key))
+        {
+            text.Append('|', section - next.Section);
+            if (id != (section == next.Section ? next.Id : 0))
+                text.Append(id).Append(':');
+            shape.Write(text, objects);
+            next = (section, id + 1);
+        }
+
+        return text.Append('|', Sections - 1 - next.Section).Append('}');
+    }
+}
