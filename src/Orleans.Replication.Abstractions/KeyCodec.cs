@@ -21,6 +21,13 @@ internal abstract class KeyCodec(string name)
 
     private static readonly CultureInfo Invariant = CultureInfo.InvariantCulture;
 
+    /// <summary>A codec for each name that has no parts.</summary>
+    private static readonly Dictionary<string, KeyCodec> Simple = new[]
+    {
+        typeof(string), typeof(bool), typeof(ulong), typeof(long), typeof(double), typeof(DateTime), typeof(DateOnly),
+        typeof(TimeOnly), typeof(TimeSpan), typeof(Guid),
+    }.Select(Of).ToDictionary(codec => codec.Name);
+
     public string Name => name;
 
     /// <exception cref="ReplicationConfigurationException">The type is not supported.</exception>
@@ -51,9 +58,54 @@ internal abstract class KeyCodec(string name)
         }
     }
 
+    /// <summary>Decodes a key without its type, by the <see cref="Name"/> of its codec. A tuple becomes a list.</summary>
+    /// <returns>Null if the bytes do not fit the name.</returns>
+    public static object? Show(ReadOnlySpan<char> codec, ReadOnlySpan<byte> key)
+    {
+        try
+        {
+            var reader = new Reader(key);
+            return Show(ref codec, ref reader);
+        }
+        catch (Exception error) when (error is ArgumentException or KeyNotFoundException or InsufficientExecutionStackException)
+        {
+            return null;
+        }
+    }
+
     protected abstract void WriteValue(object key, List<byte> bytes);
 
     protected abstract object Read(ref Reader reader);
+
+    private static object Show(ref ReadOnlySpan<char> codec, ref Reader reader)
+    {
+        RuntimeHelpers.EnsureSufficientExecutionStack();
+        if (codec.StartsWith(Inverted.Prefix))
+        {
+            codec = codec[Inverted.Prefix.Length..];
+            reader.IsInverted = !reader.IsInverted;
+            var value = Show(ref codec, ref reader);
+            reader.IsInverted = !reader.IsInverted;
+            return value;
+        }
+
+        if (codec is not ['(', ..])
+        {
+            var simple = Simple[codec[..(codec.IndexOfAny(",)") is >= 0 and var end ? end : codec.Length)].ToString()];
+            codec = codec[simple.Name.Length..];
+            return simple.Read(ref reader);
+        }
+
+        var parts = new List<object>();
+        while (codec is not [')', ..])
+        {
+            codec = codec[1..].TrimStart();
+            parts.Add(Show(ref codec, ref reader));
+        }
+
+        codec = codec[1..];
+        return parts;
+    }
 
     private static KeyCodec Of(Type type) => Type.GetTypeCode(type) switch
     {
@@ -193,8 +245,10 @@ internal abstract class KeyCodec(string name)
         private static byte Tail(int bits) => (byte)(0x80 | (bits & 0x3F));
     }
 
-    private sealed class Inverted(Type type, KeyCodec inner) : KeyCodec($"descending {inner.Name}")
+    private sealed class Inverted(Type type, KeyCodec inner) : KeyCodec(Prefix + inner.Name)
     {
+        public const string Prefix = "descending ";
+
         protected override void WriteValue(object key, List<byte> bytes)
         {
             var start = bytes.Count;

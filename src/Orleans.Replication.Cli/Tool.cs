@@ -17,7 +17,12 @@ internal sealed class Tool : InvocationConfiguration
     {
         var root = CreateCommands();
         TypedValues.AddTo(root);
-        var arguments = root.Parse(args);
+
+        // A key or a name may start with @, so the commands that take them read no response files.
+        var parsing = new ParserConfiguration();
+        if (args is ["state" or "export" or "import", ..])
+            parsing.ResponseFileTokenReplacer = null;
+        var arguments = root.Parse(args, parsing);
         var code = await arguments.InvokeAsync(this).ConfigureAwait(false);
         return arguments.Errors.Count > 0 ? ExitCodes.WrongArguments : code;
     }

@@ -7,13 +7,17 @@ namespace Orleans.Replication.Cli;
 internal sealed class ImportCommand : WritingCommand
 {
     private readonly Argument<string> _path = DataFiles.PathArgument(
-        "An export or hand-written lines, or - for the standard input.");
+        "An export, JSON objects or an array of them, also with gzip; or - for the standard input.");
     private readonly Option<bool> _keep = new("--keep-existing")
     {
         Description = "Skips the entries that exist, also cleared ones.",
     };
     private readonly Option<bool> _overwrite = new("--overwrite") { Description = "Replaces the entries that exist." };
     private readonly Option<bool> _check = new("--check") { Description = "Only checks the file, and writes nothing." };
+    private readonly Option<bool> _keepTime = new("--keep-time")
+    {
+        Description = "Does not raise the time of the groups to that of the export. For an export whose clock was ahead.",
+    };
     private readonly Option<long?> _fromLine = new("--from-line")
     {
         Description = "Skips the entries that start before this line.",
@@ -24,7 +28,7 @@ internal sealed class ImportCommand : WritingCommand
         "import", "Stores the entries of a file of JSON Lines. Writes nothing if a line is invalid, or if one of the entries exists.")
     {
         Arguments.Add(_path);
-        foreach (var option in (Option[])[_keep, _overwrite, _check, _fromLine])
+        foreach (var option in (Option[])[_keep, _overwrite, _check, _keepTime, _fromLine])
             Options.Add(option);
     }
 
@@ -39,6 +43,7 @@ internal sealed class ImportCommand : WritingCommand
             throw new ArgumentException("Use either --keep-existing or --overwrite.");
 
         var check = new ImportRun(client, Input, request, fromLine);
+        long TimeOf(FileSummary file) => arguments.GetValue(_keepTime) ? 0 : file.Time.UtcTicks;
         await CheckAsync(async () =>
         {
             await DataFiles.WithProgressAsync("Checking", Input.Length, bar => check.RunAsync(bar, cancellationToken))
@@ -50,14 +55,14 @@ internal sealed class ImportCommand : WritingCommand
                 throw new AdminException(
                     ExitCodes.NotDone, $"Entries that exist already: {Describe(check.Existing)} Add --keep-existing or --overwrite.");
             }
-        }).ConfigureAwait(false);
-        NoteUntyped(arguments, check.Untyped);
-        if (check.Doubtful is { Count: > 0 } doubtful)
-        {
-            Note(arguments, $"Entries that do not fit their grain class: {doubtful.Count:N0}. "
-                + $"The first starts in line {doubtful.FirstLine}: {doubtful.First}");
-        }
 
+            if (TimeOf(Input.Summary) is > 0 and var ticks)
+            {
+                var time = new RaiseRequest { Groups = { check.Groups }, CheckedTimeTicks = ticks };
+                await client.AskDataAsync(new() { Raise = time }, destination: null, cancellationToken).ConfigureAwait(false);
+            }
+        }).ConfigureAwait(false);
+        NoteFindings(arguments, check, Input.Summary.HasExport);
         if (arguments.GetValue(_check))
         {
             report.Write(
@@ -67,7 +72,8 @@ internal sealed class ImportCommand : WritingCommand
         }
 
         var write = new ImportRun(client, Input, new(request) { Writes = true, Deactivates = true }, fromLine);
-        await WriteAsync(client, write, check, request.Overwrites ? _overwrite : _keep, cancellationToken).ConfigureAwait(false);
+        await WriteAsync(client, write, check, TimeOf(Input.Summary), request.Overwrites ? _overwrite : _keep, cancellationToken)
+            .ConfigureAwait(false);
         var skipped = write.Existing.Count;
         var mayBeActive = write.Entries > skipped && write.MayBeActive;
         report.Write(
@@ -89,7 +95,7 @@ internal sealed class ImportCommand : WritingCommand
         $"{entries.Count:N0}. The first is in line {entries.FirstLine}: {entries.First}.";
 
     private async Task WriteAsync(
-        AdminClient client, ImportRun write, ImportRun check, Option resume, CancellationToken cancellationToken)
+        AdminClient client, ImportRun write, ImportRun check, long timeTicks, Option resume, CancellationToken cancellationToken)
     {
         try
         {
@@ -98,7 +104,7 @@ internal sealed class ImportCommand : WritingCommand
             {
                 Groups = { check.Groups },
                 Counter = Input.Summary.Counter,
-                TimeTicks = Input.Summary.Time.UtcTicks,
+                TimeTicks = timeTicks,
             };
             await client.AskDataAsync(new() { Raise = raise }, destination: null, cancellationToken).ConfigureAwait(false);
             await DataFiles.WithProgressAsync("Writing", Input.Length, bar => write.RunAsync(bar, cancellationToken))

@@ -9,7 +9,7 @@ namespace Orleans.Replication.Cli;
 /// <summary><c>state</c>: shows and changes what single grains have stored.</summary>
 internal sealed class StateCommands : Command
 {
-    public const string GrainText = "The grain id as Orleans prints it, for example cart/42.";
+    public const string GrainText = "The grain id as 'state list' prints it, for example cart/42.";
 
     public StateCommands() : base("state", "Lists, shows, replaces and deletes the states, journals and reminders of grains.")
     {
@@ -67,7 +67,7 @@ internal sealed class StateListCommand : ReadingCommand
     }
 
     private static string Format(RecordLine line) =>
-        $"{DataFiles.Printable(line.Id.Grain.ToString())}\t{DataFiles.Printable(line.Id.Name)}\t{DataFiles.Printable(line.Id.Provider)}"
+        $"{ListedText.Of(line.Id.Grain)}\t{ListedText.Of(line.Id.Name)}\t{DataFiles.Printable(line.Id.Provider)}"
         + $"\t{line.ETag}\t{line.Size}{Environment.NewLine}";
 }
 
@@ -88,11 +88,13 @@ internal sealed class StateGetCommand : ReadingCommand
         var request = new ReadDataRequest
         {
             Form = DataForm.Get,
-            Grain = arguments.GetRequiredValue(_grain),
+            KnowsChecks = true,
+            Grain = ListedText.Parse(arguments.GetRequiredValue(_grain)),
+            ExactGrain = ListedText.ParseGrain(arguments.GetRequiredValue(_grain)),
             Provider = arguments.GetValue(Provider) ?? "",
         };
         if (arguments.GetValue(_name) is { } name)
-            request.Name = name;
+            request.Name = ListedText.Parse(name);
 
         // The bytes of the values must not depend on the encoding of the console.
         var output = Tool.Of(arguments).OpenOutput();
@@ -144,6 +146,7 @@ internal sealed class StatePutCommand : WritingCommand
             request.Etag = arguments.GetValue(_etag) is { } text ? ParseETag(text) : Input.Summary.LastETag;
             await check.RunAsync(_ => { }, cancellationToken).ConfigureAwait(false);
         }).ConfigureAwait(false);
+        NoteFindings(arguments, check, hasOwnIds: Input.Summary.LastETag > 0);
 
         var write = new ImportRun(client, Input, new(request) { Writes = true }, fromLine: 1);
         try
@@ -156,7 +159,6 @@ internal sealed class StatePutCommand : WritingCommand
                 error.ExitCode, $"{error.Message} 'state get' shows what is stored now: a large entry may be empty.", error);
         }
 
-        NoteUntyped(arguments, check.Untyped);
         var reply = write.Last;
         report.Write(
             new { Entry = reply.Changed, Etag = VersionETag.Format(reply.Import.Etag) },
@@ -193,12 +195,13 @@ internal sealed class StateDeleteCommand : DataCommand
     {
         var request = new DeleteRequest
         {
-            Grain = arguments.GetRequiredValue(_grain),
+            Grain = ListedText.Parse(arguments.GetRequiredValue(_grain)),
+            ExactGrain = ListedText.ParseGrain(arguments.GetRequiredValue(_grain)),
             Provider = arguments.GetValue(Provider) ?? "",
             Etag = ParseETag(arguments.GetRequiredValue(_etag)),
         };
         if (arguments.GetValue(_name) is { } name)
-            request.Name = name;
+            request.Name = ListedText.Parse(name);
         var reply = await client.AskDataAsync(new() { Delete = request }, destination: null, cancellationToken)
             .ConfigureAwait(false);
         report.Write(

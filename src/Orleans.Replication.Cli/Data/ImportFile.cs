@@ -1,8 +1,10 @@
 using System.Buffers;
+using System.IO.Compression;
 using System.Runtime.CompilerServices;
 using System.Text;
 using Google.Protobuf;
 using Orleans.Replication.Data;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Raft.Backups;
 using Orleans.Replication.Tables;
 
@@ -79,7 +81,13 @@ internal sealed class ImportFile(FileStream file) : IAsyncDisposable
                 continue;
             }
 
-            buffer.Write(bytes.Span);
+            if (buffer.WrittenCount - entryStart > LineReader.MaxLineBytes)
+                throw new ArgumentException($"Line {seen.EntryLine}: {LineReader.TooLong().Message}");
+
+            // One request for both, so that the line end does not double the buffer.
+            buffer.GetSpan(bytes.Length + 1);
+            buffer.Write(line is RecordLine ? bytes.Span : []);
+            buffer.Write("\n"u8);
             entries += line is RecordLine { Part: null } ? 1 : 0;
             var endsLarge = partsBefore > 0 && !seen.IsOpen;
             if (seen.IsOpen
@@ -105,34 +113,70 @@ internal sealed class ImportFile(FileStream file) : IAsyncDisposable
 
     public ValueTask DisposeAsync() => file.DisposeAsync();
 
-    /// <summary>Windows PowerShell writes UTF-16 when it redirects the output of a program.</summary>
-    private async Task<Stream> OpenTextAsync(CancellationToken cancellationToken)
+    private static async Task<byte[]> ReadStartAsync(Stream source, CancellationToken cancellationToken)
     {
         var start = new byte[BackupFormat.Magic.Length];
-        file.Position = 0;
-        await file.ReadAtLeastAsync(start, start.Length, throwOnEndOfStream: false, cancellationToken).ConfigureAwait(false);
-        file.Position = 0;
-        return start switch
+        try
         {
-            [0xFF, 0xFE, ..] => Encoding.CreateTranscodingStream(file, Encoding.Unicode, Encoding.UTF8, leaveOpen: true),
-            [0xFE, 0xFF, ..] => Encoding.CreateTranscodingStream(file, Encoding.BigEndianUnicode, Encoding.UTF8, leaveOpen: true),
-            [0x1F, 0x8B, ..] => throw new ArgumentException(
-                "The input is compressed. Unpack it: gunzip -c FILE | orleans-replication import -"),
+            return start[..await source.ReadAtLeastAsync(start, start.Length, throwOnEndOfStream: false, cancellationToken)
+                .ConfigureAwait(false)];
+        }
+        catch (InvalidDataException error)
+        {
+            throw new ArgumentException(FileSummary.DamagedGzip, error);
+        }
+    }
+
+    private Stream Rewind(bool unpacks)
+    {
+        file.Position = 0;
+        return unpacks ? new GZipStream(file, CompressionMode.Decompress, leaveOpen: true) : file;
+    }
+
+    /// <summary>Returns the content as UTF-8. Windows PowerShell writes UTF-16 when it redirects the output of a program.</summary>
+    private async Task<Stream> OpenTextAsync(CancellationToken cancellationToken)
+    {
+        var start = await ReadStartAsync(Rewind(unpacks: false), cancellationToken).ConfigureAwait(false);
+        var isPacked = start is [0x1F, 0x8B, ..];
+        if (isPacked)
+        {
+            var unpacked = Rewind(unpacks: true);
+            await using (unpacked.ConfigureAwait(false))
+                start = await ReadStartAsync(unpacked, cancellationToken).ConfigureAwait(false);
+        }
+
+        Encoding? encoding = start switch
+        {
+            [0xFF, 0xFE, 0, 0, ..] => new UTF32Encoding(bigEndian: false, false, throwOnInvalidCharacters: true),
+            [0xFF, 0xFE, ..] or [not 0, 0, ..] => new UnicodeEncoding(bigEndian: false, false, throwOnInvalidBytes: true),
+            [0xFE, 0xFF, ..] or [0, not 0, ..] => new UnicodeEncoding(bigEndian: true, false, throwOnInvalidBytes: true),
+            [(byte)'P', (byte)'K', 3, 4, ..] or [0x28, 0xB5, 0x2F, 0xFD, ..] or [0xFD, (byte)'7', ..] or [(byte)'B', (byte)'Z', ..] =>
+                throw new ArgumentException("The input is compressed, but not with gzip. Unpack it first."),
             _ when BackupFormat.Magic.SequenceEqual(start) => throw new ArgumentException(
                 "The input is a backup, not an export. To import its entries: orleans-replication export - --from BACKUP | "
                 + "orleans-replication import -. To bring back the whole cluster, use 'restore'."),
-            _ => file,
+            _ => null,
         };
+        return encoding is null
+            ? Rewind(isPacked)
+            : Encoding.CreateTranscodingStream(Rewind(isPacked), encoding, Encoding.UTF8, leaveOpen: !isPacked);
     }
 }
 
 /// <summary>Follows the lines of a file, and checks their order.</summary>
 internal sealed class FileSummary
 {
+    public const string DamagedGzip = "The compressed input is damaged or cut off. Export or copy it again.";
+
     private (EntryId Id, RecordLayout Layout, byte[] Head)? _open;
     private PartKeys _parts;
     private (long Line, long Entries)? _export;
-    private bool _hasExport;
+
+    /// <summary>True if the file has the first line of an export.</summary>
+    public bool HasExport { get; private set; }
+
+    /// <summary>The class names and aliases of the exports so far.</summary>
+    public HashSet<TypeAlias> Classes { get; } = [];
 
     public long Lines { get; private set; }
 
@@ -174,6 +218,10 @@ internal sealed class FileSummary
             Add(line);
             return (bytes, line);
         }
+        catch (InvalidDataException error)
+        {
+            throw new ArgumentException(DamagedGzip, error);
+        }
         catch (Exception error) when (error is FormatException or ArgumentException or UnreadableStateException)
         {
             throw new ArgumentException($"Line {number}: {error.Message}", error);
@@ -190,7 +238,7 @@ internal sealed class FileSummary
                 + $"{(IsOpen ? EntryLine : _export!.Value.Line)} has no last line. Export or copy it again.");
         }
 
-        if (Entries == 0 && !_hasExport)
+        if (Entries == 0 && !HasExport)
             throw new ArgumentException("The input has no entries. If it comes from another command, that one has failed.");
     }
 
@@ -203,8 +251,9 @@ internal sealed class FileSummary
         {
             case StartLine when _export is { } unended:
                 throw new FormatException($"An export starts here, but the one in line {unended.Line} is cut off.");
-            case StartLine:
-                (_export, _hasExport) = ((Lines, Entries), true);
+            case StartLine start:
+                (_export, HasExport) = ((Lines, Entries), true);
+                Classes.UnionWith(start.Classes);
                 break;
             case EndLine end when Entries - _export?.Entries is { } found && end.Entries is { } exported && found != exported:
                 throw new FormatException(

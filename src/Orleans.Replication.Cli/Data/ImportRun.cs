@@ -25,6 +25,8 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
 
     public CountedEntries Doubtful { get; } = new();
 
+    public CountedEntries Ambiguous { get; } = new();
+
     /// <summary>True if a grain could not be deactivated.</summary>
     public bool MayBeActive { get; private set; }
 
@@ -47,6 +49,8 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
                 var isSkipped = batch.PartsBefore > 0 && _skipsEntry;
                 _running.Enqueue((batch, isSkipped ? Task.FromResult(Skip(batch)) : SendAsync(batch, cancellationToken)));
                 progressed(batch.Position);
+                while (_running.Sum(one => (long)one.Batch.Lines.Length) > LineReader.MaxLineBytes / 2)
+                    await EndOldestAsync().ConfigureAwait(false);
             }
 
             await EndAllAsync().ConfigureAwait(false);
@@ -88,6 +92,7 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
                 FirstLine = batch.FirstLine,
                 PartsBefore = batch.PartsBefore,
                 Copy = batch.PartsBefore > 0 ? Last.Import.Copy : 0,
+                Classes = { file.Summary.Classes.Select(pair => new ClassAlias { Name = pair.Name, Alias = pair.Alias }) },
             },
         },
         destination: null,
@@ -109,6 +114,7 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
         Add(Existing, Last.Import.Existing);
         Add(Untyped, Last.Import.Untyped);
         Add(Doubtful, Last.Import.Doubtful);
+        Add(Ambiguous, Last.Import.Ambiguous);
         MayBeActive |= Last.MayBeActive;
         Groups.UnionWith(Last.Import.Groups);
     }

@@ -66,14 +66,15 @@ internal abstract class ReadingCommand : DataCommand
         var request = new ReadDataRequest
         {
             Form = form,
+            KnowsChecks = true,
             Provider = arguments.GetValue(Provider) ?? "",
             GrainType = arguments.GetValue(_type) is ""
                 ? throw new ArgumentException("--type is empty.")
-                : arguments.GetValue(_type) ?? "",
-            KeyPrefix = arguments.GetValue(_prefix) ?? "",
+                : ListedText.Parse(arguments.GetValue(_type) ?? ""),
+            KeyPrefix = ListedText.Parse(arguments.GetValue(_prefix) ?? ""),
         };
         if (arguments.GetValue(_name) is { } name)
-            request.Name = name;
+            request.Name = ListedText.Parse(name);
         return request;
     }
 }

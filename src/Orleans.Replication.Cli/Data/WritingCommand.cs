@@ -8,7 +8,7 @@ internal abstract class WritingCommand : DataCommand
 {
     private readonly Option<bool> _unchecked = new("--unchecked")
     {
-        Description = "Also stores values that the grain could not read.",
+        Description = "Also stores values that the grain could not read, or would read differently.",
     };
 
     private readonly Option<string[]> _map = new("--map")
@@ -69,9 +69,25 @@ internal abstract class WritingCommand : DataCommand
         }
     }
 
-    protected static void NoteUntyped(ParseResult arguments, CountedEntries untyped)
+    /// <summary>Prints what the check has found, before anything is written.</summary>
+    /// <param name="arguments">The command line.</param>
+    /// <param name="check">The finished check.</param>
+    /// <param name="hasOwnIds">True if this tool has printed the grain ids, so that they are not ambiguous.</param>
+    protected static void NoteFindings(ParseResult arguments, ImportRun check, bool hasOwnIds)
     {
-        if (untyped.Count > 0)
+        if (check.Ambiguous is { Count: > 0 } ambiguous && !hasOwnIds)
+        {
+            Note(arguments, $"Integer keys in 'grain' are read as hexadecimal, and {ambiguous.Count:N0} of them look decimal. In line "
+                + $"{ambiguous.FirstLine}, {ambiguous.First}. For decimal keys, write 'grainType' and 'integerKey' instead.");
+        }
+
+        if (check.Doubtful is { Count: > 0 } doubtful)
+        {
+            Note(arguments, $"Entries that do not fit their grain class: {doubtful.Count:N0}. "
+                + $"The first starts in line {doubtful.FirstLine}: {doubtful.First}");
+        }
+
+        if (check.Untyped is { Count: > 0 } untyped)
         {
             Note(arguments, $"Entries whose values were not checked, because no grain class on the silo declares them: {untyped.Count:N0}. "
                 + $"The first is in line {untyped.FirstLine}: {untyped.First}.");

@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Unicode;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;
@@ -45,7 +46,7 @@ internal abstract record DataLine
             var position = (error as JsonException)?.BytePositionInLine + 1;
             throw new FormatException(
                 $"It is not one whole JSON object{(position is null ? "" : $" (byte {position})")}. If it is the last line, the file may "
-                + "be cut off. If an object has several lines, join them, for example with 'jq -c'.",
+                + "be cut off.",
                 error);
         }
     }
@@ -60,11 +61,18 @@ internal abstract record DataLine
 /// <summary>The first line of an export. It promises an <see cref="EndLine"/>.</summary>
 internal sealed record StartLine(string? Service, DateTimeOffset Created) : DataLine
 {
+    /// <summary>The aliases of the class names that stored JSON may have. The target finds renamed classes with them.</summary>
+    public IReadOnlyList<TypeAlias> Classes { get; init; } = [];
+
     public override void WriteFields(Utf8JsonWriter json)
     {
         json.WriteNumber("export", Format);
         json.WriteString("service", Service);
         json.WriteString("created", Created.UtcDateTime);
+        if (Classes.Count == 0)
+            return;
+        json.WritePropertyName("classes");
+        JsonSerializer.Serialize(json, Classes.Select(pair => (string[])[pair.Name, pair.Alias]));
     }
 }
 
@@ -107,6 +115,20 @@ internal sealed record RecordLine(EntryId Id) : DataLine
     /// <summary>The value as it is stored; null if <see cref="Json"/> gives the same bytes.</summary>
     public ReadOnlyMemory<byte>? Bytes { get; init; }
 
+    /// <summary>The key of a dictionary's item as JSON; empty if there is none. <see cref="Part"/> has its bytes.</summary>
+    public ReadOnlyMemory<byte> Key { get; init; }
+
+    public LineCheck? Check { get; init; }
+
+    /// <summary>True if <see cref="Json"/> does not have all of the value.</summary>
+    public bool IsPartial { get; init; }
+
+    /// <summary>True if the line has the grain's key as a number or a Guid.</summary>
+    public bool HasTypedKey { get; init; }
+
+    /// <summary>The exported bytes of a value that was edited (<see cref="LineCheck.Resolve"/>).</summary>
+    public ReadOnlyMemory<byte>? Original { get; init; }
+
     /// <summary>The bytes of the record before the value; null for <see cref="RecordLayout.Frame"/>.</summary>
     public ReadOnlyMemory<byte>? Frame { get; init; }
 
@@ -125,6 +147,7 @@ internal sealed record RecordLine(EntryId Id) : DataLine
             json.WriteString("name", Id.Name);
         if (Part is not null)
             json.WriteString("part", Part);
+        WriteRaw(json, "key", Key);
         if (Parts is { } parts)
             json.WriteNumber("parts", parts);
         if (ETag > 0)
@@ -133,16 +156,23 @@ internal sealed record RecordLine(EntryId Id) : DataLine
             json.WriteNumber("bytes", size);
         if (IsCleared)
             json.WriteBoolean("cleared", true);
-        if (!Json.IsEmpty)
-        {
-            json.WritePropertyName("value");
-            json.WriteRawValue(Json.Span, skipInputValidation: true);
-        }
-
+        WriteRaw(json, "value", Json);
+        if (IsPartial)
+            json.WriteBoolean("partial", true);
         if (Bytes is { } bytes)
             json.WriteBase64String("base64", bytes.Span);
         if (Frame is { } frame)
             json.WriteBase64String("frame", frame.Span);
+        if (Check is { } check)
+            json.WriteString("check", check.ToString());
+    }
+
+    private static void WriteRaw(Utf8JsonWriter json, string name, ReadOnlyMemory<byte> value)
+    {
+        if (value.IsEmpty)
+            return;
+        json.WritePropertyName(name);
+        json.WriteRawValue(value.Span, skipInputValidation: true);
     }
 }
 

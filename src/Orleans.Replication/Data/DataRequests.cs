@@ -15,9 +15,6 @@ internal sealed partial class DataRequests(
     StateListing listing, DataRoutes routes, TimeProvider time, ILoggerFactory loggers, IServiceProvider services)
     : IDataRequests
 {
-    /// <summary>The clocks of two silos that work together differ by less.</summary>
-    private static readonly TimeSpan ClockMargin = TimeSpan.FromMinutes(1);
-
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Data);
 
     public async Task<DataReply> AnswerAsync(
@@ -46,6 +43,10 @@ internal sealed partial class DataRequests(
         {
             case DataRequest.KindOneofCase.Read:
                 LogRead(call.Peer, request.Read.Form);
+
+                // Before that version, the lines may go to a silo that does not know these fields.
+                request.Read.KnowsChecks &= services.GetRequiredService<IReplicationHost>()
+                    .GetGroup(ReplicationGroups.Default).ClusterVersion >= LineCheck.Since;
                 if (request.Read.Form is DataForm.Export or DataForm.Count)
                     RequireCopied(reader.Map, request.Read.Provider);
                 var destination = new ChunkStream(answer.SendAsync);
@@ -61,9 +62,9 @@ internal sealed partial class DataRequests(
             case DataRequest.KindOneofCase.Import:
                 return await ImportAsync(call.Peer, request.Import, reader, writer, cancellationToken).ConfigureAwait(false);
             case DataRequest.KindOneofCase.Raise:
-                LogImport(call.Peer, request.Raise.Groups);
-                foreach (var group in request.Raise.Groups)
-                    await RaiseAsync(group, request.Raise, writer, cancellationToken).ConfigureAwait(false);
+                await new ImportClock(routes, writer, time).RaiseAsync(request.Raise, cancellationToken).ConfigureAwait(false);
+                if (request.Raise.CheckedTimeTicks == 0)
+                    LogImport(call.Peer, request.Raise.Groups);
                 return new();
             case DataRequest.KindOneofCase.Delete:
                 return await DeleteAsync(call.Peer, request.Delete, reader, writer, cancellationToken).ConfigureAwait(false);
@@ -75,12 +76,13 @@ internal sealed partial class DataRequests(
     private async Task<DataReply> ImportAsync(
         string peer, ImportRequest request, EntryReader reader, EntryWriter writer, CancellationToken cancellationToken)
     {
-        var entries = await new LineDecoder(reader.Map, request, writer.MaxBytes, services).DecodeAsync(cancellationToken)
-            .ConfigureAwait(false);
+        var decoder = new LineDecoder(reader.Map, request, writer.MaxBytes, services);
+        var entries = await decoder.DecodeAsync(cancellationToken).ConfigureAwait(false);
         foreach (var same in entries.GroupBy(entry => entry.Place.Layout))
             await same.Key.PrepareLoadAsync(same, request.Writes, services, cancellationToken).ConfigureAwait(false);
         var import = new EntryImport(request, reader, writer, services);
         var reply = new DataReply { Import = await import.RunAsync(entries, cancellationToken).ConfigureAwait(false) };
+        reply.Import.Ambiguous = decoder.Ambiguous;
         if (request is { Writes: true, Deactivates: true })
         {
             var written = entries.Where(entry => entry.Head is not null)
@@ -104,20 +106,10 @@ internal sealed partial class DataRequests(
                 $"'{unfinished.Name}' has not copied all data yet. Wait until 'stores' shows it as complete.");
     }
 
-    /// <summary>A raise ends the history that watches read, so a group that is ahead already is left alone.</summary>
-    private async Task RaiseAsync(string group, RaiseRequest request, EntryWriter writer, CancellationToken cancellationToken)
-    {
-        var source = new DateTimeOffset(request.TimeTicks, TimeSpan.Zero);
-        var now = await routes.ClientOf(group).ScanAsync(new(Groups.States.IStatesTable.TableName, []), cancellationToken)
-            .FirstAsync(cancellationToken).ConfigureAwait(false);
-        if (now.Counter < request.Counter || (now.Time < source && source > time.GetUtcNow() - ClockMargin))
-            await writer.CreateLoad(group).RaiseAsync(request.Counter, source, cancellationToken).ConfigureAwait(false);
-    }
-
     private async Task<DataReply> DeleteAsync(
         string peer, DeleteRequest request, EntryReader reader, EntryWriter writer, CancellationToken cancellationToken)
     {
-        var grain = reader.Map.ParseGrain(request.Grain);
+        var grain = GrainKeys.Of(request.ExactGrain) ?? reader.Map.ParseGrain(request.Grain);
 
         // The records of a kind that no longer has a provider can be deleted.
         foreach (var provider in reader.Map.Catalog.Entries)

@@ -1,5 +1,7 @@
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;
@@ -9,6 +11,7 @@ namespace Orleans.Replication.Data;
 internal sealed class EntryExport(EntryReader reader, IServiceProvider? services)
 {
     private readonly StateTypes _types = new(reader.Map, services);
+    private bool _hasChecks;
 
     /// <returns>The number of entries.</returns>
     /// <exception cref="ArgumentException">The request has an unknown provider, or an invalid grain id.</exception>
@@ -21,10 +24,13 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
             KeyPrefix = request.KeyPrefix,
             Name = request.HasName ? request.Name : null,
         };
-        var grain = request.Form == DataForm.Get ? reader.Map.ParseGrain(request.Grain) : default(GrainId?);
+        var grain = request.Form == DataForm.Get
+            ? GrainKeys.Of(request.ExactGrain) ?? reader.Map.ParseGrain(request.Grain)
+            : default(GrainId?);
+        _hasChecks = request.KnowsChecks;
         using var lines = new LineWriter(destination);
         if (request.Form == DataForm.Export)
-            await lines.WriteAsync(new StartLine(reader.Map.Service, DateTimeOffset.UtcNow), cancellationToken)
+            await lines.WriteAsync(await StartAsync(cancellationToken).ConfigureAwait(false), cancellationToken)
                 .ConfigureAwait(false);
         var entries = request.Form is DataForm.List or DataForm.Count
             ? await ListAsync(filter, request, lines, cancellationToken).ConfigureAwait(false)
@@ -33,6 +39,21 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
             await lines.WriteAsync(new EndLine(entries, reader.Counter, reader.Time), cancellationToken).ConfigureAwait(false);
         await lines.FlushAsync(cancellationToken).ConfigureAwait(false);
         return entries;
+    }
+
+    private async Task<StartLine> StartAsync(CancellationToken cancellationToken)
+    {
+        var start = new StartLine(reader.Map.Service, DateTimeOffset.UtcNow);
+
+        // The backup of another group has neither a catalog nor the names.
+        if (!_hasChecks || reader.Map.Service is null)
+            return start;
+        var scan = EntryReader.WithoutValues(TypeNameTable.TableName, [RecordRange.Prefix(default)]);
+        return start with
+        {
+            Classes = await reader.ScanAsync(ReplicationGroups.Default, scan, cancellationToken)
+                .Select(record => TypeNameTable.ReadKey(record.Key.Span)).ToListAsync(cancellationToken).ConfigureAwait(false),
+        };
     }
 
     private async Task<long> ListAsync(
@@ -65,7 +86,8 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
                 continue;
             if (found.Part is not null)
             {
-                await lines.WriteAsync(WithValue(new(found.Entry) { Part = found.Part }, found), cancellationToken)
+                var key = _hasChecks ? found.Layout.ShowKey(head!.Value.Record.Value, found.Part) : default;
+                await lines.WriteAsync(WithValue(new(found.Entry) { Part = found.Part, Key = key }, found), cancellationToken)
                     .ConfigureAwait(false);
                 parts++;
                 continue;
@@ -91,16 +113,21 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
 
     private RecordLine WithValue(RecordLine line, in EntryRecord found)
     {
-        var record = found.Record.Value;
+        var record = found.Part is null ? found.Layout.AsExported(found.Record.Value) : found.Record.Value;
         var start = Math.Min(found.Layout.ValueStart(found.Part, record), record.Length);
         if (start < 0)
             return line with { Bytes = record };
-        var (json, isExact) = _types.FormatOf(found.Layout, found.Entry).ToJson(record[start..]);
-        return line with
+        var format = _types.FormatOf(found.Layout, found.Entry);
+        var (json, fidelity) = _hasChecks ? format.Show(record[start..]) : format.ShowAsBefore(record[start..]);
+        line = line with
         {
             Json = json,
-            Bytes = isExact ? default(ReadOnlyMemory<byte>?) : record[start..],
+            IsPartial = fidelity == Fidelity.Partial && !json.IsEmpty,
+            Bytes = fidelity == Fidelity.Exact ? default(ReadOnlyMemory<byte>?) : record[start..],
             Frame = record.Span[..start].SequenceEqual(found.Layout.Frame) ? default(ReadOnlyMemory<byte>?) : record[..start],
         };
+        return _hasChecks && line is { Json.IsEmpty: false, Bytes: not null } or { Key.IsEmpty: false }
+            ? line with { Check = LineCheck.Of(line) }
+            : line;
     }
 }

@@ -1,3 +1,4 @@
+using Orleans.Replication.Cluster.Messages;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;
@@ -11,10 +12,24 @@ internal sealed class GrainKeys(Type? grainClass)
     private readonly bool _guid = Has<IGrainWithGuidKey>(grainClass);
     private readonly bool _guidAndText = Has<IGrainWithGuidCompoundKey>(grainClass);
 
+    public static GrainId? Of(ExactGrain? grain) =>
+        grain is null ? null : new(new GrainType(grain.Type.ToByteArray()), new IdSpan(grain.Key.ToByteArray()));
+
+    /// <summary>Returns the number in an integer key that looks decimal, and is another one in hexadecimal; otherwise null.</summary>
+    public long? FindAmbiguous(GrainId grain)
+    {
+        var key = grain.Key.AsSpan();
+        key = key.IndexOf((byte)'+') is >= 0 and var plus ? key[..plus] : key;
+        return (_integer || _integerAndText) && key.Length > 1 && !key.ContainsAnyExceptInRange((byte)'0', (byte)'9')
+            && grain.TryGetIntegerKey(out var number, out _) ? number : null;
+    }
+
     /// <returns>Null if <c>GetGrain</c> can lead to this id, or if the form is unknown.</returns>
-    public string? FindProblem(GrainId grain)
+    public string? FindProblem(GrainId grain, bool hasTypedKey)
     {
         var (hasIntegers, hasGuids) = (_integer || _integerAndText, _guid || _guidAndText);
+        if (hasTypedKey && _text && !(hasIntegers || hasGuids))
+            return $"The key of {grain.Type} is a text. Write 'stringKey'.";
         if (_text || !(hasIntegers || hasGuids))
             return null;
         var parts = grain.Key.ToString().Split('+', 2);
@@ -30,7 +45,8 @@ internal sealed class GrainKeys(Type? grainClass)
             ? "an integer in upper-case hexadecimal without leading zeros (42 is 2A)"
             : "a Guid as 32 lower-case digits without hyphens";
         var rest = (hasIntegers ? _integerAndText : _guidAndText) ? ", then a plus sign and a text" : "";
-        return $"No call reaches {grain}, because the key of this grain is {form}{rest}.";
+        return $"No call reaches {grain}, because the key of this grain is {form}{rest}."
+            + $" You can also write 'grainType' and '{(hasIntegers ? "integerKey" : "guidKey")}'.";
     }
 
     private static bool Has<T>(Type? grainClass) => typeof(T).IsAssignableFrom(grainClass);

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Data;
@@ -31,6 +32,12 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
 
     private readonly Dictionary<Runtime.GrainType, GrainKeys> _keys = [];
 
+    private readonly ImportedNames? _names = services.GetService<RenamedTypes>()
+        ?.ForImport(request.Classes.Select(pair => new TypeAlias(pair.Name, pair.Alias)));
+
+    /// <summary>The entries with an integer key that may be meant as decimal.</summary>
+    public CountedEntries Ambiguous { get; } = new();
+
     private bool AsksGrains => !request.Writes && !request.Unchecked;
 
     /// <exception cref="ArgumentException">A line is invalid. The message has its number.</exception>
@@ -49,9 +56,9 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
                 if (open is null)
                     entries.Add(open = Begin(line, number, entries.Count == 0 ? request.PartsBefore : 0));
                 var (layout, head) = (open.Place.Layout, open.Place.Head);
-                var value = await EncodeAsync(open, line, cancellationToken).ConfigureAwait(false);
-                if (AsksGrains && line.Part is null && KeysOf(line.Id.Grain.Type).FindProblem(line.Id.Grain) is { } problem)
-                    Doubt(open, line, problem);
+                var value = await EncodeAsync(open, LineCheck.Resolve(line), cancellationToken).ConfigureAwait(false);
+                if (!request.Writes && line.Part is null)
+                    CheckKey(open, line);
                 var record = new LoadedRecord(line.Part is null ? head : layout.PartKey(head, line.Part), value);
                 bytes = layout.IgnoresLooseParts ? record.Bytes + head.Length : bytes + record.Bytes;
                 if (bytes > maxBytes)
@@ -60,7 +67,7 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
                 if (line.Part is not null)
                     open.Parts.Add(record);
                 else
-                    (open.Head, open, bytes) = (value, null, 0);
+                    (open.Head, open, bytes) = (layout.AsImported(value), null, 0);
             }
             catch (Exception error) when (error is FormatException or ArgumentException)
             {
@@ -71,6 +78,19 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
         return entries;
     }
 
+    private void CheckKey(DecodedEntry entry, RecordLine line)
+    {
+        var (grain, keys) = (line.Id.Grain, KeysOf(line.Id.Grain.Type));
+        if (AsksGrains && keys.FindProblem(grain, line.HasTypedKey) is { } problem)
+            Doubt(entry, line, problem);
+        if (!line.HasTypedKey && keys.FindAmbiguous(grain) is { } number && Ambiguous.Count++ == 0)
+            (Ambiguous.FirstLine, Ambiguous.First) = (entry.Line, $"{grain} is the grain with the key {number}");
+    }
+
+    /// <summary>False for a line that may be unchanged since its export.</summary>
+    private bool IsByHand(RecordLine line) =>
+        request.HasEtag || (line.Part is null && line.ETag == 0) || line is { Check: not null, Bytes: null };
+
     private GrainKeys KeysOf(Runtime.GrainType type) => _keys.TryGetValue(type, out var known) ? known
         : _keys[type] = services.GetRequiredService<IDeclaredStates>().KeysOf(type);
 
@@ -79,7 +99,7 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
     /// </summary>
     private void Doubt(DecodedEntry entry, RecordLine line, string problem)
     {
-        if (request.HasEtag || (line.Part is null && line.ETag == 0))
+        if (IsByHand(line))
             throw new FormatException($"{problem} To store it nevertheless, add --unchecked.");
         entry.Doubt ??= problem;
     }
@@ -160,32 +180,62 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
 
         if (!hasValue)
             throw new FormatException("It has neither 'value' nor 'base64'.");
+        if (line is { IsPartial: true, Bytes: null } && !request.Unchecked)
+        {
+            throw new FormatException(
+                "'value' does not show all that is stored, so an edit would lose the rest. Change it through the grain. "
+                + "--unchecked stores only what 'value' has.");
+        }
+
         var value = line.Bytes ?? entry.Format.FromJson(line.Json);
+        value = _names?.Replace(value) ?? value;
         var frame = line.Frame is { } own ? own.Span : layout.Frame;
         var record = Valid(layout, line, (byte[])[.. frame, .. value.Span], frame.Length);
-        if (!AsksGrains)
-            return record;
-        await CheckAsync(entry.Format, line, value, cancellationToken).ConfigureAwait(false);
-        if (await entry.Format.FindIgnoredAsync(value, cancellationToken).ConfigureAwait(false) is { } member)
-            Doubt(entry, line, $"The grain would ignore '{member}', because its type reads no such member.");
+        if (AsksGrains)
+            await CheckAsync(entry, line, value, cancellationToken).ConfigureAwait(false);
+        if (!request.Writes && line is { Json.IsEmpty: false, Bytes: { } bytes })
+            RequireAgreement(entry, bytes, line.Json);
         return record;
     }
 
-    private static async ValueTask CheckAsync(
-        ValueFormat format, RecordLine line, ReadOnlyMemory<byte> value, CancellationToken cancellationToken)
+    private void RequireAgreement(DecodedEntry entry, ReadOnlyMemory<byte> bytes, ReadOnlyMemory<byte> json)
+    {
+        var agrees = entry.Format.Agrees(bytes, json);
+        if (agrees == true)
+            return;
+        if (AsksGrains && (agrees == false || request.HasEtag))
+        {
+            throw new FormatException(
+                $"'value' and 'base64' {(agrees is null ? "may " : "")}differ. Remove the one that is not meant. "
+                + "--unchecked stores 'base64'.");
+        }
+
+        entry.Doubt ??= $"'base64' is stored, and not 'value', which {(agrees is null ? "may differ" : "differs")}.";
+    }
+
+    private async ValueTask CheckAsync(
+        DecodedEntry entry, RecordLine line, ReadOnlyMemory<byte> value, CancellationToken cancellationToken)
     {
         try
         {
-            await format.CheckAsync(value, cancellationToken).ConfigureAwait(false);
+            await entry.Format.CheckAsync(value, cancellationToken).ConfigureAwait(false);
         }
         catch (FormatException error)
         {
             throw new FormatException($"{error.Message} To store it nevertheless, add --unchecked.", error);
         }
 
-        if (line is { Json.IsEmpty: false, Bytes: not null } && !format.Agrees(value, line.Json))
-            throw new FormatException(
-                "'value' and 'base64' differ. Remove the one that is not meant. --unchecked stores 'base64'.");
+        switch (await entry.Format.FindMisreadingAsync(line, value, cancellationToken).ConfigureAwait(false))
+        {
+            case (Severity.Error, var text):
+                throw new FormatException($"{text} To store it nevertheless, add --unchecked.");
+            case (Severity.Doubt, var text):
+                Doubt(entry, line, text);
+                break;
+            case (Severity.Note, var text) when IsByHand(line):
+                entry.Doubt ??= text;
+                break;
+        }
     }
 
     private ReadOnlyMemory<byte> Valid(RecordLayout layout, RecordLine line, ReadOnlyMemory<byte> record, int start)

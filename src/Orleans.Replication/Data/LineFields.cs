@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Data;
@@ -10,10 +11,16 @@ namespace Orleans.Replication.Data;
 /// </summary>
 internal sealed class LineFields
 {
-    private static readonly string[] OfStart = ["export", "service", "created"];
+    /// <summary>More than any valid line has.</summary>
+    private const int MaxFields = 32;
+
+    private static readonly string[] OfStart = ["export", "service", "created", "classes"];
     private static readonly string[] OfEnd = ["end", "entries", "counter", "time"];
     private static readonly string[] OfRecord =
-        ["provider", "grain", "grainHex", "name", "part", "parts", "etag", "bytes", "cleared", "value", "base64", "frame"];
+    [
+        "provider", "grain", "name", "value", "etag", "base64", "check", "part", "parts", "key", "partial", "frame", "bytes",
+        "cleared", "grainHex", "grainType", "integerKey", "guidKey", "stringKey",
+    ];
 
     private readonly List<(string Name, ReadOnlyMemory<byte> Json)> _fields = new(6);
 
@@ -23,13 +30,16 @@ internal sealed class LineFields
     {
         var reader = new Utf8JsonReader(line.Span, DataLine.Reading);
         if (!reader.Read() || reader.TokenType != JsonTokenType.StartObject)
-            throw new FormatException("It is not a JSON object. Write one object on each line, without an array around them.");
+            throw new FormatException("It is not a JSON object. Write one object for each entry, or one array of them.");
         while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
         {
             var name = reader.GetString()!;
             reader.Read();
             var start = (int)reader.TokenStartIndex;
-            reader.Skip();
+            Skip(ref reader);
+            if (_fields.Count == MaxFields)
+                throw new FormatException(
+                    $"It has more than {MaxFields} fields. Write one object for each entry, with 'grain', 'name' and 'value'.");
             if (!Find(name).IsEmpty)
                 throw new FormatException($"It has the field '{name}' twice.");
             if (reader.TokenType != JsonTokenType.Null)
@@ -39,6 +49,8 @@ internal sealed class LineFields
         // Throws if more than white space follows.
         reader.Read();
     }
+
+    private bool HasTypedKey => !Find("integerKey").IsEmpty || !Find("guidKey").IsEmpty;
 
     /// <summary>Reads a time with its zone.</summary>
     /// <exception cref="FormatException">The text is something else.</exception>
@@ -57,7 +69,7 @@ internal sealed class LineFields
             if (format != DataLine.Format)
                 throw new FormatException($"The export has format {format}, but this release reads format {DataLine.Format}.");
             RequireOnly(OfStart);
-            return new StartLine(Text("service"), Time("created"));
+            return new StartLine(Text("service"), Time("created")) { Classes = Classes() };
         }
 
         if (Flag("end"))
@@ -77,6 +89,10 @@ internal sealed class LineFields
             Json = Find("value"),
             Bytes = Base64("base64"),
             Frame = Base64("frame"),
+            Key = Find("key"),
+            Check = Text("check") is { } check ? LineCheck.Parse(check) : null,
+            IsPartial = Flag("partial"),
+            HasTypedKey = HasTypedKey,
         };
     }
 
@@ -96,6 +112,18 @@ internal sealed class LineFields
         { Span: [(byte)'"', ..] } json => Open(json).GetString(),
         _ => throw new FormatException($"'{name}' must be a text in quotes."),
     };
+
+    private static void Skip(ref Utf8JsonReader reader)
+    {
+        try
+        {
+            reader.Skip();
+        }
+        catch (JsonException error) when (reader.CurrentDepth >= DataLine.Reading.MaxDepth - 1)
+        {
+            throw new FormatException($"It is nested too deeply. The limit is {DataLine.Reading.MaxDepth} levels.", error);
+        }
+    }
 
     private static Utf8JsonReader Open(ReadOnlyMemory<byte> json)
     {
@@ -139,8 +167,35 @@ internal sealed class LineFields
             : throw new FormatException($"'{name}' must be a text in base64.");
     }
 
+    private TypeAlias[] Classes() => Find("classes") is { IsEmpty: false } json
+        ? Array.ConvertAll(JsonSerializer.Deserialize<string?[]?[]>(json.Span)!, pair => pair is [{ } name, { } alias]
+            ? new TypeAlias(name, alias)
+            : throw new FormatException("'classes' must have pairs of a class name and an alias."))
+        : [];
+
+    /// <summary>Reads a key as <c>GetGrain</c> takes it. A text beside a number or a Guid is the extension of the key.</summary>
+    private IdSpan TypedKey() => (Find("integerKey"), Text("guidKey"), Text("stringKey")) switch
+    {
+        ({ IsEmpty: true }, null, { Length: > 0 } text) => IdSpan.Create(text),
+        ({ IsEmpty: true }, { } text, var extension) => Guid.TryParse(text, out var key)
+            ? GrainIdKeyExtensions.CreateGuidKey(key, extension)
+            : throw new FormatException("'guidKey' must be a Guid."),
+        ({ IsEmpty: false } json, null, var extension) =>
+            long.TryParse(json.Span.Trim((byte)'"'), NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var key)
+                ? GrainIdKeyExtensions.CreateIntegerKey(key, extension)
+                : throw new FormatException("'integerKey' must be a whole decimal number of up to 64 bits."),
+        _ => throw new FormatException("'grainType' needs either 'integerKey', 'guidKey' or 'stringKey'."),
+    };
+
     private GrainId Grain()
     {
+        if (HasTypedKey || !Find("grainType").IsEmpty || !Find("stringKey").IsEmpty)
+        {
+            return Text("grainType") is { Length: > 0 } grainType && Find("grain").IsEmpty && Find("grainHex").IsEmpty
+                ? new GrainId(new GrainType(Encoding.UTF8.GetBytes(grainType)), TypedKey())
+                : throw new FormatException("Write either 'grain', or 'grainType' and a key.");
+        }
+
         var text = Text("grain")
             ?? throw new FormatException("It has no 'grain'. Write the id as Orleans prints it, such as \"cart/42\".");
         if (Text("grainHex") is { } hex)

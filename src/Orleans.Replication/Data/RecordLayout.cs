@@ -90,6 +90,15 @@ internal abstract class RecordLayout(string kind, string table, params Type[] fa
     public virtual byte[] PartKey(ReadOnlySpan<byte> head, string part) =>
         throw new FormatException("This provider has no parts.");
 
+    /// <summary>Returns the key that the application knows a part by, as JSON; empty if its name says all.</summary>
+    public virtual ReadOnlyMemory<byte> ShowKey(ReadOnlyMemory<byte> head, string part) => default;
+
+    /// <summary>Returns the head that an import stores, for a kind whose readers must know of the import.</summary>
+    public virtual ReadOnlyMemory<byte> AsImported(ReadOnlyMemory<byte> head) => head;
+
+    /// <summary>The inverse of <see cref="AsImported"/>. Returns any other head as it is.</summary>
+    public virtual ReadOnlyMemory<byte> AsExported(ReadOnlyMemory<byte> head) => head;
+
     /// <summary>Returns where the serialized value starts; -1 if the record has none, and is passed on as it is.</summary>
     /// <param name="part">Null for the head.</param>
     /// <param name="record">The record; empty to ask for a record with the default <see cref="Frame"/>.</param>

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
 using Microsoft.Extensions.DependencyInjection;
@@ -7,10 +6,21 @@ using Microsoft.Extensions.Options;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Serialization;
+using Orleans.Serialization.Session;
 using Orleans.Storage;
-using Nsj = Newtonsoft.Json;
 
 namespace Orleans.Replication.Data;
+
+/// <summary>How much of a stored value its JSON has.</summary>
+internal enum Fidelity
+{
+    /// <summary>Something would be lost if the JSON were stored.</summary>
+    Partial,
+
+    /// <summary>It gives an equal value with today's classes. Only the bytes outlast a change of the classes.</summary>
+    Equal,
+    Exact,
+}
 
 /// <summary>
 /// Converts stored values to JSON and back. This class knows no type, so it passes on only what is stored as JSON.
@@ -23,7 +33,17 @@ internal class ValueFormat(bool? isJson)
 
     protected bool? IsJson => isJson;
 
-    /// <returns>Empty JSON if the value has none. Exact, if <see cref="FromJson"/> returns the same bytes.</returns>
+    /// <summary>Returns the JSON for a line with a <see cref="LineCheck"/>; empty if the value has none.</summary>
+    public virtual (ReadOnlyMemory<byte> Json, Fidelity Fidelity) Show(ReadOnlyMemory<byte> stored) => ShowAsBefore(stored);
+
+    /// <summary>Returns the JSON for a line that tools and silos of cluster version 3 read.</summary>
+    public (ReadOnlyMemory<byte> Json, Fidelity Fidelity) ShowAsBefore(ReadOnlyMemory<byte> stored)
+    {
+        var (json, isExact) = ToJson(stored);
+        return (json, isExact ? Fidelity.Exact : Fidelity.Equal);
+    }
+
+    /// <returns>Empty JSON if the value has none. Exact, if each release with an import turns it into the same bytes.</returns>
     public virtual (ReadOnlyMemory<byte> Json, bool IsExact) ToJson(ReadOnlyMemory<byte> stored)
     {
         // A few bytes of a binary format can look like a number.
@@ -36,7 +56,7 @@ internal class ValueFormat(bool? isJson)
         var oneLine = new ArrayBufferWriter<byte>();
         try
         {
-            using var document = Parse(stored);
+            using var document = JsonComparison.Parse(stored);
             using var writer = new Utf8JsonWriter(oneLine, LineWriter.Writing);
             document.WriteTo(writer);
         }
@@ -61,20 +81,24 @@ internal class ValueFormat(bool? isJson)
         ? default
         : throw new FormatException("The provider stores JSON, but the bytes are something else.");
 
-    /// <summary>Returns the path of a member of a readable value that the grain would skip; null if none is known.</summary>
-    public virtual ValueTask<string?> FindIgnoredAsync(ReadOnlyMemory<byte> stored, CancellationToken cancellationToken) => default;
+    /// <summary>Finds what the grain would read differently from a readable value; null if nothing is known.</summary>
+    /// <param name="line">The line of the value.</param>
+    /// <param name="stored">The bytes that are stored for it.</param>
+    /// <param name="cancellationToken">Cancels the waiting.</param>
+    public virtual ValueTask<Misreading?> FindMisreadingAsync(
+        RecordLine line, ReadOnlyMemory<byte> stored, CancellationToken cancellationToken) => default;
 
-    /// <summary>False if stored bytes have JSON, and it differs.</summary>
-    public bool Agrees(ReadOnlyMemory<byte> stored, ReadOnlyMemory<byte> json)
+    /// <summary>Whether stored bytes have this JSON; null if this silo cannot convert them.</summary>
+    public bool? Agrees(ReadOnlyMemory<byte> stored, ReadOnlyMemory<byte> json)
     {
-        if (ToJson(stored).Json is not { IsEmpty: false } shown)
-            return true;
-        using JsonDocument one = Parse(shown), other = Parse(json);
-        return JsonElement.DeepEquals(one.RootElement, other.RootElement);
-    }
+        return ToJson(stored).Json is { IsEmpty: false } shown ? Is(shown) || Is(Show(stored).Json) : null;
 
-    private static JsonDocument Parse(ReadOnlyMemory<byte> json) =>
-        JsonDocument.Parse(json, new() { MaxDepth = DataLine.Reading.MaxDepth });
+        bool Is(ReadOnlyMemory<byte> expected)
+        {
+            using JsonDocument one = JsonComparison.Parse(expected), other = JsonComparison.Parse(json);
+            return JsonElement.DeepEquals(one.RootElement, other.RootElement);
+        }
+    }
 
     private static bool IsValid(ReadOnlySpan<byte> json)
     {
@@ -95,47 +119,31 @@ internal class ValueFormat(bool? isJson)
 internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? isJson, IServiceProvider services) : ValueFormat(isJson)
 {
     private readonly RenamedTypes? _renamed = services.GetService<RenamedTypes>();
-    private readonly IgnoredMembers _ignored = new();
+    private readonly SerializerSessionPool _sessions = services.GetRequiredService<SerializerSessionPool>();
 
     public override bool KnowsType => true;
 
-    /// <summary>Orleans' settings know grain references and ids. The changes keep each member, and refuse unknown ones.</summary>
-    private Nsj.JsonSerializerSettings Settings => field ??=
-        new(services.GetRequiredService<IOptions<OrleansJsonSerializerOptions>>().Value.JsonSerializerSettings)
-        {
-            Formatting = Nsj.Formatting.None,
-            TypeNameHandling = Nsj.TypeNameHandling.Auto,
-            DefaultValueHandling = Nsj.DefaultValueHandling.Include,
-            NullValueHandling = Nsj.NullValueHandling.Include,
-            MissingMemberHandling = Nsj.MissingMemberHandling.Error,
-            DateParseHandling = Nsj.DateParseHandling.None,
-        };
+    private bool IsOrleans => serializer is OrleansGrainStorageSerializer;
 
-    /// <summary>A new one for each value, so that its <c>$id</c> numbers start at 1.</summary>
-    private Nsj.JsonSerializer Converter => Nsj.JsonSerializer.Create(Settings);
+    private RecordedTypes Members => field ??= _renamed?.Members ?? new(_sessions);
 
-    public override (ReadOnlyMemory<byte> Json, bool IsExact) ToJson(ReadOnlyMemory<byte> stored)
+    private Misreadings Misreadings => field ??= new(RewriteAsync);
+
+    private ObjectJson Converter => field ??=
+        new(services.GetRequiredService<IOptions<OrleansJsonSerializerOptions>>().Value.JsonSerializerSettings);
+
+    public override (ReadOnlyMemory<byte> Json, Fidelity Fidelity) Show(ReadOnlyMemory<byte> stored)
     {
         if (IsJson == true)
-            return base.ToJson(stored);
-        ReadOnlyMemory<byte> json = default;
-        try
-        {
-            Nesting.Check(serializer, stored.Span, "The value");
-            if (serializer.Deserialize<T>(new BinaryData(stored)) is not { } value)
-                return default;
-            using var text = new StringWriter();
-            using (var writer = new ShallowWriter(text))
-                Converter.Serialize(writer, value, typeof(T));
-            json = Encoding.UTF8.GetBytes(text.ToString());
-            return (json, FromJson(json).Span.SequenceEqual(stored.Span));
-        }
-        catch (Exception error) when (error is not OutOfMemoryException)
-        {
-            // The record is unreadable, or its type does not fit JSON. The line has its bytes.
-            return (json, false);
-        }
+            return base.Show(stored);
+        var shown = Convert(stored, JsonView.Public);
+        if (shown is { IsWhole: false, Json.IsEmpty: false } && Convert(stored, JsonView.Stored) is { IsWhole: true } whole)
+            shown = whole;
+        return (shown.Json, shown.IsWhole ? Fidelity.Equal : Fidelity.Partial);
     }
+
+    public override (ReadOnlyMemory<byte> Json, bool IsExact) ToJson(ReadOnlyMemory<byte> stored) =>
+        IsJson == true ? base.ToJson(stored) : Convert(stored, JsonView.Former);
 
     public override ReadOnlyMemory<byte> FromJson(ReadOnlyMemory<byte> json)
     {
@@ -143,8 +151,7 @@ internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? i
             return json;
         try
         {
-            using var reader = new Nsj.JsonTextReader(new StringReader(Encoding.UTF8.GetString(json.Span)));
-            return Nesting.Serialize(serializer, Converter.Deserialize<T>(reader), "The value").ToMemory();
+            return Members.Append<T>(serializer, Serialize(Converter.Read<T>(json.Span).Value));
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -164,48 +171,67 @@ internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? i
         }
     }
 
-    /// <remarks>For other formats, <see cref="FromJson"/> has refused unknown members.</remarks>
-    public override async ValueTask<string?> FindIgnoredAsync(ReadOnlyMemory<byte> stored, CancellationToken cancellationToken)
-    {
-        return IsJson == true ? await _ignored.FindAsync(stored, RewriteAsync).ConfigureAwait(false) : null;
+    public override ValueTask<Misreading?> FindMisreadingAsync(
+        RecordLine line, ReadOnlyMemory<byte> stored, CancellationToken cancellationToken) =>
+        IsJson == true ? Misreadings.FindAsync(stored, original: default, cancellationToken)
+        : line.Bytes is not null ? default
+        : Misreadings.FindAsync(line.Json, line.Original is { } original ? Show(original).Json : default, cancellationToken);
 
-        async ValueTask<ReadOnlyMemory<byte>> RewriteAsync(ReadOnlyMemory<byte> json)
+    /// <summary>Converts a binary value, and tries the way back.</summary>
+    private (ReadOnlyMemory<byte> Json, bool IsWhole) Convert(ReadOnlyMemory<byte> stored, JsonView view)
+    {
+        ReadOnlyMemory<byte> json = default;
+        try
         {
-            try
-            {
-                var value = await ReadAsync(json, cancellationToken).ConfigureAwait(false);
-                return Nesting.Serialize(serializer, value, "The value").ToMemory();
-            }
-            catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
-            {
+            if (Deserialize(stored) is not { } value)
                 return default;
-            }
+            json = Converter.Write(value, view);
+            var back = Serialize(view == JsonView.Former ? Converter.Read<T>(json.Span, view) : Converter.Read<T>(json.Span).Value);
+            if (IsOrleans ? stored.Span.StartsWith(back.Span) : stored.Span.SequenceEqual(back.Span))
+                return (json, true);
+
+            // An earlier class may have written the record.
+            var current = Serialize(value).Span;
+            return (json, view != JsonView.Former && (IsOrleans
+                ? WireDigest.Of(current, _sessions) == WireDigest.Of(back.Span, _sessions)
+                : current.SequenceEqual(back.Span)));
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // The record is unreadable, or its type does not fit JSON. The line has its bytes.
+            return (json, false);
         }
     }
 
-    private async ValueTask<T?> ReadAsync(ReadOnlyMemory<byte> stored, CancellationToken cancellationToken)
+    /// <summary>Returns the JSON of what the grain reads, if this JSON is imported; nothing if that fails.</summary>
+    private async ValueTask<ReadOnlyMemory<byte>> RewriteAsync(ReadOnlyMemory<byte> json, CancellationToken cancellationToken)
+    {
+        try
+        {
+            if (IsJson == true)
+                return Serialize(await ReadAsync(json, cancellationToken).ConfigureAwait(false));
+            var (value, view) = Converter.Read<T>(json.Span);
+            return Converter.Write(Deserialize(Serialize(value)), view);
+        }
+        catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
+        {
+            return default;
+        }
+    }
+
+    private ValueTask<T?> ReadAsync(ReadOnlyMemory<byte> stored, CancellationToken cancellationToken) =>
+        _renamed is null || IsOrleans
+            ? new(Deserialize(stored))
+            : _renamed.ReadAsync<T>(serializer, stored, cancellationToken: cancellationToken);
+
+    private ReadOnlyMemory<byte> Serialize(T? value) => Nesting.Serialize(serializer, value, "The value").ToMemory();
+
+    private T? Deserialize(ReadOnlyMemory<byte> stored)
     {
         Nesting.Check(serializer, stored.Span, "The value");
-        return _renamed is null
-            ? serializer.Deserialize<T>(new BinaryData(stored))
-            : await _renamed.ReadAsync<T>(serializer, stored, cancellationToken: cancellationToken).ConfigureAwait(false);
-    }
-
-    /// <summary>Stops at a property that returns a new object of its own type, before the stack overflows.</summary>
-    private sealed class ShallowWriter(TextWriter text) : Nsj.JsonTextWriter(text)
-    {
-        private const int MaxDepth = 128;
-
-        public override void WriteStartObject()
-        {
-            ArgumentOutOfRangeException.ThrowIfGreaterThan(Top, MaxDepth);
-            base.WriteStartObject();
-        }
-
-        public override void WriteStartArray()
-        {
-            ArgumentOutOfRangeException.ThrowIfGreaterThan(Top, MaxDepth);
-            base.WriteStartArray();
-        }
+        var value = serializer.Deserialize<T>(new BinaryData(stored));
+        if (IsOrleans)
+            Members.Check(typeof(T), new(stored));
+        return value;
     }
 }

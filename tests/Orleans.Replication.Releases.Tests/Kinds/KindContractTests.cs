@@ -61,7 +61,12 @@ public sealed class KindContractTests(KindsSilo shared) : IClassFixture<KindsSil
             from row in pin.Table(table).Scan(default)
             where row.Key.Span.IndexOf("recorded"u8) >= 0
             select $"{table} {Convert.ToHexString(row.Key.Span)}");
-        Assert.Equal(recorded.Select(Content), (await _silo.LinesAsync("recorded")).Select(Content));
+
+        // That release left out the bytes of a binary value if its JSON gave them.
+        var exported = await _silo.LinesAsync("recorded");
+        foreach (var (_, line) in recorded.Zip(exported).Where(pair => pair.First["base64"] is null && pair.Second["check"] is not null))
+            line.Remove("base64");
+        Assert.Equal(recorded.Select(Content), exported.Select(Content));
         foreach (var provider in recorded.Select(line => (string)line["provider"]!).Distinct())
             Assert.Equal("12", await KindSample.Of(DataNames.KindOf(provider)).ReadAsync(_silo, "recorded"));
 

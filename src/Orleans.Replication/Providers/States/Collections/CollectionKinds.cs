@@ -1,4 +1,6 @@
 using System.Buffers.Binary;
+using System.Text.Json;
+using System.Text.Json.Serialization;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
@@ -41,6 +43,12 @@ internal abstract class CollectionKind(string kind, params Type[] facets)
 /// <summary>The name of a part is its key after the kind, in hexadecimal. The garbage of a clear is left out.</summary>
 internal sealed class DictionaryKind() : CollectionKind("dictionaries", typeof(IReplicatedDictionary<,>))
 {
+    private static readonly JsonSerializerOptions KeyJson = new()
+    {
+        Encoder = LineWriter.Writing.Encoder,
+        NumberHandling = JsonNumberHandling.AllowNamedFloatingPointLiterals,
+    };
+
     public override ReadOnlySpan<byte> Frame => [FieldWriter.Format, 0, 0, 0, 0, 0, 0, 0, 0, FieldWriter.Format];
 
     protected override ReadOnlySpan<byte> HeadSuffix => [CollectionKeys.DictionaryHeader];
@@ -53,6 +61,11 @@ internal sealed class DictionaryKind() : CollectionKind("dictionaries", typeof(I
     public override byte[] PartKey(ReadOnlySpan<byte> head, string part) => part.Length > 2 * (sizeof(long) + 1)
         ? [.. CollectionKeys.ItemsOf(head), .. Convert.FromHexString(part)]
         : throw new FormatException($"A dictionary has no part '{part}'.");
+
+    public override ReadOnlyMemory<byte> ShowKey(ReadOnlyMemory<byte> head, string part) => ValueStart(part, default) >= 0
+        && KeyCodec.Show(DictionaryHead.Of(head).KeyType, Convert.FromHexString(part).AsSpan(sizeof(long) + 1)) is { } key
+            ? JsonSerializer.SerializeToUtf8Bytes(key, KeyJson)
+            : null;
 
     public override int ValueStart(string? part, ReadOnlyMemory<byte> record) =>
         part is not null && part.AsSpan(2 * sizeof(long)).StartsWith("00") ? Frame.Length : -1;
@@ -78,6 +91,10 @@ internal sealed class LogKind() : CollectionKind("logs", typeof(IReplicatedLog<>
     private const int FrameBytes = 2 + (2 * sizeof(long));
 
     protected override ReadOnlySpan<byte> HeadSuffix => [CollectionKeys.LogHeader];
+
+    public override ReadOnlyMemory<byte> AsImported(ReadOnlyMemory<byte> head) => (byte[])[.. AsExported(head).Span, 1];
+
+    public override ReadOnlyMemory<byte> AsExported(ReadOnlyMemory<byte> head) => head[..Math.Min(head.Length, StoredLog.HeaderBytes)];
 
     public override string? PartName(in ScannedRecord head, ReadOnlySpan<byte> key) =>
         (PartNumbers.Of(key), LogOffsets.Of(head.Value)) is var (offset, (_, first, end)) && offset >= first && offset < end

@@ -1,0 +1,45 @@
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Network.Rpc;
+
+namespace Orleans.Replication.Data;
+
+/// <summary>Raises the counters and times of groups to those of an import's source.</summary>
+internal sealed class ImportClock(DataRoutes routes, EntryWriter writer, TimeProvider time)
+{
+    /// <summary>
+    /// How far an import may put a group's time ahead of this silo's clock. All items, locks and leases of the group can
+    /// expire that much earlier.
+    /// </summary>
+    private static readonly TimeSpan MaxLead = TimeSpan.FromSeconds(5);
+
+    /// <summary>The clocks of two silos that work together differ by less.</summary>
+    private static readonly TimeSpan ClockMargin = TimeSpan.FromMinutes(1);
+
+    /// <exception cref="RpcException">The time is too far ahead. No group was changed.</exception>
+    public async Task RaiseAsync(RaiseRequest request, CancellationToken cancellationToken)
+    {
+        var source = new DateTimeOffset(Math.Max(request.TimeTicks, request.CheckedTimeTicks), TimeSpan.Zero);
+        var (lead, behind) = (source - time.GetUtcNow(), new List<string>());
+        foreach (var group in request.Groups)
+        {
+            var now = await routes.ClientOf(group).ScanAsync(new(Groups.States.IStatesTable.TableName, []), cancellationToken)
+                .FirstAsync(cancellationToken).ConfigureAwait(false);
+            if (now.Time < source && lead > MaxLead)
+            {
+                throw new RpcException(
+                    FailureKind.Rejected,
+                    $"The export has the time {source:u}, which is {lead.TotalSeconds:N0} seconds ahead of this silo; the limit is "
+                    + $"{MaxLead.TotalSeconds}. With that time, other items and locks of group '{group}' would expire early. "
+                    + "Add --keep-time to import it without raising the time.");
+            }
+
+            // A raise ends the history that watches read, so a group that is ahead already is left alone.
+            if (now.Counter < request.Counter || (now.Time < source && lead > -ClockMargin))
+                behind.Add(group);
+        }
+
+        foreach (var group in request.CheckedTimeTicks == 0 ? behind : [])
+            await writer.CreateLoad(group).RaiseAsync(request.Counter, source, cancellationToken).ConfigureAwait(false);
+    }
+}

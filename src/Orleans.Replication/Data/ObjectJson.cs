@@ -1,0 +1,151 @@
+using System.Reflection;
+using System.Runtime.CompilerServices;
+using System.Text;
+using Newtonsoft.Json;
+using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Groups.States;
+
+namespace Orleans.Replication.Data;
+
+/// <summary>Which members the JSON of a binary value has.</summary>
+internal enum JsonView
+{
+    /// <summary>The public members. Each one that is stored can be set, with or without a setter.</summary>
+    Public,
+
+    /// <summary>The stored members, also private ones. For objects that their public members do not describe.</summary>
+    Stored,
+
+    /// <summary>The public members, as silos of cluster version 3 read them.</summary>
+    Former,
+}
+
+/// <summary>Converts the objects of a provider with a binary format to JSON and back.</summary>
+/// <param name="orleans">Orleans' settings, which know grain references and ids.</param>
+internal sealed class ObjectJson(JsonSerializerSettings orleans)
+{
+    /// <summary>Resolvers keep the contracts that they have built, so they outlive a request.</summary>
+    private static readonly ConditionalWeakTable<JsonSerializerSettings, JsonSerializerSettings[]> Known = [];
+
+    private readonly JsonSerializerSettings[] _views =
+        Known.GetValue(orleans, static given => [.. Enum.GetValues<JsonView>().Select(view => SettingsOf(given, view))]);
+
+    public byte[] Write<T>(T value, JsonView view)
+    {
+        using var text = new StringWriter();
+
+        // A new serializer for each value, so that its $id numbers start at 1.
+        using (var writer = new ShallowWriter(text))
+            JsonSerializer.Create(_views[(int)view]).Serialize(writer, value, typeof(T));
+        return Encoding.UTF8.GetBytes(text.ToString());
+    }
+
+    public T? Read<T>(ReadOnlySpan<byte> json, JsonView view)
+    {
+        using var reader = new JsonTextReader(new StringReader(Encoding.UTF8.GetString(json)));
+        return JsonSerializer.Create(_views[(int)view]).Deserialize<T>(reader);
+    }
+
+    /// <summary>Reads a value in the first view that fits. Throws what the application's constructors and setters throw.</summary>
+    public (T? Value, JsonView View) Read<T>(ReadOnlySpan<byte> json)
+    {
+        try
+        {
+            return (Read<T>(json, JsonView.Public), JsonView.Public);
+        }
+        catch (Exception first) when (first is not OutOfMemoryException)
+        {
+            try
+            {
+                return (Read<T>(json, JsonView.Stored), JsonView.Stored);
+            }
+            catch (JsonException second) when (second.Message != first.Message)
+            {
+                throw new JsonSerializationException($"{first.Message} With only its stored members: {second.Message}", first);
+            }
+        }
+    }
+
+    /// <summary>The changes keep each member, and refuse unknown ones.</summary>
+    private static JsonSerializerSettings SettingsOf(JsonSerializerSettings given, JsonView view) => new(given)
+    {
+        Formatting = Formatting.None,
+        TypeNameHandling = TypeNameHandling.Auto,
+        DefaultValueHandling = DefaultValueHandling.Include,
+        NullValueHandling = NullValueHandling.Include,
+        MissingMemberHandling = MissingMemberHandling.Error,
+        DateParseHandling = DateParseHandling.None,
+        ContractResolver = view switch
+        {
+            JsonView.Public => given.ContractResolver ?? new Contracts(view),
+            JsonView.Stored => new Contracts(view),
+            _ => given.ContractResolver,
+        },
+    };
+
+    private sealed class Contracts(JsonView view) : DefaultContractResolver
+    {
+        protected override List<MemberInfo> GetSerializableMembers(Type objectType) =>
+            view == JsonView.Stored && StoredMembers.Of(objectType) is { All: [_, ..] stored }
+                ? stored.ConvertAll(one => one.Member)
+                : base.GetSerializableMembers(objectType);
+
+        protected override JsonObjectContract CreateObjectContract(Type objectType)
+        {
+            var contract = base.CreateObjectContract(objectType);
+            if (view == JsonView.Stored && !objectType.IsAbstract && StoredMembers.Of(objectType) is { All: [_, ..] })
+                contract.DefaultCreator ??= () => RuntimeHelpers.GetUninitializedObject(objectType);
+            return contract;
+        }
+
+        protected override JsonProperty CreateProperty(MemberInfo member, MemberSerialization memberSerialization)
+        {
+            var (property, type) = (base.CreateProperty(member, memberSerialization), member.DeclaringType!);
+            if (StoredMembers.Of(type)?.All.Find(one => one.Member.HasSameMetadataDefinitionAs(member)).Member is not { } stored)
+                return property;
+            var target = stored is PropertyInfo { SetMethod: null }
+                ? type.GetField($"<{stored.Name}>k__BackingField", StoredMembers.Own)
+                : stored;
+            if (target is null)
+                return property;
+
+            // By default, the items are added to those of an initializer, and an object that it shares is changed.
+            (property.Readable, property.Writable, property.ObjectCreationHandling) = (true, true, ObjectCreationHandling.Replace);
+            property.ValueProvider = new Setter(new(target), property.PropertyType is { IsGenericType: true, IsValueType: false });
+            return property;
+        }
+    }
+
+    /// <summary>JSON has no comparers, so a dictionary or a set gets that of the member's initializer.</summary>
+    private sealed class Setter(ReflectionValueProvider member, bool mayHaveComparer) : IValueProvider
+    {
+        public object? GetValue(object target) => member.GetValue(target);
+
+        public void SetValue(object target, object? value)
+        {
+            if (mayHaveComparer && value?.GetType().GetProperty("Comparer") is { } own && GetValue(target) is { } initial
+                && initial.GetType() is var type && type.GetProperty("Comparer")?.GetValue(initial) is { } comparer
+                && !comparer.Equals(own.GetValue(value)) && type.Namespace?.StartsWith("System.", StringComparison.Ordinal) == true)
+                value = Activator.CreateInstance(type, value, comparer);
+            member.SetValue(target, value);
+        }
+    }
+
+    /// <summary>Stops at a property that returns a new object of its own type, before the stack overflows.</summary>
+    private sealed class ShallowWriter(TextWriter text) : JsonTextWriter(text)
+    {
+        private const int MaxDepth = 128;
+
+        public override void WriteStartObject()
+        {
+            ArgumentOutOfRangeException.ThrowIfGreaterThan(Top, MaxDepth);
+            base.WriteStartObject();
+        }
+
+        public override void WriteStartArray()
+        {
+            ArgumentOutOfRangeException.ThrowIfGreaterThan(Top, MaxDepth);
+            base.WriteStartArray();
+        }
+    }
+}

@@ -1,0 +1,211 @@
+using System.Text.Json.Nodes;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
+using Orleans.Hosting;
+using Orleans.Replication.Releases.Tests.Data;
+using Orleans.Serialization;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Releases.Tests.Values;
+
+/// <summary>One silo for the tests of this folder. Each test has its own prefix of grain keys.</summary>
+[CollectionDefinition(nameof(ValuesSilo))]
+public sealed class ValuesSiloDefinition : ICollectionFixture<ValuesSilo>;
+
+public sealed class ValuesSilo : IAsyncLifetime
+{
+    internal DataSilo Silo { get; } = Create();
+
+    public async ValueTask InitializeAsync() => await Silo.StartAsync();
+
+    public ValueTask DisposeAsync() => Silo.DisposeAsync();
+
+    internal static DataSilo Create(string? backup = null) => new(shards: 0)
+    {
+        More = silo => silo.AddRaftGrainStorage("binary").Configure<RaftReplicationOptions>(options => options.RestoreFrom = backup)
+            .Services.AddOptions<RaftGrainStorageOptions>("binary")
+            .Configure<Serializer>((options, serializer) => options.GrainStorageSerializer = new OrleansGrainStorageSerializer(serializer)),
+    };
+}
+
+/// <summary>A value is stored as it is meant, or refused, and nothing else changes.</summary>
+[Trait("Takes", "long"), Collection(nameof(ValuesSilo))]
+public sealed class ValueTests(ValuesSilo shared)
+{
+    private const string Good = """{"Total":"19.90","Points":2.0,"Due":"2030-01-02","Term":"10:00:00","Weight":0.123456789,"Day":"Monday","IsPaid":1}""";
+
+    private readonly DataSilo _silo = shared.Silo;
+
+    /// <summary>The variable SHAPE_SEEDS sets their number.</summary>
+    public static TheoryData<int> Seeds =>
+        [.. Enumerable.Range(0, int.TryParse(Environment.GetEnvironmentVariable("SHAPE_SEEDS"), out var seeds) ? seeds : 4)];
+
+    [Theory]
+    [MemberData(nameof(Seeds))]
+    public async Task Each_shape_of_class_comes_back_equal_and_an_edit_changes_one_member_or_nothing(int seed)
+    {
+        var random = new Random(seed);
+        string[] Texts() => random.GetItems(["", "old", "ü\"\n😀", "2030-01-02T03:04:05Z", "$id"], random.Next(4));
+        Positional Record() => new("old", random.Next(2) == 0 ? null : random.Next(), [.. Texts()], (seed, new(seed, 1, 2, new byte[8])));
+        var (graph, ticks) = (new Graph(), random.NextInt64(1L << 58, 1L << 60));
+        graph.Others.AddRange(random.GetItems<IShape>([graph, Record(), new PrivateSetters(random)], 5));
+        object[] odd = [7, new HashSet<string>(["a"], StringComparer.OrdinalIgnoreCase), new Stack<int>([1, 2]), new List<int> { 1 }];
+
+        await CheckAsync(new PrivateSetters(random));
+        await CheckAsync(Record());
+        await CheckAsync(new Initializers { Roles = [.. Texts()], Home = seed % 3 == 0 ? null : Record(), IsActive = seed % 2 == 0 });
+        await CheckAsync(graph);
+        await CheckAsync(new PrivateFields(seed + 1));
+        await CheckAsync(new Computed(
+            "old", -random.NextInt64(), ulong.MaxValue - (uint)seed, seed % 4 == 0 ? double.NaN : random.NextDouble() * 1e-9,
+            new(ticks, (DateTimeKind)random.Next(2)), new(ticks, TimeSpan.FromHours(random.Next(-9, 9)))));
+        await CheckAsync(new BeyondJson("old", odd[seed % 4], seed % 4 == 3 ? odd[3] : null), isEditable: false);
+
+        async Task CheckAsync<T>(T value, bool isEditable = true) where T : IShape
+        {
+            var (key, rest) = ($"{typeof(T).Name}-{seed}.", value.Rest());
+            var grain = _silo.Grains.GetGrain<IShapeGrain<T>>(key);
+            await grain.Write(value);
+            var export = await _silo.ExportAsync(key);
+            foreach (var entry in (await _silo.LinesAsync(key)).GroupBy(line => (string?)line["name"]))
+            {
+                entry.First()["value"]!["Label"] = "edited";
+                if (random.Next(2) == 0)
+                    entry.First().Remove("base64");
+                string[] put = ["state", "put", Save(entry)];
+                await (isEditable ? _silo.SucceedAsync(put) : _silo.FailAsync(2, "would lose the rest", put));
+            }
+
+            Assert.All(await grain.Read(), read => Assert.Equal((isEditable ? "edited" : "old", rest), (read.Label, read.Rest())));
+            Assert.StartsWith("Imported 3", await _silo.SucceedAsync("import", export, "--overwrite"), StringComparison.Ordinal);
+            Assert.All(await grain.Read(), read => Assert.Equal(("old", rest), (read.Label, read.Rest())));
+        }
+    }
+
+    [Theory]
+    [InlineData("""{"Total":"19,90"}""")]
+    [InlineData("""{"Weight":"1,500"}""")]
+    [InlineData("""{"Weight":16777217}""")]
+    [InlineData("""{"Points":2.7}""")]
+    [InlineData("""{"Points":0.4}""")]
+    [InlineData("""{"Points":9007199254740993.0}""")]
+    [InlineData("""{"Points":2.0,"Points":3.0}""")]
+    [InlineData("""{"Points":2,"points":3}""")]
+    [InlineData("""{"Due":"01/02/2030"}""")]
+    [InlineData("""{"Term":"25:00:00"}""")]
+    [InlineData("""{"Term":"5"}""")]
+    [InlineData("""{"IsPaid":2}""")]
+    [InlineData("""{"$id":"1","Notes":{"17":"gift","$id":"2"}}""")]
+    [InlineData("""{"Payment":{"$ref":"2"}}""")]
+    public async Task A_value_that_the_grain_would_misread_is_refused_also_after_a_good_line(string value)
+    {
+        foreach (var name in (string[])["json", "state"])
+        {
+            await _silo.FailAsync(2, "Line 2: ", "import", _silo.Save(Line("misread1", name, Good), Line("misread2", name, value)));
+
+            Assert.Equal(0, (await _silo.Grains.GetGrain<IBillGrain>("misread1").Read(name)).Total);
+        }
+    }
+
+    [Theory]
+    [InlineData("json")]
+    [InlineData("state")]
+    public async Task Other_spellings_of_a_value_are_accepted(string name)
+    {
+        await _silo.SucceedAsync("import", _silo.Save(Line("spelled", name, Good)));
+
+        var bill = await _silo.Grains.GetGrain<IBillGrain>("spelled").Read(name);
+        Assert.Equal((19.9m, 2, 1, DayOfWeek.Monday, true), (bill.Total, bill.Points, bill.Due.Month, bill.Day, bill.IsPaid));
+    }
+
+    [Fact]
+    public async Task An_edit_that_would_be_lost_or_was_not_meant_is_refused()
+    {
+        var (grain, value) = (_silo.Grains.GetGrain<IShapeGrain<Computed>>("edits"), new Computed("old", (1L << 53) + 1, 0, 0, default, default));
+        await grain.Write(value);
+        var lines = (await _silo.LinesAsync("edits")).FindAll(line => (string?)line["name"] == "items");
+        Assert.True(JsonNode.DeepEquals(new JsonArray("ä", 7), lines[0]["key"]));
+
+        await _silo.FailAsync(2, "computes this member", Put(line => line["value"]!["Length"] = 9));
+        await _silo.FailAsync(2, "has rounded it", Put(line => line["value"]!["Large"] = 1L << 53));
+        await _silo.FailAsync(2, "cannot be edited", Put(line => line["key"]![1] = 8));
+        var unmarked = Put(line => (line["value"]!["Label"], line["check"], line["key"]) = ("new", null, null));
+        await _silo.FailAsync(2, "differ", unmarked);
+        await _silo.FailAsync(0, "and not 'value'", [.. unmarked, "--unchecked"]);
+        Assert.All(await grain.Read(), read => Assert.Equal(value, read));
+
+        string[] Put(Action<JsonNode> edit)
+        {
+            var line = lines[0].DeepClone();
+            edit(line);
+            return ["state", "put", Save([line, lines[1]])];
+        }
+    }
+
+    [Fact]
+    public async Task An_export_is_imported_after_members_were_renamed_and_removed()
+    {
+        var (before, after) = (_silo.Grains.GetGrain<IShapeGrain<PrivateSetters>>("older"), _silo.Grains.GetGrain<IShapeGrain<LaterSetters>>("older"));
+        await before.Write(new(new Random(2)) { Label = "täble" });
+        var lines = await _silo.LinesAsync("older");
+        lines.ForEach(line => line["grain"] = after.GetGrainId().ToString());
+
+        await _silo.SucceedAsync("import", Save(lines));
+
+        Assert.All(await after.Read(), read => Assert.Equal(("täble", 1), (read.Title, read.Number)));
+    }
+
+    [Fact]
+    public async Task An_export_is_imported_after_a_class_was_renamed()
+    {
+        await _silo.Get<IGrainStorage>("plain")
+            .WriteStateAsync("json", GrainId.Create("bill", "renamed-1"), new GrainState<Bill>(new() { Payment = new CardPayment(5) }));
+
+        // The silo records its names in the background.
+        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        string export;
+        while (!(export = await File.ReadAllTextAsync(await _silo.ExportAsync("renamed-1"))).Contains("card-payment", StringComparison.Ordinal))
+            await Task.Delay(100, patience.Token);
+
+        await _silo.SucceedAsync("import", _silo.Save(
+            export.Replace(nameof(CardPayment), "Former", StringComparison.Ordinal).Replace("renamed-1", "renamed-2", StringComparison.Ordinal)));
+
+        Assert.Equal(new CardPayment(5), (await _silo.Grains.GetGrain<IBillGrain>("renamed-2").Read("json")).Payment);
+    }
+
+    [Fact]
+    public async Task An_export_from_a_wrong_clock_expires_nothing()
+    {
+        var items = _silo.Get<IReplicationGroup>().GetDictionary(new DictionaryReference<int, int>(GrainId.Create("owner", "time"), "items"));
+        await items.SetAsync(1, 1, timeToLive: TimeSpan.FromDays(7));
+        var grain = _silo.Grains.GetGrain<IBillGrain>("ahead");
+        var file = _silo.Save(
+            """{"export":1}""", Line("ahead", "state", Good), $$"""{"end":true,"time":"{{DateTime.UtcNow.AddDays(30):O}}"}""");
+
+        await _silo.FailAsync(1, "--keep-time", "import", file, "--check");
+        await _silo.FailAsync(1, "Nothing was written", "import", file);
+        Assert.Equal(0, (await grain.Read("state")).Points);
+        await _silo.SucceedAsync("import", file, "--keep-time");
+
+        Assert.Equal((2, 1), ((await grain.Read("state")).Points, await items.CountAsync()));
+    }
+
+    [Fact]
+    public async Task Typed_keys_reach_their_grains_and_ambiguous_ones_are_explained()
+    {
+        var id = Guid.NewGuid();
+        var printed = await _silo.SucceedAsync("import", _silo.Save(
+            """{"grainType":"order","integerKey":100,"name":"order","value":{"Notes":[{}]}}""",
+            $$"""{"grainType":"ticket","guidKey":"{{id}}","stringKey":"eu","name":"text","value":{"Text":"a"} }"""));
+
+        Assert.DoesNotContain("hexadecimal", printed, StringComparison.Ordinal);
+        Assert.Equal(1, await _silo.Grains.GetGrain<IOrderGrain>(100).CountNotes());
+        Assert.Equal("a", await _silo.Grains.GetGrain<ITicketGrain>(id, "eu").Read());
+        await _silo.FailAsync(0, "the key 16", "import", "--check", _silo.Save("""{"grain":"order/10","name":"order","value":{}}"""));
+        await _silo.FailAsync(2, "'stringKey'", "import", _silo.Save("""{"grainType":"bill","integerKey":42,"name":"json","value":{}}"""));
+    }
+
+    private static string Line(string key, string name, string value) => $$"""{"grain":"bill/{{key}}","name":"{{name}}","value":{{value}}}""";
+
+    private string Save(IEnumerable<JsonNode> lines) => _silo.Save(lines.Select(line => line.ToJsonString()));
+}
