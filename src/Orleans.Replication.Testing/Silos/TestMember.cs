@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
 
@@ -93,7 +94,8 @@ internal sealed class TestMember
 
     /// <summary>True if the options name this group or shard. Another silo may have the replica.</summary>
     public bool Knows(string group) => IsCommon(group)
-        || Options.Shards.Any(set => Enumerable.Range(0, set.Value.Count).Any(shard => group == $"{set.Key}.{shard}"));
+        || Services!.GetRequiredService<KnownSets>().All
+            .Any(set => Enumerable.Range(0, set.Value.Count).Any(shard => group == $"{set.Key}.{shard}"));
 
     /// <summary>Deletes everything except the identity. No silo may use the member.</summary>
     public void DeleteData()

@@ -23,7 +23,7 @@ internal interface ICatalogCheck
 /// Resolves the group names in settings and attributes through the catalog. A silo follows the catalog. A client starts with
 /// its settings, and reads the catalog when a group refuses a call.
 /// </summary>
-internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplicationOptions> options)
+internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplicationOptions> options, KnownSets sets)
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan ShortestDelay = TimeSpan.FromMilliseconds(5);
@@ -40,7 +40,7 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
         {
             var isChanged = value.Catalog != _view.Catalog;
             if (isChanged)
-                ShardSets.Learn(options.Value, value.Catalog);
+                sets.Learn(value.Catalog);
             _view = value;
             if (isChanged)
                 Changed.Notify();
@@ -63,7 +63,7 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
     public IGroupClient ClientOf(string group) => services.GetRequiredKeyedService<IGroupClient>(group);
 
     /// <summary>The number of shards of a set; 0 for a group. A process without replicas need not have the set in its options.</summary>
-    public int CountOf(string place, CatalogContent catalog) => options.Value.Shards.TryGetValue(place, out var set)
+    public int CountOf(string place, CatalogContent catalog) => sets.All.TryGetValue(place, out var set)
         ? set.Count
         : catalog.CountOf(place) is > 0 and var count && !HasReplicas ? count : 0;
 

@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Options;
-using Orleans.Configuration;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 
@@ -11,7 +9,7 @@ namespace Orleans.Replication.Groups;
 /// Creates the tables of a group: those that providers have registered for all groups, and those added with
 /// <c>AddReplicatedTable</c>.
 /// </summary>
-internal sealed class GroupTables(IServiceProvider services, IOptions<RaftReplicationOptions> options)
+internal sealed class GroupTables(IServiceProvider services, KnownSets sets)
 {
     private readonly ConcurrentDictionary<string, JournalFeed> _feeds = new(StringComparer.Ordinal);
 
@@ -38,7 +36,7 @@ internal sealed class GroupTables(IServiceProvider services, IOptions<RaftReplic
         [
             .. services.GetServices<Registration>().SelectMany(table => table.Create(services, group)),
             .. services.GetKeyedServices<IReplicatedTable>(group),
-            .. ShardSets.SetOf(options.Value, group) is { } set ? services.GetKeyedServices<IReplicatedTable>(set) : [],
+            .. sets.SetOf(group) is { } set ? services.GetKeyedServices<IReplicatedTable>(set) : [],
         ];
         if (tables.GroupBy(table => table.Name, StringComparer.Ordinal).FirstOrDefault(same => same.Count() > 1) is not { } taken)
             return tables;

@@ -42,7 +42,7 @@ internal sealed class ClaimSource(IServiceProvider services) : IClaimSource, IGr
         {
             var options = services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
             return options.Groups.Prepend(ReplicationGroups.Default).Where(_ => HasReplicas).Distinct().Select(name => (name, DataNames.Group))
-                .Concat(options.Shards.Where(set => !set.Value.IsFromCatalog).Select(set => (set.Key, DataNames.Shards(set.Value.Count))))
+                .Concat(options.Shards.Select(set => (set.Key, DataNames.Shards(set.Value.Count))))
                 .Select(group => new CatalogEntry { Name = DataNames.Of(DataNames.Group, group.Item1), Places = { group.Item2 } });
         }
     }

@@ -190,7 +190,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<IServedShards>(provider => provider.GetRequiredService<ShardReplicas>());
         services.AddSingleton<ShardBalancer>();
         IdentityGuards.AddTo(services);
-        services.AddKeyedSingleton<IGroupClient>(KeyedService.AnyKey, (provider, name) => ShardSets.IsShard(provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value, (string)name!)
+        services.AddKeyedSingleton<IGroupClient>(KeyedService.AnyKey, (provider, name) => provider.GetRequiredService<KnownSets>().IsShard((string)name!)
             ? ActivatorUtilities.CreateInstance<ShardGroupClient>(provider, name!)
             : new LocalGroupClient(provider.GetRequiredService<IReplicationHost>().GetGroup((string)name!)));
         services.AddStates();

@@ -27,6 +27,7 @@ namespace Orleans.Replication.Hosting;
 /// </remarks>
 internal sealed partial class ReplicationHost(
     IOptions<RaftReplicationOptions> options,
+    KnownSets sets,
     IOptions<ClusterOptions> cluster,
     GroupTables tables,
     KnownSilos silos,
@@ -56,7 +57,7 @@ internal sealed partial class ReplicationHost(
         var running = Started();
         if (running.Node.Groups.TryGetValue(name, out var found))
             return found;
-        if (ShardSets.IsShard(options.Value, name))
+        if (sets.IsShard(name))
             throw (_shards ?? throw new ReplicationUnavailableException("This silo is starting, and does not know the silos of the shards yet. Nothing was written.")).Elsewhere(name);
         throw new ReplicationConfigurationException(
             $"This silo has no replication group '{name}', only {string.Join(", ", running.Groups.Select(group => $"'{group.Name}'"))}. "
@@ -79,7 +80,7 @@ internal sealed partial class ReplicationHost(
             new RaftGroupOptions(options.Value)
             {
                 Name = name,
-                Set = ShardSets.SetOf(options.Value, name),
+                Set = sets.SetOf(name),
                 Genesis = genesis,
                 StateMachineVersion = options.Value.OperationsVersion,
                 Voters = voters,
@@ -186,7 +187,7 @@ internal sealed partial class ReplicationHost(
 
             // A shard may have no other members. Any other group without peers has not started yet.
             void Follow() => silos.Follow(
-                node.Groups.Values.SelectMany(group => group.Peers.Count > 0 || ShardSets.IsShard(options.Value, group.Name) ? group.Peers : endpoints.Voters));
+                node.Groups.Values.SelectMany(group => group.Peers.Count > 0 || sets.IsShard(group.Name) ? group.Peers : endpoints.Voters));
         }
         catch (Exception error)
         {
@@ -289,8 +290,8 @@ internal sealed partial class ReplicationHost(
         }
 
         await _guards!.RecordAsync(cancellationToken).ConfigureAwait(false);
-        ShardSets.Learn(options.Value, CatalogTable.ReadLocal(GetGroup(ReplicationGroups.Default)));
-        await ShardMaps.OpenAsync(GetGroup(ReplicationGroups.Default), options.Value, cancellationToken).ConfigureAwait(false);
+        sets.Learn(CatalogTable.ReadLocal(GetGroup(ReplicationGroups.Default)));
+        await ShardMaps.OpenAsync(GetGroup(ReplicationGroups.Default), sets, options.Value, cancellationToken).ConfigureAwait(false);
         _shards = services.GetRequiredService<ShardReplicas>();
         await _shards.StartAsync(cancellationToken).ConfigureAwait(false);
     }

@@ -25,6 +25,7 @@ internal static class StatesServiceCollectionExtensions
         services.TryAddSingleton(TimeProvider.System);
         services.TryAddSingleton<OperationRunner>();
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IGeneralizedCodec, OtherExceptionsCodec>());
+        services.TryAddSingleton<KnownSets>();
         services.TryAddSingleton<DataRoutes>();
         services.TryAddSingleton<StateListing>();
         services.TryAddSingleton<IStateListing>(provider => provider.GetRequiredService<StateListing>());

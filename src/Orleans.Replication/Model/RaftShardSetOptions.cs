@@ -19,9 +19,6 @@ public sealed class RaftShardSetOptions
     /// </summary>
     public int Replicas { get; set; } = 3;
 
-    /// <summary>True for a set that is not in the settings: a move has created it.</summary>
-    internal bool IsFromCatalog { get; init; }
-
     /// <inheritdoc/>
     public override string ToString() => $"{Count} shards with {Replicas} replicas";
 }

@@ -13,8 +13,7 @@ internal static class WatchLimits
 
     /// <summary>The number of shards in the settings, which all silos know from their start. Also works with invalid options.</summary>
     public static int ShardsOf(RaftReplicationOptions options) =>
-        (int)Math.Clamp(
-            options.Shards.Values.Sum(set => set is { IsFromCatalog: false } ? (long)set.Count : 0), 0, RaftShardSetOptions.MaxCount);
+        (int)Math.Clamp(options.Shards.Values.Sum(set => set?.Count ?? 0L), 0, RaftShardSetOptions.MaxCount);
 
     /// <summary>
     /// The watches that shards and further groups add: each has one for its journals, and each shard one for the application.

@@ -20,6 +20,7 @@ internal sealed record ProviderClaim(string Name, Func<IServiceProvider, Catalog
         IServiceCollection services, string kind, string name, Func<TOptions, string> group, Func<IServiceProvider, string>? serializer = null)
         where TOptions : class
     {
+        services.TryAddSingleton<KnownSets>();
         services.TryAddSingleton<DataRoutes>();
         services.AddSingleton(new ProviderClaim(DataNames.Of(kind, name), provider =>
         {

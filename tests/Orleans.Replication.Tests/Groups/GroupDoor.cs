@@ -27,7 +27,8 @@ internal sealed class GroupDoor : IAsyncDisposable
             Limits = HostSettings.Create(silo).Limits,
         });
         var options = Options.Create(silo with { AccessToken = Token, MaxCommandBytes = maxCommandBytes });
-        var service = new AccessService(member, options, Options.Create(new ClusterOptions { ClusterId = "test" }), TimeProvider.System);
+        var service = new AccessService(
+            member, options, new(options), Options.Create(new ClusterOptions { ClusterId = "test" }), TimeProvider.System);
         _server = new RpcHost([service], member, _ => false, new Libp2pTransport(_host), TimeProvider.System, NullLogger.Instance);
     }
 

@@ -55,7 +55,7 @@ public sealed class BackgroundLoopTests : IAsyncDisposable
     [Fact]
     public async Task The_requests_to_join_are_supervised()
     {
-        await using var joining = new JoinClient(_transport, new BrokenHost(Fail), _options, _cluster, _time, _loops, Loggers);
+        await using var joining = new JoinClient(_transport, new BrokenHost(Fail), _options, new(_options), _cluster, _time, _loops, Loggers);
 
         joining.Begin(ClusterPeers.Of(_options.Value));
 
@@ -65,7 +65,7 @@ public sealed class BackgroundLoopTests : IAsyncDisposable
     [Fact]
     public async Task The_introductions_to_voters_are_supervised()
     {
-        await using var joining = new JoinClient(_transport, new BrokenHost(Fail), _options, _cluster, _time, _loops, Loggers);
+        await using var joining = new JoinClient(_transport, new BrokenHost(Fail), _options, new(_options), _cluster, _time, _loops, Loggers);
 
         joining.BeginIntroductions();
 

@@ -9,6 +9,7 @@ using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Cluster.Stores;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
@@ -23,7 +24,8 @@ namespace Orleans.Replication.Cluster.Administration;
 /// <see cref="RaftReplicationOptions.AdminToken"/>.
 /// </summary>
 internal sealed partial class AdminService(
-    IReplicationHost host, ReplicationManager manager, IOptions<RaftReplicationOptions> options, ILoggerFactory loggers, ShardBalancer? shards = null,
+    IReplicationHost host, ReplicationManager manager, IOptions<RaftReplicationOptions> options,
+    KnownSets sets, ILoggerFactory loggers, ShardBalancer? shards = null,
     ISiloTransport? transport = null,
     CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
     ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null, StoreMoves? stores = null,
@@ -57,7 +59,7 @@ internal sealed partial class AdminService(
         if (request.KindCase == AdminRequest.KindOneofCase.LedShards)
         {
             // Without an answer, the silo gets no replicas, which it could not open.
-            return shards is not null && options.Value.Shards.Count > 0
+            return shards is not null && sets.All.Count > 0
                 ? new AdminResponse { Status = shards.DescribeLocal() }
                 : throw new ReplicationUnavailableException($"This silo has no {nameof(RaftReplicationOptions.Shards)} in its options. Write the same on every silo.");
         }

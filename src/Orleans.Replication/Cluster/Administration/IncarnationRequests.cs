@@ -10,7 +10,8 @@ namespace Orleans.Replication.Cluster.Administration;
 
 /// <summary>Lists the incarnations of all groups for an operator, and changes to another one on purpose.</summary>
 internal sealed class IncarnationRequests(
-    IReplicationHost host, GroupIdentities identities, FolderSurvey survey, IOptions<RaftReplicationOptions> options, TimeProvider time)
+    IReplicationHost host, GroupIdentities identities, FolderSurvey survey, IOptions<RaftReplicationOptions> options,
+    KnownSets sets, TimeProvider time)
 {
     /// <inheritdoc cref="GroupIdentities.Alarms"/>
     public IReadOnlyList<string> Alarms => identities.Alarms;
@@ -26,7 +27,7 @@ internal sealed class IncarnationRequests(
         if (request.Group.Length > 0)
             await AdoptAsync(request.Group, request.Adopt, folders, cancellationToken).ConfigureAwait(false);
         var reply = new IncarnationsReply();
-        var shards = options.Value.Shards.Keys.Order(StringComparer.Ordinal).SelectMany(ShardsOf);
+        var shards = sets.All.Keys.Order(StringComparer.Ordinal).SelectMany(ShardsOf);
         foreach (var name in options.Value.Groups.Prepend(ReplicationGroups.Default).Distinct().Concat(shards))
         {
             var recorded = identities.Find(name);
@@ -45,12 +46,12 @@ internal sealed class IncarnationRequests(
     }
 
     private IEnumerable<string> ShardsOf(string set) =>
-        Enumerable.Range(0, options.Value.Shards[set].Count).Select(shard => ShardSets.GroupOf(set, shard));
+        Enumerable.Range(0, sets.All[set].Count).Select(shard => ShardSets.GroupOf(set, shard));
 
     private async Task AdoptAsync(string name, string incarnation, ClusterFolders folders, CancellationToken cancellationToken)
     {
-        var isSet = options.Value.Shards.ContainsKey(name);
-        var set = isSet ? name : ShardSets.SetOf(options.Value, name);
+        var isSet = sets.All.ContainsKey(name);
+        var set = isSet ? name : sets.SetOf(name);
         if (name == ReplicationGroups.Default || (set is null && !options.Value.Groups.Contains(name)))
             throw new ArgumentException($"'{name}' is not a further group, a shard or a shard set of this cluster. Nothing was changed.");
         List<string> groups = isSet ? [.. ShardsOf(name)] : [name];

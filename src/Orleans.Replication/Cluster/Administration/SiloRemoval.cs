@@ -17,7 +17,7 @@ namespace Orleans.Replication.Cluster.Administration;
 /// </summary>
 internal sealed partial class SiloRemoval(
     IReplicationHost host, ShardBalancer balancer, FolderSurvey survey, ISiloTransport transport,
-    IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers)
+    IOptions<RaftReplicationOptions> options, KnownSets sets, TimeProvider time, ILoggerFactory loggers)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
 
@@ -33,14 +33,14 @@ internal sealed partial class SiloRemoval(
     public async Task RemoveAsync(string silo, bool acceptsLoss, CancellationToken cancellationToken)
     {
         var cluster = host.GetGroup(ReplicationGroups.Default);
-        var further = host.Groups.Where(group => group != cluster && !ShardSets.IsShard(options.Value, group.Name)).ToList();
-        if (further.Count > 0 || options.Value.Shards.Count > 0)
+        var further = host.Groups.Where(group => group != cluster && !sets.IsShard(group.Name)).ToList();
+        if (further.Count > 0 || sets.All.Count > 0)
         {
             await cluster.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
             further.RemoveAll(group => group.Role == RaftRole.Removed);
             foreach (var group in further.Prepend(cluster))
                 RequireMajorityWithout(silo, group.GetStatus());
-            if (options.Value.Shards.Count > 0 && cluster.IsMember(silo))
+            if (sets.All.Count > 0 && cluster.IsMember(silo))
                 await DrainAsync(silo, acceptsLoss, cancellationToken).ConfigureAwait(false);
             foreach (var group in further)
                 await group.RemoveAsync(silo, cancellationToken).ConfigureAwait(false);
@@ -132,7 +132,7 @@ internal sealed partial class SiloRemoval(
 
     /// <summary>The highest number of replicas among the sets of these shards.</summary>
     private int ReplicasOf(List<ShardStatus> shards) =>
-        shards.Select(shard => options.Value.Shards[ShardSets.SetOf(options.Value, shard.Name)!].Replicas).DefaultIfEmpty().Max();
+        shards.Select(shard => sets.All[sets.SetOf(shard.Name)!].Replicas).DefaultIfEmpty().Max();
 
     /// <summary>True if the cluster is too small, even if all silos that are down return.</summary>
     private bool LacksSilos(string silo, List<ShardStatus> shards, ShardsReply cluster) => ReplicasOf(shards) > host

@@ -28,6 +28,7 @@ internal sealed partial class CatalogCheck(
     DataRoutes routes,
     IClaimSource claims,
     IOptions<RaftReplicationOptions> options,
+    KnownSets sets,
     TimeProvider time,
     ILoggerFactory loggers,
     ILocalReplicas? host = null,
@@ -53,7 +54,7 @@ internal sealed partial class CatalogCheck(
     public bool IsDue => !routes.View.IsConfirmed || (_hasUnwritten && CanWrite(routes.View.Catalog));
 
     /// <summary>Null on a silo without a replica.</summary>
-    public LocalData? Data => field ??= host is null || shards is null ? null : new(host, shards, options.Value);
+    public LocalData? Data => field ??= host is null || shards is null ? null : new(host, shards, sets, options.Value);
 
     private RaftGroup? Replica => host?.Find(ReplicationGroups.Default);
 

@@ -22,6 +22,7 @@ internal sealed partial class CatalogWatch(
     DataRoutes routes,
     IClaimSource claims,
     IOptions<RaftReplicationOptions> options,
+    KnownSets sets,
     LifecycleLoops loops,
     TimeProvider time,
     ILoggerFactory loggers,
@@ -112,7 +113,7 @@ internal sealed partial class CatalogWatch(
     {
         if (_wanted.Catalog != catalog)
             _wanted = (catalog, CatalogRules.Fences(catalog));
-        return _wanted.Fences![ShardSets.SetOf(options.Value, group.Name) ?? group.Name];
+        return _wanted.Fences![sets.SetOf(group.Name) ?? group.Name];
     }
 
     private async Task WriteFencesAsync(RaftGroup group, CancellationToken cancellationToken)
@@ -122,7 +123,7 @@ internal sealed partial class CatalogWatch(
         var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
         if (group.ClusterVersion < CatalogTable.SinceVersion)
             return;
-        var wanted = CatalogRules.Fences(catalog)[ShardSets.SetOf(options.Value, group.Name) ?? group.Name].ToList();
+        var wanted = CatalogRules.Fences(catalog)[sets.SetOf(group.Name) ?? group.Name].ToList();
         var table = FenceTable.Of(group)!;
         foreach (var fence in wanted.Except(table.Current).ToList())
             await group.ProposeAsync(FenceTable.Add(fence), cancellationToken).ConfigureAwait(false);

@@ -8,7 +8,7 @@ using Orleans.Replication.Raft.Storage;
 namespace Orleans.Replication.Cluster.Catalog;
 
 /// <summary>Looks for the data of a name in the replicas of this silo. Sends no request.</summary>
-internal sealed class LocalData(ILocalReplicas host, ShardReplicas shards, RaftReplicationOptions options)
+internal sealed class LocalData(ILocalReplicas host, ShardReplicas shards, KnownSets sets, RaftReplicationOptions options)
 {
     /// <summary>True if this silo has data of an unclaimed place, or cannot rule that out.</summary>
     public bool MayHave(CatalogContent catalog, Unclaimed unclaimed)
@@ -50,11 +50,11 @@ internal sealed class LocalData(ILocalReplicas host, ShardReplicas shards, RaftR
     {
         try
         {
-            return !options.Shards.Keys.All(IsAllHere) ? [] :
+            return !sets.All.Keys.All(IsAllHere) ? [] :
             [
                 .. from replica in host.Groups
                    from provider in DataRange.ProvidersIn(replica)
-                   group ShardSets.SetOf(options, replica.Name) ?? replica.Name by provider into places
+                   group sets.SetOf(replica.Name) ?? replica.Name by provider into places
                    where places.Distinct().Count() == 1
                    select new CatalogEntry { Name = places.Key, Places = { places.First() } },
             ];
@@ -77,13 +77,13 @@ internal sealed class LocalData(ILocalReplicas host, ShardReplicas shards, RaftR
     }
 
     /// <summary>False for an unknown group, and for a set with a shard that only other silos have.</summary>
-    private bool IsAllHere(string place) => options.Shards.ContainsKey(place)
+    private bool IsAllHere(string place) => sets.All.ContainsKey(place)
         ? GroupsOf(place).All(shard => shards.FindPlacement(shard) is { Genesis: null }
             || shards.FindServing(shard) is { Role: not RaftRole.Learner })
         : host.Find(place) is not null;
 
     private IEnumerable<string> GroupsOf(string place) =>
-        options.Shards.TryGetValue(place, out var set) ? Enumerable.Range(0, set.Count).Select(shard => ShardSets.GroupOf(place, shard)) : [place];
+        sets.All.TryGetValue(place, out var set) ? Enumerable.Range(0, set.Count).Select(shard => ShardSets.GroupOf(place, shard)) : [place];
 
     private IEnumerable<bool?> Look(string place, DataRange range) =>
         GroupsOf(place).Select(host.Find).OfType<RaftGroup>().Select(group => Look(group, range));

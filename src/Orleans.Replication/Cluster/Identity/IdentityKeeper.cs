@@ -1,7 +1,5 @@
 using System.Diagnostics.Metrics;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Options;
-using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
@@ -21,7 +19,7 @@ internal interface IShardIncarnations
 /// </summary>
 internal sealed partial class IdentityKeeper(
     IReplicationHost host, GroupIdentities identities, FolderSurvey survey, IShardIncarnations shards,
-    IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers)
+    KnownSets sets, TimeProvider time, ILoggerFactory loggers)
 {
     /// <summary>How often the version of a group with one voter is recorded. A younger copy of its folder is not detected.</summary>
     public static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(10);
@@ -74,7 +72,7 @@ internal sealed partial class IdentityKeeper(
         var (recorded, version, age) = identities.Read(group.Name);
         if (identities.Describe(group) is not { } next || group.Started is not { } replica)
             return;
-        var isShard = ShardSets.IsShard(options.Value, group.Name);
+        var isShard = sets.IsShard(group.Name);
         if (isShard && shards.IncarnationOf(group.Name) != next.Incarnation)
             return;
         var isNew = recorded?.Incarnation != next.Incarnation;
@@ -119,7 +117,7 @@ internal sealed partial class IdentityKeeper(
         {
             if (group.Name == ReplicationGroups.Default || group.Started is not { Incarnation: { } own } replica)
                 continue;
-            var used = ShardSets.IsShard(options.Value, group.Name)
+            var used = sets.IsShard(group.Name)
                 ? shards.IncarnationOf(group.Name)
                 : identities.Find(group.Name)?.Incarnation ?? own;
             if (used is not null && used != own)

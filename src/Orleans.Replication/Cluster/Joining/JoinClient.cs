@@ -20,6 +20,7 @@ internal sealed partial class JoinClient(
     ISiloTransport transport,
     IReplicationHost host,
     IOptions<RaftReplicationOptions> options,
+    KnownSets sets,
     IOptions<ClusterOptions> cluster,
     TimeProvider time,
     LifecycleLoops loops,
@@ -88,7 +89,7 @@ internal sealed partial class JoinClient(
     }
 
     private bool IsAdditionInDoubt(RaftGroup group) =>
-        group is { IsAdditionInDoubt: true, Role: not RaftRole.Removed } && !ShardSets.IsShard(options.Value, group.Name);
+        group is { IsAdditionInDoubt: true, Role: not RaftRole.Removed } && !sets.IsShard(group.Name);
 
     private async Task IntroduceAsync(RpcToken token)
     {
@@ -130,7 +131,7 @@ internal sealed partial class JoinClient(
         }
 
         // The shard map decides who joins a shard.
-        bool IsToJoin(RaftGroupStatus status) => !ShardSets.IsShard(options.Value, status.Name) && status.Role != RaftRole.Removed && status.Members.All(member => member.Id != host.PeerId);
+        bool IsToJoin(RaftGroupStatus status) => !sets.IsShard(status.Name) && status.Role != RaftRole.Removed && status.Members.All(member => member.Id != host.PeerId);
     }
 
     /// <summary>Sends one silo a request for each group. Throws only when this silo stops.</summary>

@@ -13,7 +13,8 @@ namespace Orleans.Replication.Cluster.Moves;
 
 /// <summary>Answers <c>orleans-replication move</c>. It only changes the catalog: the cluster runs the move.</summary>
 internal sealed partial class MoveCommands(
-    ILocalReplicas host, DataRoutes routes, IOptions<RaftReplicationOptions> options, IServiceProvider services, ILoggerFactory loggers)
+    ILocalReplicas host, DataRoutes routes, IOptions<RaftReplicationOptions> options,
+    KnownSets sets, IServiceProvider services, ILoggerFactory loggers)
 {
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Moves);
 
@@ -61,7 +62,7 @@ internal sealed partial class MoveCommands(
         return request.Action == MoveAction.Plan ? null : new() { Put = { new[] { plan.Entry, plan.Set }.OfType<CatalogEntry>() } };
     }
 
-    private int ReplicasOf(string set) => options.Value.Shards.TryGetValue(set, out var found) ? found.Replicas : 0;
+    private int ReplicasOf(string set) => sets.All.TryGetValue(set, out var found) ? found.Replicas : 0;
 
     /// <summary>Checks what the catalog does not know.</summary>
     private async Task RequirePossibleAsync(MovePlan plan, CancellationToken cancellationToken)

@@ -21,7 +21,7 @@ namespace Orleans.Replication.Cluster.Shards;
 /// </summary>
 internal sealed partial class ShardBalancer(
     ILocalReplicas host, ISiloTransport transport, GroupIdentities identities, FolderSurvey survey,
-    IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers)
+    IOptions<RaftReplicationOptions> options, KnownSets sets, TimeProvider time, ILoggerFactory loggers)
 {
     /// <summary>The maximum number of shards that receive a replica at the same time. It limits the network and disk load of the moves.</summary>
     private const int MaxMoves = 4;
@@ -80,7 +80,7 @@ internal sealed partial class ShardBalancer(
 
     /// <summary>Returns the shards that this silo leads, with their members. <see cref="GroupStatus.WaitsFor"/> is set while a change of the members is not committed.</summary>
     private IEnumerable<GroupStatus> DescribeLed() => host.Groups
-        .Where(group => group is { Role: RaftRole.Leader, IsServing: true } && ShardSets.IsShard(options.Value, group.Name)).Select(group =>
+        .Where(group => group is { Role: RaftRole.Leader, IsServing: true } && sets.IsShard(group.Name)).Select(group =>
     {
         var status = group.GetStatus();
         var members = group.LedMembers;
@@ -104,14 +104,14 @@ internal sealed partial class ShardBalancer(
     /// <param name="cancellationToken">Cancels the waiting.</param>
     public async Task<ShardsReply> DescribeAsync(bool isPatient, CancellationToken cancellationToken)
     {
-        if (options.Value.Shards.Count == 0)
+        if (sets.All.Count == 0)
             return new ShardsReply { Silos = { host.PeerId } };
         var group = host.GetGroup(ReplicationGroups.Default);
         var silos = group.GetStatus().Members;
         var (answered, leaders, _) = await CollectAsync(silos, isPatient, cancellationToken).ConfigureAwait(false);
         var (led, _) = await ChooseAsync(leaders, prepared: null, cancellationToken).ConfigureAwait(false);
         var reply = new ShardsReply { Silos = { answered } };
-        foreach (var set in options.Value.Shards.Keys.Order(StringComparer.Ordinal))
+        foreach (var set in sets.All.Keys.Order(StringComparer.Ordinal))
         {
             if (ShardMaps.Find(group, set) is not var (map, _))
                 continue;
@@ -145,7 +145,7 @@ internal sealed partial class ShardBalancer(
         await group.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
         if (leaves && group.GetStatus().Members.All(member => member.Id != silo))
             throw new ArgumentException($"'{silo}' is not a silo of this cluster.", nameof(silo));
-        foreach (var set in options.Value.Shards.Keys)
+        foreach (var set in sets.All.Keys)
         {
             CommandResult result;
             do
@@ -167,7 +167,7 @@ internal sealed partial class ShardBalancer(
     {
         var (led, kept) = (new Dictionary<string, GroupStatus>(), new Dictionary<string, IEnumerable<FounderReport>>());
         ClusterFolders? folders = null;
-        foreach (var set in options.Value.Shards.Keys)
+        foreach (var set in sets.All.Keys)
         {
             foreach (var (i, shard) in (ShardMaps.Find(host.GetGroup(ReplicationGroups.Default), set)?.Map.Shards ?? []).Index())
             {
@@ -235,7 +235,7 @@ internal sealed partial class ShardBalancer(
         }
 
         // A map that has changed since is not written: the reports may be about the incarnation that it has replaced.
-        var maps = options.Value.Shards.Keys.ToDictionary(name => name, name => ShardMaps.Find(group, name));
+        var maps = sets.All.Keys.ToDictionary(name => name, name => ShardMaps.Find(group, name));
         var (answered, leaders, reports) = await CollectAsync(members, isPatient: true, cancellationToken).ConfigureAwait(false);
         var (led, prepared) = await ChooseAsync(leaders, reports, cancellationToken).ConfigureAwait(false);
         foreach (var silo in answered)
@@ -243,7 +243,7 @@ internal sealed partial class ShardBalancer(
 
         _settled = answered.Count == members.Count ? (time.GetTimestamp(), status.AppliedIndex) : null;
         var silos = members.ToDictionary(member => member.Id, member => PresenceOf(group, member.Id));
-        foreach (var (name, set) in options.Value.Shards)
+        foreach (var (name, set) in sets.All)
         {
             if (maps.GetValueOrDefault(name) is not var (map, version))
                 continue;
@@ -256,7 +256,7 @@ internal sealed partial class ShardBalancer(
                 Groups = [.. Enumerable.Range(0, map.Shards.Length).Select(shard => ReadMembers(led.GetValueOrDefault(ShardSets.GroupOf(name, shard))))],
                 Incarnations = [.. Enumerable.Range(0, map.Shards.Length).Select(shard => led.GetValueOrDefault(ShardSets.GroupOf(name, shard))?.Incarnation)],
                 Prepared = [.. Enumerable.Range(0, map.Shards.Length).Select(shard => prepared[ShardSets.GroupOf(name, shard)])],
-                MaxMoves = Math.Max(1, MaxMoves / options.Value.Shards.Count),
+                MaxMoves = Math.Max(1, MaxMoves / sets.All.Count),
             });
             if (ReferenceEquals(next, wanted) && map.Replicas == wanted.Replicas && map.Leaving.Length == wanted.Leaving.Length)
                 continue;

@@ -1,4 +1,5 @@
 using Orleans.Configuration;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
 
@@ -11,16 +12,16 @@ internal static class ShardMaps
 
     /// <summary>Creates the sets that do not exist yet, and checks the number of shards of the others. Only a new set needs the leader of the group.</summary>
     /// <exception cref="ReplicationConfigurationException">A set has another number of shards than the options, or its restore was interrupted.</exception>
-    public static async Task OpenAsync(RaftGroup group, RaftReplicationOptions options, CancellationToken cancellationToken)
+    public static async Task OpenAsync(RaftGroup group, KnownSets sets, RaftReplicationOptions options, CancellationToken cancellationToken)
     {
-        foreach (var (name, set) in options.Shards)
+        foreach (var (name, set) in sets.All)
         {
             // The first check prevents a new map with a wrong number of shards. The second one is for a map that this silo has only just received.
-            CheckRestore(options, name, Find(group, name)?.Map);
+            CheckRestore(options, name, set, Find(group, name)?.Map);
             ShardMap? map;
             while ((map = Find(group, name)?.Map) is null)
                 await TryCreateAsync(group, name, set, cancellationToken).ConfigureAwait(false);
-            CheckRestore(options, name, map);
+            CheckRestore(options, name, set, map);
             if (map.Shards.Length != set.Count)
             {
                 throw new ReplicationConfigurationException(
@@ -36,7 +37,7 @@ internal static class ShardMaps
     public static (ShardMap Map, long Version)? Find(RaftGroup group, string set, long knownVersion = 0) =>
         group.GetReader(ShardTable.TableName).TryGet(ShardTable.Key(set), out var record) && record.Version != knownVersion ? (ShardTable.Decode(record.Value), record.Version) : null;
 
-    private static void CheckRestore(RaftReplicationOptions options, string name, ShardMap? map)
+    private static void CheckRestore(RaftReplicationOptions options, string name, RaftShardSetOptions set, ShardMap? map)
     {
         if (RestoredSet.Read(options.DataDirectory, name) is not { } restored)
             return;
@@ -49,7 +50,7 @@ internal static class ShardMaps
                 + $"Restore a backup with {map.Shards.Length} shards, or restore 'default' from the same cluster as the set. To undo the restore, see 'Shard sets' in docs/backup-and-recovery.md.");
         }
 
-        if (options.Shards[name] is var set && set.Count != restored.Count)
+        if (set.Count != restored.Count)
         {
             throw new ReplicationConfigurationException(
                 $"{nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.Shards)}: set '{name}' was restored from a backup with {restored.Count} shards, and its {nameof(set.Count)} is {set.Count}. "

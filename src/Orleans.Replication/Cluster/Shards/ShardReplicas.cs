@@ -35,6 +35,7 @@ internal sealed partial class ShardReplicas(
     GroupIdentities identities,
     ISiloTransport transport,
     IOptions<RaftReplicationOptions> options,
+    KnownSets sets,
     IOptions<ClusterOptions> cluster,
     TimeProvider time,
     ILoggerFactory loggers)
@@ -104,7 +105,7 @@ internal sealed partial class ShardReplicas(
     /// <returns>False if this call has started nothing.</returns>
     public bool Begin()
     {
-        if (_access is not null || options.Value.Shards.Count == 0 || _stopping.IsCancellationRequested)
+        if (_access is not null || sets.All.Count == 0 || _stopping.IsCancellationRequested)
             return false;
         var access = new RaftAccessOptions { RequestTimeout = 2 * options.Value.ProposalTimeout, SilenceTimeout = options.Value.MaxElectionTimeout };
         _access = new AccessClient(access, options.Value.ClusterId ?? cluster.Value.ClusterId, transport, time, loggers)
@@ -243,7 +244,7 @@ internal sealed partial class ShardReplicas(
     private void ReadMaps()
     {
         var changed = new Dictionary<string, Shard>();
-        foreach (var set in options.Value.Shards.Keys)
+        foreach (var set in sets.All.Keys)
         {
             if (ShardMaps.Find(host.GetGroup(ReplicationGroups.Default), set, _versions.GetValueOrDefault(set)) is not var (map, version))
                 continue;
@@ -318,7 +319,7 @@ internal sealed partial class ShardReplicas(
         try
         {
             report = host.PrepareShard(name, create: isHere);
-            if (report is { State: FounderState.Ready, Restored.Length: 0 } && RestoredSet.Read(options.Value.DataDirectory, ShardSets.SetOf(options.Value, name)!) is not null)
+            if (report is { State: FounderState.Ready, Restored.Length: 0 } && RestoredSet.Read(options.Value.DataDirectory, sets.SetOf(name)!) is not null)
                 report = report with { Restored = Incarnation.Unknown };
             balancer.Prepared[name] = report;
             _failedAt.TryRemove(name, out _);

@@ -52,6 +52,9 @@ internal sealed partial class AccessClient : IAsyncDisposable
     private readonly Lazy<NamedSilos?>? _named;
     private readonly ISiloTransport? _silo;
     private readonly RaftReplicationOptions? _replication;
+
+    /// <summary>Only the sets in the options can have a wrong number of shards.</summary>
+    private readonly KnownSets? _configured;
     private readonly int _maxRequests;
     private readonly SemaphoreSlim _requests;
     private readonly CancellationTokenSource _stopping = new();
@@ -67,7 +70,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
         IOptions<RaftReplicationOptions>? replication = null, ClientTransportFactory? createTransport = null)
         : this(options.Value, options.Value.ClusterId ?? cluster.Value.ClusterId, AccessProtocol.MaxRequestsPerConnection, time, loggers)
     {
-        _replication = replication?.Value;
+        (_replication, _configured) = (replication?.Value, replication is null ? null : new(replication));
         Watches = new(_replication is null ? 0 : WatchLimits.ShardsOf(_replication));
         createTransport ??= Libp2pTransport.CreateClient;
         _own = new(() => createTransport(_options.ConnectTimeout, _options.SilenceTimeout, _options.OrleansMessageBytes, loggers));
@@ -600,7 +603,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
         };
         request.TellMembers = members.ToldAt is not { } toldAt || _time.GetElapsedTime(toldAt) > TellInterval;
         request.Service = _options.ServiceId;
-        request.Shards = _replication is null ? 0 : (uint)ShardSets.CountOf(_replication, group);
+        request.Shards = (uint)(_configured?.CountOf(group) ?? 0);
         using var attempt = LimitAttempt(call, exchange, request.Propose);
         return await exchange.AskAsync(Token, hello, request, attempt.Token).ConfigureAwait(false);
     }

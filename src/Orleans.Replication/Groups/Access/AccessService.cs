@@ -23,6 +23,7 @@ namespace Orleans.Replication.Groups.Access;
 internal sealed class AccessService(
     IReplicationHost host,
     IOptions<RaftReplicationOptions> options,
+    KnownSets sets,
     IOptions<ClusterOptions> cluster,
     TimeProvider time,
     IServedShards? shards = null)
@@ -141,7 +142,7 @@ internal sealed class AccessService(
 
     private void RequireSameCount(string group, int count)
     {
-        if (count != 0 && ShardSets.CountOf(options.Value, group) is var own && count != own)
+        if (count != 0 && sets.CountOf(group) is var own && count != own)
         {
             throw new ReplicationConfigurationException(
                 $"The set of '{group}' has {own} shards, and {count} in the {nameof(RaftReplicationOptions.Shards)} of the caller. Write {own} there. Nothing was read or written.");

@@ -18,7 +18,8 @@ namespace Orleans.Replication.Hosting.Health;
 /// would lose its majority, and the data with it.
 /// </para>
 /// </summary>
-internal sealed class ReplicasReadyCheck(ReplicationManager manager, IOptions<RaftReplicationOptions> options, KnownSilos? silos = null, JoinClient? joining = null) : IHealthCheck
+internal sealed class ReplicasReadyCheck(
+    ReplicationManager manager, IOptions<RaftReplicationOptions> options, KnownSets sets, KnownSilos? silos = null, JoinClient? joining = null) : IHealthCheck
 {
     /// <summary>Maximum number of committed entries that are not applied yet. Under load, a few always are.</summary>
     private const long MaxApplyLag = 1_000;
@@ -48,7 +49,7 @@ internal sealed class ReplicasReadyCheck(ReplicationManager manager, IOptions<Ra
             return $"Group '{group.Name}' is out of service on this silo: {fault}";
 
         // A shard has other replicas while this one begins or ends.
-        if (ShardSets.IsShard(options.Value, group.Name) && (group.WaitsFor is not null || group.Role is RaftRole.Removed))
+        if (sets.IsShard(group.Name) && (group.WaitsFor is not null || group.Role is RaftRole.Removed))
             return null;
         if (group.WaitsFor is { } reason && group.Quarantine is null)
             return reason;

@@ -94,7 +94,7 @@ internal sealed partial class SameSettings(IServiceProvider services, TimeProvid
         yield return (nameof(options.ReplaceDeadVoters), options.ReplaceDeadVoters);
         yield return (nameof(options.OperationsVersion), options.OperationsVersion);
         yield return (nameof(options.Groups), string.Join(',', options.Groups.Order(StringComparer.Ordinal)));
-        var sets = options.Shards.Where(set => !set.Value.IsFromCatalog).ToDictionary();
+        var sets = options.Shards;
         yield return (nameof(options.Shards), string.Join(',', sets.Keys.Order(StringComparer.Ordinal)));
         foreach (var (name, set) in sets)
             yield return ($"{nameof(options.Shards)}:{name}:{nameof(set.Replicas)}", set.Replicas);

@@ -1,7 +1,6 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using Microsoft.Extensions.Options;
-using Orleans.Configuration;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Hosting.Health;
@@ -10,11 +9,11 @@ namespace Orleans.Replication.Hosting.Health;
 /// The shards of the whole cluster: fails while a shard has no leader, and is degraded while one has fewer replicas than it should. Asks every silo, for two seconds at most. A restart of this silo does not
 /// help, so this is not part of liveness or readiness.
 /// </summary>
-internal sealed class ShardsCheck(ShardBalancer shards, IOptions<RaftReplicationOptions> options) : IHealthCheck
+internal sealed class ShardsCheck(ShardBalancer shards, KnownSets sets) : IHealthCheck
 {
     public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
-        if (options.Value.Shards.Count == 0)
+        if (sets.All.Count == 0)
             return HealthCheckResult.Healthy("There are no shard sets.");
         try
         {

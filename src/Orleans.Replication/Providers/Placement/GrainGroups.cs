@@ -1,6 +1,4 @@
 using System.Collections.Concurrent;
-using Microsoft.Extensions.Options;
-using Orleans.Configuration;
 using Orleans.Metadata;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
@@ -10,15 +8,15 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.Placement;
 
 /// <summary>Finds the group near which a grain should run: the one that its class names, or the one to which its data has moved.</summary>
-internal sealed class GrainGroups(GrainPropertiesResolver properties, DataRoutes routes, IOptions<RaftReplicationOptions> options)
+internal sealed class GrainGroups(GrainPropertiesResolver properties, DataRoutes routes, KnownSets sets)
 {
     private readonly ConcurrentDictionary<GrainType, (CatalogContent Catalog, string Named, string Place)> _places = [];
 
     /// <summary>Returns the group, or the shard of the grain.</summary>
-    public string GroupOf(GrainId grain) => ShardSets.GroupOf(options.Value, Find(grain.Type).Place, grain);
+    public string GroupOf(GrainId grain) => sets.GroupOf(Find(grain.Type).Place, grain);
 
     /// <summary>True if the class of the grain names a shard set.</summary>
-    public bool NamesSet(GrainId grain) => options.Value.Shards.ContainsKey(Find(grain.Type).Named);
+    public bool NamesSet(GrainId grain) => sets.All.ContainsKey(Find(grain.Type).Named);
 
     private (CatalogContent Catalog, string Named, string Place) Find(GrainType type)
     {

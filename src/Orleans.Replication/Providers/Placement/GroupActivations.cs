@@ -1,8 +1,6 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
-using Microsoft.Extensions.Options;
-using Orleans.Configuration;
 using Orleans.Core.Internal;
 using Orleans.Metadata;
 using Orleans.Placement;
@@ -27,7 +25,7 @@ namespace Orleans.Replication.Providers.Placement;
 internal sealed partial class GroupActivations(
     IReplicaLocator replicas,
     GrainGroups groups,
-    IOptions<RaftReplicationOptions> options,
+    KnownSets sets,
     GrainClassMap classes,
     IClusterManifestProvider manifest,
     ISiloStatusOracle silos,
@@ -155,7 +153,7 @@ internal sealed partial class GroupActivations(
     {
         FollowMoves();
         foreach (var (key, activations) in _activations
-            .Where(found => found.Key.IsReplicated && ShardSets.IsShard(options.Value, found.Key.Group)))
+            .Where(found => found.Key.IsReplicated && sets.IsShard(found.Key.Group)))
         {
             if (activations.FirstOrDefault().Value is not { } first || replicas.IsHere(first.GrainId))
                 continue;

@@ -1,5 +1,3 @@
-using Microsoft.Extensions.Options;
-using Orleans.Configuration;
 using Orleans.Metadata;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
@@ -28,14 +26,14 @@ internal sealed class ReplicaLocator(
     ILocalReplicas host,
     ShardReplicas shards,
     GrainGroups groups,
-    IOptions<RaftReplicationOptions> options,
+    KnownSets sets,
     ISiloPeers? peers = null) : IReplicaLocator
 {
     /// <inheritdoc/>
     public bool IsHere(GrainId grain)
     {
         var group = groups.GroupOf(grain);
-        return ShardSets.IsShard(options.Value, group)
+        return sets.IsShard(group)
             ? shards.FindServing(group) is { Role: not RaftRole.Learner }
             : host.Find(group)?.GetStatus() is { Fault: null, Quarantine: null, Role: not (RaftRole.Stopped or RaftRole.Removed) };
     }
@@ -46,7 +44,7 @@ internal sealed class ReplicaLocator(
         var group = groups.GroupOf(grain);
         if (Find(group, silos) is { Count: > 0 } found)
             return found[(int)(grain.GetUniformHashCode() % (uint)found.Count)].Silo;
-        return peers is null && groups.NamesSet(grain) && ShardSets.IsShard(options.Value, group) && silos.Any()
+        return peers is null && groups.NamesSet(grain) && sets.IsShard(group) && silos.Any()
             ? throw new ReplicationConfigurationException($"This silo cannot find the silos with a replica of shard '{group}', so it cannot call {grain}. Call UseRaftClustering() on every silo.")
             : null;
     }

@@ -29,6 +29,8 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
 
     private RaftReplicationOptions Options => services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value;
 
+    private KnownSets Sets => field ??= services.GetRequiredService<KnownSets>();
+
     private DataRoute Route => field ??= services.GetRoute(DataNames.States, name, name);
 
     /// <summary>The calling grain; null for a client. A call from a client also has a grain context, but no grain.</summary>
@@ -69,7 +71,7 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
         if (fromVersion < 0)
             throw new ArgumentOutOfRangeException(nameof(fromVersion), fromVersion, "A version cannot be negative.");
         var groups = Route.All();
-        if (groups.Count > 1 || ShardSets.SetOf(Options, groups[0].Name) == name)
+        if (groups.Count > 1 || Sets.SetOf(groups[0].Name) == name)
         {
             throw new NotSupportedException(
                 $"'{name}' is a shard set, or has moved to one, and each of its shards has its own versions. "
@@ -78,7 +80,7 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
         }
 
         // The references to the states of a shard have the name of the set, or of the group from which they have moved.
-        var set = ShardSets.SetOf(Options, name);
+        var set = Sets.SetOf(name);
         var moved = Route.Routes.View.Catalog.Entries.FirstOrDefault(
             entry => DataNames.KindOf(entry.Name) == DataNames.States && entry.Places[0] == set);
         var changes = groups[0].WatchStates(state: null, GroupVersion.Of(fromVersion));
@@ -90,7 +92,7 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
 
     /// <summary>Returns the route to the states of grains.</summary>
     /// <exception cref="ArgumentException">This is one shard of a set.</exception>
-    private DataRoute FindRoute() => ShardSets.SetOf(Options, name) is { } set
+    private DataRoute FindRoute() => Sets.SetOf(name) is { } set
         ? throw new ArgumentException($"'{name}' is a shard of '{set}', and can only be watched. Use the IReplicationGroup with the key '{set}'. It finds the shard of each grain. Nothing was proposed.")
         : Route;
 

@@ -65,8 +65,8 @@ public sealed class AdminStatusTests
         using var administrator = PeerIdentity.Generate();
         var service = new AdminService(
             new Host(silo.PeerId), new StatusManager(() => groups),
-            Options.Create(new RaftReplicationOptions { Administrators = { administrator.PeerId.ToString() } }), NullLoggerFactory.Instance,
-            transport: reported);
+            Options.Create(new RaftReplicationOptions { Administrators = { administrator.PeerId.ToString() } }),
+            new(Options.Create(new RaftReplicationOptions())), NullLoggerFactory.Instance, transport: reported);
         using var server = new RpcHost([service], new Host(silo.PeerId), _ => false, silo, TimeProvider.System, NullLogger.Instance);
         await silo.StartAsync(server.Connections.AllowPeer, Cancelled);
         await using var caller = new Libp2pTransport(new Libp2pHost(new Libp2pOptions { Identity = administrator, Gater = new PeerAllowList(PeerId.Parse(silo.PeerId)) }));
