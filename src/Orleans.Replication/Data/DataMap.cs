@@ -37,8 +37,11 @@ internal sealed class DataMap(CatalogContent catalog, string? service, IReadOnly
         var names = catalog.Entries.Select(entry => entry.Name).Concat(
             from entry in catalog.Entries
             let parts = DataNames.Split(entry.Name)
-            where parts.Kind == DataNames.Group && !ReceivesStates(catalog, parts.Name)
+            where parts.Kind == DataNames.Group && !IsBeingFounded(catalog, entry)
             from own in DataKinds.NamesOf(parts.Name)
+
+                // Where other states arrive or have left, there is only a copy of them, behind a gate or a fence.
+            where catalog.FindOccupant(own) is not { } other || (other.Places[0] == parts.Name && other.Move?.OwnsPlace != true)
             select own);
         return new(catalog, catalog.Find(DataNames.Service)?.Places[0],
         [
@@ -55,10 +58,9 @@ internal sealed class DataMap(CatalogContent catalog, string? service, IReadOnly
         ? [.. Enumerable.Range(0, count).Select(shard => ShardSets.GroupOf(place, shard))]
         : [place];
 
-    /// <summary>True while replicated states move to a place. It has only a copy of them, until their name points to it.</summary>
-    private static bool ReceivesStates(CatalogContent catalog, string place) => catalog.Entries.Any(entry =>
-        entry.Move is { IsActive: true } move && move.To == place && entry.Places[0] != place
-        && DataKinds.GroupIn(entry.Name) is not null);
+    /// <summary>True for a set that a move has just created. It has no data, and may not answer for a long time.</summary>
+    private static bool IsBeingFounded(CatalogContent catalog, CatalogEntry set) => set.Replicas > 0
+        && catalog.Entries.Any(entry => entry.Move is { Phase: MovePhase.Preparing } move && move.Id == set.Added + 1);
 
     public DataProvider? Find(string name) => providers.FirstOrDefault(provider => provider.Name == name);
 

@@ -215,6 +215,13 @@ internal sealed class DataRoute(DataRoutes routes, string provider, string named
     {
         if (_place is { } known && ReferenceEquals(known.Catalog, view.Catalog))
             return known;
+        if (view.Catalog.FindOccupant(provider) is { Move.OwnsPlace: true } owner)
+        {
+            throw new ReplicationConfigurationException(
+                $"A move has given '{named}' to '{owner.Name}', so it has no replicated states of its own. Nothing was read or written. "
+                + $"Name '{DataKinds.GroupIn(owner.Name)}', or another group.");
+        }
+
         var name = view.Catalog.Route(provider, named);
         var wasLocal = name != named && routes.CountOf(named, view.Catalog) == 0 && routes.HasReplicas;
         return _place = new(view.Catalog, name, ShardSets.GroupsOf(name, routes.CountOf(name, view.Catalog)), wasLocal);

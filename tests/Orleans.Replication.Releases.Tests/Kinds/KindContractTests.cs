@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
@@ -121,6 +122,10 @@ public sealed class KindContractTests(KindsSilo shared) : IClassFixture<KindsSil
 
         await MoveAsync("--shards", "2", "--replicas", "1");
         await AddAsync(silo, "12");
+        await MoveAsync("--shards", "1", "--replicas", "1");
+        Assert.Empty(silo.Get<IOptions<RaftReplicationOptions>>().Value.Shards);
+        Assert.Throws<ReplicationConfigurationException>(() => silo.Get<IReplicationGroup>("default-1")
+            .GetState(new StateReference<Note>(GrainId.Create("sample", keys[0]), "state", "default-1")));
         var former = silo.Get<IGroupClient>(ReplicationGroups.Default);
         foreach (var (kind, sample) in samples)
         {
@@ -143,7 +148,8 @@ public sealed class KindContractTests(KindsSilo shared) : IClassFixture<KindsSil
             foreach (var name in names)
                 await silo.SucceedAsync(["move", name, .. target, "--yes", "--no-wait"]);
             foreach (var name in names)
-                await silo.SucceedAsync(["move", name, .. target, "--yes"]);
+                Assert.DoesNotContain(
+                    "Nothing was written", await silo.SucceedAsync(["move", name, .. target, "--yes"]), StringComparison.Ordinal);
             Assert.Equal(keys.Length * samples.Count, (await silo.LinesAsync("far")).Count(line => line["part"] is null));
         }
 

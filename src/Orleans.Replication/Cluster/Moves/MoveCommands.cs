@@ -55,14 +55,16 @@ internal sealed partial class MoveCommands(
                 : null;
         }
 
-        if (request.Action is not (MoveAction.Plan or MoveAction.Start) || MovePlan.Of(catalog, request, ReplicasOf) is not { } plan)
+        if (request.Action is not (MoveAction.Plan or MoveAction.Start)
+            || MovePlan.Of(catalog, request, ReplicasOf, set => ShardMaps.Find(Cluster, set) is not null) is not { } plan)
             return null;
         await RequirePossibleAsync(plan, cancellationToken).ConfigureAwait(false);
+        plan.Move.OwnsPlace = DataKinds.GroupIn(plan.Entry.Name) is not null && Cluster.ClusterVersion >= DataMove.OwnsPlaceSince;
         reply.Plan = new() { Move = plan.Move, Replicas = plan.Set?.Replicas ?? 0, IsNewSet = plan.IsNewSet, Warnings = { plan.Warnings } };
         return request.Action == MoveAction.Plan ? null : new() { Put = { new[] { plan.Entry, plan.Set }.OfType<CatalogEntry>() } };
     }
 
-    private int ReplicasOf(string set) => sets.All.TryGetValue(set, out var found) ? found.Replicas : 0;
+    private int ReplicasOf(string set) => options.Value.Shards.TryGetValue(set, out var found) ? found.Replicas : 0;
 
     /// <summary>Checks what the catalog does not know.</summary>
     private async Task RequirePossibleAsync(MovePlan plan, CancellationToken cancellationToken)
@@ -87,7 +89,7 @@ internal sealed partial class MoveCommands(
             throw MovePlan.Refuse($"The cluster once had a set '{move.To}' with {map.Shards.Length} shards. Choose another name.");
 
         // The coordinator checks this again, and also for a set that does not serve yet.
-        var serves = move.ToCount == 0 || (ReplicasOf(move.To) > 0 && map?.Shards.All(shard => shard.Genesis is not null) == true);
+        var serves = move.ToCount == 0 || (sets.All.ContainsKey(move.To) && map?.Shards.All(shard => shard.Genesis is not null) == true);
         foreach (var target in serves ? layout.Targets : [])
         {
             if (await layout.IsInAsync(routes.ClientOf(target), cancellationToken).ConfigureAwait(false))

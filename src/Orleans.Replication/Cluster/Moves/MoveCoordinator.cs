@@ -25,6 +25,9 @@ internal sealed partial class MoveCoordinator(
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(200);
 
+    /// <summary>How long a step may wait before the reason is reported.</summary>
+    private static readonly TimeSpan QuietTime = TimeSpan.FromSeconds(10);
+
     private readonly MoveLayout _layout = new(name, move);
     private readonly Wakeup _reported = new(time);
     private volatile string _problem = "";
@@ -83,7 +86,7 @@ internal sealed partial class MoveCoordinator(
         for (var began = time.GetTimestamp(); ShardMaps.Find(cluster, move.To)!.Value.Map.Shards.Any(shard => shard.Genesis is null);)
         {
             await Task.Delay(RetryPause, time, cancellationToken).ConfigureAwait(false);
-            if (time.GetElapsedTime(began) > 10 * MoveWorker.ReportInterval)
+            if (time.GetElapsedTime(began) > QuietTime)
                 _problem = $"The shards of '{move.To}' are founded when every silo has answered. 'shards' shows the silos.";
         }
 
@@ -186,6 +189,7 @@ internal sealed partial class MoveCoordinator(
 
     private async Task RepeatAsync(string group, Func<IGroupClient, Task> step, CancellationToken cancellationToken)
     {
+        var began = time.GetTimestamp();
         for (var hasFailed = false; ; hasFailed = true)
         {
             try
@@ -197,7 +201,9 @@ internal sealed partial class MoveCoordinator(
             }
             catch (Exception error) when (error is ReplicationException or LoadRejectedException or ArgumentException)
             {
-                _problem = error.Message;
+                // A new shard refuses calls for a moment. That is no problem for the operator.
+                if (time.GetElapsedTime(began) > QuietTime)
+                    _problem = error.Message;
                 await Task.Delay(RetryPause, time, cancellationToken).ConfigureAwait(false);
             }
         }

@@ -39,9 +39,10 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
     /// <param name="catalog">The current catalog.</param>
     /// <param name="request">What the operator wants.</param>
     /// <param name="replicasOf">Returns the number of replicas of a set in the settings; 0 if they lack it.</param>
+    /// <param name="hasMap">True for a set that was created at any time. The folders of a removed one may be deleted.</param>
     /// <returns>Null if the data is in that place already, or on its way there.</returns>
     /// <exception cref="ArgumentException">The move is not possible.</exception>
-    public static MovePlan? Of(CatalogContent catalog, MoveRequest request, Func<string, int> replicasOf)
+    public static MovePlan? Of(CatalogContent catalog, MoveRequest request, Func<string, int> replicasOf, Func<string, bool> hasMap)
     {
         var entry = FindEntry(catalog, request.Name);
         if (request.Shards is < 0 or > ShardSets.MaxCount || request.Replicas is not (0 or 1 or 3 or 5) || request is { To: "", Shards: 0 })
@@ -50,7 +51,9 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
         var (from, goal) = (entry.Places[0], isUnderWay ? entry.Move.To : entry.Places[0]);
         var to = request.To.Length > 0 ? request.To
             : catalog.CountOf(goal) == request.Shards ? goal
-            : NameFor(from, catalog, request.Shards);
+            : NamesFor(from, catalog, request.Shards).First(name => !IsRemoved(name));
+        if (IsRemoved(to))
+            throw Refuse($"The cluster once had a set '{to}'. Choose another name.");
         var known = catalog.Find(DataNames.Of(DataNames.Group, to));
         var set = known is null ? NewSet(catalog, to, request) : KnownSet(known, to, request, replicasOf(to));
         if (to == goal)
@@ -68,8 +71,10 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
         }
 
         if (DataKinds.GroupIn(entry.Name) is not null)
-            RequireOwnTables(catalog, entry.Name, from, to);
+            RequireOwnTables(catalog, entry, to, isInSettings: known is { Replicas: 0 } || replicasOf(to) > 0);
         return new(new(entry) { Move = move }, set, IsNewSet: known is null);
+
+        bool IsRemoved(string name) => catalog.Find(DataNames.Of(DataNames.Group, name)) is null && hasMap(name);
     }
 
     public static ArgumentException Refuse(string reason) => new($"The data cannot be moved. {reason} Nothing was changed.");
@@ -88,11 +93,14 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
     private static CatalogEntry Create(CatalogContent catalog, string name, string place) =>
         new() { Name = name, Places = { place }, Generation = 1, Added = catalog.Version };
 
-    /// <summary>Returns <c>orders-16</c> for <c>orders</c> and for <c>orders-4</c>.</summary>
-    private static string NameFor(string from, CatalogContent catalog, int shards)
+    /// <summary>Returns <c>orders-16</c> for <c>orders</c> and for <c>orders-4</c>; then <c>orders-2-16</c>, and so on.</summary>
+    private static IEnumerable<string> NamesFor(string from, CatalogContent catalog, int shards)
     {
         var suffix = FormattableString.Invariant($"-{catalog.CountOf(from)}");
-        return FormattableString.Invariant($"{(from.EndsWith(suffix, StringComparison.Ordinal) ? from[..^suffix.Length] : from)}-{shards}");
+        var stem = from.EndsWith(suffix, StringComparison.Ordinal) ? from[..^suffix.Length] : from;
+        yield return FormattableString.Invariant($"{stem}-{shards}");
+        for (var number = 2; ; number++)
+            yield return FormattableString.Invariant($"{stem}-{number}-{shards}");
     }
 
     private static CatalogEntry NewSet(CatalogContent catalog, string name, MoveRequest request)
@@ -127,8 +135,9 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
     }
 
     /// <summary>The keys of replicated states do not contain the name of their group. So no two such names can share a place.</summary>
-    private static void RequireOwnTables(CatalogContent catalog, string name, string from, string to)
+    private static void RequireOwnTables(CatalogContent catalog, CatalogEntry moved, string to, bool isInSettings)
     {
+        var (name, from) = (moved.Name, moved.Places[0]);
         var (kind, group) = DataNames.Split(name);
         if (to == ReplicationGroups.Default && group != to)
             throw Refuse($"'{to}' is for the replicated states that name it. Choose another group.");
@@ -144,6 +153,13 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
             };
             if (places.Find(place => place == from || place == to) is { } shared)
                 throw Refuse($"'{entry.Name}' has or had replicated states in '{shared}' too. They could not be told apart.");
+        }
+
+        // Any silo or client may use such a place through IReplicationGroup, and the catalog does not learn of that.
+        if (isInSettings && to != group && !moved.Aliases.Contains(to))
+        {
+            throw Refuse($"'{to}' is in the settings, so it is for the replicated states that name it. "
+                + "Let the move create a set: give --shards, which may be 1, and a new name or none.");
         }
     }
 }

@@ -22,6 +22,7 @@ internal sealed partial class MoveService(
     ILocalReplicas host,
     ShardReplicas shards,
     DataRoutes routes,
+    EmptySets emptySets,
     IOptions<RaftReplicationOptions> options,
     LifecycleLoops loops,
     TimeProvider time,
@@ -45,6 +46,7 @@ internal sealed partial class MoveService(
     {
         services.AddKeyedSingleton<IReplicatedTable, MoveTable>(ReplicationGroups.Default);
         services.AddSingleton<MoveCommands>();
+        services.AddSingleton<EmptySets>();
         services.AddSingleton<MoveService>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<MoveService>());
     }
@@ -101,7 +103,7 @@ internal sealed partial class MoveService(
             task.GetAwaiter().GetResult();
         }
 
-        var wanted = Moving.SelectMany(entry => JobsOf(entry.Name, entry.Move, cluster)).ToDictionary();
+        var wanted = Moving.SelectMany(entry => JobsOf(entry.Name, entry.Move, cluster)).Concat(ChecksOfSets(cluster)).ToDictionary();
         foreach (var (_, (_, stop)) in _running.Where(job => !wanted.ContainsKey(job.Key)))
             _ = stop.CancelAsync();
         foreach (var (job, run) in wanted.Where(job => !_running.ContainsKey(job.Key)).ToList())
@@ -127,6 +129,20 @@ internal sealed partial class MoveService(
                 && (_running.ContainsKey(job)
                     || (IsVacant(job, MoveTable.Find(cluster, layout, source)) && replica.Role == RaftRole.Leader)))
                 yield return (job, stop => new MoveWorker(layout, i, replica, cluster, routes, time).RunAsync(stop));
+        }
+    }
+
+    /// <summary>Each check is repeated after a change of the catalog, or after a pause.</summary>
+    private IEnumerable<(Job, Func<CancellationToken, Task>)> ChecksOfSets(RaftGroup cluster)
+    {
+        var catalog = routes.View.Catalog;
+        foreach (var set in cluster is { Role: RaftRole.Leader, IsServing: true } ? emptySets.FindDoubtful(catalog) : [])
+            yield return (new(DataNames.Group, catalog.Version, set), stop => CheckAsync(set, stop));
+
+        async Task CheckAsync(string set, CancellationToken cancellationToken)
+        {
+            await emptySets.CheckAsync(catalog, set, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(Silence, time, cancellationToken).ConfigureAwait(false);
         }
     }
 

@@ -23,6 +23,15 @@ internal sealed class CatalogContent(long version, IEnumerable<CatalogEntry> ent
     /// <summary>Returns the group or shard set with the data of a provider; null for an unknown provider.</summary>
     public string? PlaceOf(string provider) => Find(provider)?.Places[0] ?? DataKinds.GroupIn(provider);
 
+    /// <summary>
+    /// For a name with <see cref="DataScope.Group"/> that has no entry: returns another name whose records are in that group, or are
+    /// on their way, or have left it. Null if the name has its group for itself.
+    /// </summary>
+    public CatalogEntry? FindOccupant(string name) => DataKinds.GroupIn(name) is { } place && Find(name) is null
+        ? Entries.FirstOrDefault(entry => DataNames.KindOf(entry.Name) == DataNames.KindOf(name)
+            && (entry.Places[0] == place || entry.Left.Contains(place) || (entry.Move is { IsActive: true } move && move.To == place)))
+        : null;
+
     /// <summary>Returns the number of shards of a set; 0 for a group, and for an unknown name.</summary>
     public int CountOf(string set) => Find(DataNames.Of(DataNames.Group, set)) is { } entry ? DataNames.CountOf(entry.Places[0]) : 0;
 

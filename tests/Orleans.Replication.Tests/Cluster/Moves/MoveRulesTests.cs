@@ -32,7 +32,8 @@ public sealed class MoveRulesTests
     [InlineData(Storage, "", 16, "default-16", 16)]
     [InlineData("journals/j", "", 8, "orders-8", 8)]
     [InlineData(Storage, "orders", 0, "orders", 4)]
-    [InlineData("states/orders", "a", 0, "a", 0)]
+    [InlineData("journals/j", "a", 0, "a", 0)]
+    [InlineData(Storage, "", 5, "default-2-5", 5)]
     public void A_plan_finds_or_names_the_target(string name, string to, int shards, string expected, int count)
     {
         var plan = Plan(Catalog, name, to, shards)!;
@@ -53,6 +54,8 @@ public sealed class MoveRulesTests
     [InlineData(Storage, "orders", 8, "a set of 4 shards")]
     [InlineData("states/a", "orders", 0, "grain/cart/items")]
     [InlineData("states/a", "default", 0, "Choose another group")]
+    [InlineData("states/orders", "a", 0, "is in the settings")]
+    [InlineData(Storage, "default-5", 5, "once had")]
     [InlineData("states/b", "", 2, "streams/s")]
     [InlineData("states/a", "b", 0, "streams/s")]
     public void A_move_that_is_not_possible_is_refused(string name, string to, int shards, string reason) =>
@@ -106,7 +109,7 @@ public sealed class MoveRulesTests
         new() { Name = name, Places = { place }, Generation = 1, GrainType = grainType };
 
     private static MovePlan? Plan(CatalogContent catalog, string name, string to, int shards) =>
-        MovePlan.Of(catalog, new MoveRequest { Name = name, To = to, Shards = shards }, _ => 0);
+        MovePlan.Of(catalog, new MoveRequest { Name = name, To = to, Shards = shards }, _ => 0, set => set == "default-5");
 
     private static CatalogContent Start(CatalogContent catalog, string name, int shards) =>
         Plan(catalog, name, "", shards) is { } plan ? With(catalog, plan.Entry, plan.Set!) : catalog;
