@@ -35,6 +35,8 @@
 #   build/bench.sh groups [--shards N...]                 what idle shards cost three silos: start, processor time, memory
 #   build/bench.sh data [COUNT]                           a million states of 1 KiB on three silos, with the tool: import, list, export, backup, the move to 16 shards
 #                                                         under load, and a restore; each with its time and the peak memory of tool and silos
+#   build/bench.sh data [COUNT] --replace                 only its last step: replaces a dictionary of COUNT items, and one of a tenth
+#   build/bench.sh against COMMIT data [COUNT]            only its import, with the silos and the tool of this commit and of another one in turn
 set -euo pipefail
 root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
@@ -57,6 +59,7 @@ case "$command" in
     dotnet build "$other" -c Release -v q --nologo -p:RunAnalyzers=false >&2
     arguments=(--work "$root/artifacts/against" --against "$other/bin/Release/net10.0/Orleans.Replication.Benchmarks.dll")
     command=storage
+    [ "${1:-}" != data ] || { command=data; shift; }
     ;;
   kommander)
     dotnet build "$project/Kommander" -c Release -v q --nologo >&2

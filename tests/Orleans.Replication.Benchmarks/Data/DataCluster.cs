@@ -15,9 +15,13 @@ internal sealed class DataCluster(string folder, params string[] settings) : IAs
 
     public IReadOnlyList<BenchSilo> Plan { get; } = BenchSilo.Plan(folder, 3);
 
+    /// <summary>The measuring program of the commit whose silos and tool run.</summary>
+    public string Program { get; init; } = AnsweringProcess.ThisProgram;
+
     public async Task StartAsync(CancellationToken cancellationToken)
     {
-        _silos.AddRange(Plan.Select(silo => SiloProcess.Start(silo with { Settings = [$"AdminToken={Token}", .. settings] })));
+        _silos.AddRange(Plan.Select(silo => SiloProcess.Start(
+            silo with { Program = Program, Settings = [$"AdminToken={Token}", .. settings] })));
         await Task.WhenAll(_silos.Select(silo => silo.WaitUntilStartedAsync(cancellationToken)));
     }
 
@@ -26,7 +30,7 @@ internal sealed class DataCluster(string folder, params string[] settings) : IAs
     public async Task RunToolAsync(string[] arguments, Action<string>? output, CancellationToken cancellationToken)
     {
         var start = new ProcessStartInfo(
-            "dotnet", [Path.Combine(AppContext.BaseDirectory, "orleans-replication.dll"), .. arguments])
+            "dotnet", [Path.Combine(Path.GetDirectoryName(Program)!, "orleans-replication.dll"), .. arguments])
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json;
 using Orleans.Replication.Benchmarks.Load;
+using Orleans.Replication.Benchmarks.Silos;
 using Spectre.Console;
 
 namespace Orleans.Replication.Benchmarks.Data;
@@ -21,11 +22,21 @@ internal sealed class DataCommand : Command
         DefaultValueFactory = _ => 1_000_000,
     };
 
-    public DataCommand() : base("data", "Measures import, list, export, backup, move and restore on three silos.")
+    private readonly Option<string?> _against = new("--against")
+    {
+        Description = "The measuring program of another commit. Only the import is measured, with both commits in turn.",
+    };
+
+    private readonly Option<bool> _replace = new("--replace") { Description = "Only measures the replacement of a dictionary." };
+
+    public DataCommand() : base("data", "Measures import, list, export, backup, move, restore and replacement on three silos.")
     {
         Options.Add(_work);
         Arguments.Add(_count);
-        SetAction(RunAsync);
+        Options.Add(_against);
+        Options.Add(_replace);
+        SetAction((arguments, stop) =>
+            arguments.GetValue(_replace) || arguments.GetValue(_against) is not null ? RunPartAsync(arguments, stop) : RunAsync(arguments, stop));
     }
 
     private static IEnumerable<string> CreateLines(int count)
@@ -55,6 +66,55 @@ internal sealed class DataCommand : Command
     {
         if (!EqualityComparer<T>.Default.Equals(found, expected))
             throw new InvalidOperationException($"{what}: expected {expected}, found {found}.");
+    }
+
+    private static void Print(List<DataStep> steps)
+    {
+        var table = new Table().Border(TableBorder.Simple);
+        foreach (var column in (string[])["step", "seconds", "states a second", "MiB of the tool", "MiB of the largest silo"])
+            table.AddColumn(new TableColumn(column) { Alignment = Justify.Right, NoWrap = true });
+        foreach (var step in steps)
+            table.AddRow(step.Step, $"{step.Seconds:F1}", $"{step.StatesPerSecond:N0}", $"{step.ToolMebibytes}", $"{step.SiloMebibytes}");
+        WideTable.Write(table);
+    }
+
+    private static async Task<List<DataStep>> ReplaceAsync(string work, int count, CancellationToken cancellationToken) =>
+    [
+        await LargeDictionary.ReplaceAsync(Path.Combine(work, "tenth"), Math.Max(1, count / 10), cancellationToken),
+        await LargeDictionary.ReplaceAsync(Path.Combine(work, "whole"), count, cancellationToken),
+    ];
+
+    /// <summary>Each commit imports twice, in an order that evens out a machine that gets faster or slower.</summary>
+    private static async Task<List<DataStep>> CompareImportAsync(string work, int count, string other, CancellationToken cancellationToken)
+    {
+        var (input, steps) = (Path.Combine(work, "in.jsonl"), new List<DataStep>());
+        await File.WriteAllLinesAsync(input, CreateLines(count), cancellationToken);
+        foreach (var isOwn in (bool[])[false, true, true, false])
+        {
+            var folder = Path.Combine(work, "import");
+            await using (var cluster = new DataCluster(folder) { Program = isOwn ? AnsweringProcess.ThisProgram : other })
+            {
+                await cluster.StartAsync(cancellationToken);
+                steps.Add(await cluster.MeasureAsync(
+                    isOwn ? "import" : "import, other commit", count, () => cluster.RunToolAsync(["import", input], null, cancellationToken)));
+            }
+
+            Directory.Delete(folder, recursive: true);
+        }
+
+        return steps;
+    }
+
+    private async Task<int> RunPartAsync(ParseResult arguments, CancellationToken cancellationToken)
+    {
+        var (work, count) = (Directory.CreateDirectory(_work.Empty(arguments).FullName).FullName, arguments.GetValue(_count));
+        var steps = arguments.GetValue(_against) is { } other ? await CompareImportAsync(work, count, other, cancellationToken) : [];
+        if (arguments.GetValue(_replace))
+            steps.AddRange(await ReplaceAsync(work, count, cancellationToken));
+        Print(steps);
+        Console.WriteLine(JsonSerializer.Serialize(new { States = count, Steps = steps }, JsonSerializerOptions.Web));
+        _work.Empty(arguments);
+        return 0;
     }
 
     private async Task<int> RunAsync(ParseResult arguments, CancellationToken cancellationToken)
@@ -89,12 +149,8 @@ internal sealed class DataCommand : Command
             CompareExport("The export after the restore");
         }
 
-        var table = new Table().Border(TableBorder.Simple);
-        foreach (var column in (string[])["step", "seconds", "states a second", "MiB of the tool", "MiB of the largest silo"])
-            table.AddColumn(new TableColumn(column) { Alignment = Justify.Right, NoWrap = true });
-        foreach (var step in steps)
-            table.AddRow(step.Step, $"{step.Seconds:F1}", $"{step.StatesPerSecond:N0}", $"{step.ToolMebibytes}", $"{step.SiloMebibytes}");
-        WideTable.Write(table);
+        steps.AddRange(await ReplaceAsync(work, count, cancellationToken));
+        Print(steps);
         var load = new { Acknowledged = writers.Writes, Failed = writers.Failures, Lost = lost, LongestSeconds = writers.LongestWrite.TotalSeconds };
         Console.WriteLine(JsonSerializer.Serialize(new { States = count, Steps = steps, WritesDuringMove = load }, JsonSerializerOptions.Web));
         _work.Empty(arguments);
