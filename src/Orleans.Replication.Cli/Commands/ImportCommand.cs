@@ -104,6 +104,7 @@ internal sealed class ImportCommand : WritingCommand
             {
                 Groups = { check.Groups },
                 Counter = Input.Summary.Counter,
+                IsExport = Input.Summary.HasExport,
                 TimeTicks = timeTicks,
             };
             await client.AskDataAsync(new() { Raise = raise }, destination: null, cancellationToken).ConfigureAwait(false);

@@ -151,12 +151,15 @@ internal sealed class StatePutCommand : WritingCommand
         var write = new ImportRun(client, Input, new(request) { Writes = true }, fromLine: 1);
         try
         {
+            // The entry may come from a cluster with higher etags and tokens.
+            var raise = new RaiseRequest { Groups = { check.Groups }, Counter = Input.Summary.Counter };
+            await client.AskDataAsync(new() { Raise = raise }, destination: null, cancellationToken).ConfigureAwait(false);
             await write.RunAsync(_ => { }, cancellationToken).ConfigureAwait(false);
         }
         catch (AdminException error)
         {
             throw new AdminException(
-                error.ExitCode, $"{error.Message} 'state get' shows what is stored now: a large entry may be empty.", error);
+                error.ExitCode, $"{error.Message} 'state get' shows what is stored now.", error);
         }
 
         var reply = write.Last;

@@ -45,8 +45,7 @@ internal sealed partial class DataRequests(
                 LogRead(call.Peer, request.Read.Form);
 
                 // Before that version, the lines may go to a silo that does not know these fields.
-                request.Read.KnowsChecks &= services.GetRequiredService<IReplicationHost>()
-                    .GetGroup(ReplicationGroups.Default).ClusterVersion >= LineCheck.Since;
+                request.Read.KnowsChecks &= cluster.ClusterVersion >= LineCheck.Since;
                 if (request.Read.Form is DataForm.Export or DataForm.Count)
                     RequireCopied(reader.Map, request.Read.Provider);
                 var destination = new ChunkStream(answer.SendAsync);
@@ -62,7 +61,8 @@ internal sealed partial class DataRequests(
             case DataRequest.KindOneofCase.Import:
                 return await ImportAsync(call.Peer, request.Import, reader, writer, cancellationToken).ConfigureAwait(false);
             case DataRequest.KindOneofCase.Raise:
-                await new ImportClock(routes, writer, time).RaiseAsync(request.Raise, cancellationToken).ConfigureAwait(false);
+                await new ImportClock(reader.Map, routes, writer, time).RaiseAsync(request.Raise, cancellationToken)
+                    .ConfigureAwait(false);
                 if (request.Raise.CheckedTimeTicks == 0)
                     LogImport(call.Peer, request.Raise.Groups);
                 return new();
@@ -81,18 +81,27 @@ internal sealed partial class DataRequests(
         foreach (var same in entries.GroupBy(entry => entry.Place.Layout))
             await same.Key.PrepareLoadAsync(same, request.Writes, services, cancellationToken).ConfigureAwait(false);
         var import = new EntryImport(request, reader, writer, services);
-        var reply = new DataReply { Import = await import.RunAsync(entries, cancellationToken).ConfigureAwait(false) };
-        reply.Import.Ambiguous = decoder.Ambiguous;
-        if (request is { Writes: true, Deactivates: true })
+        var reply = new DataReply();
+        try
         {
+            reply.Import = await import.RunAsync(entries, cancellationToken).ConfigureAwait(false);
+            reply.Import.Ambiguous = decoder.Ambiguous;
+        }
+        finally
+        {
+            // A batch that has failed, or whose tool is gone, may have written some entries too.
             var written = entries.Where(entry => entry.Head is not null)
-                .ExceptBy(import.Existing.Select(entry => entry.Line), entry => entry.Line);
-            reply.MayBeActive = !await new LoadNotice(services, time, _logger)
-                .SendAsync(written.Select(entry => entry.Id), areNew: import.Expected == 0).ConfigureAwait(false);
+                .ExceptBy(import.Existing.Select(entry => entry.Line), entry => entry.Line).Select(entry => entry.Id);
+            reply.MayBeActive = request.Writes && (request.Deactivates || request.HasEtag)
+                && !await new LoadNotice(services, time, _logger).SendAsync(written, areNew: import.Expected == 0).ConfigureAwait(false);
         }
 
         if (request is { Writes: true, HasEtag: true } && entries is [{ Head: not null } put])
-            await ChangedAsync(peer, "replaced", put.Id, reply).ConfigureAwait(false);
+        {
+            LogChanged(peer, "replaced", put.Id);
+            reply.Changed = put.Id.ToString();
+        }
+
         return reply;
     }
 
@@ -157,16 +166,9 @@ internal sealed partial class DataRequests(
             throw EntryImport.Conflict(entry, now?.Version ?? 0, request.Etag);
         }
 
-        var reply = new DataReply();
-        await ChangedAsync(peer, "deleted", entry, reply).ConfigureAwait(false);
-        return reply;
-    }
-
-    private async Task ChangedAsync(string peer, string change, EntryId entry, DataReply reply)
-    {
-        LogChanged(peer, change, entry);
-        reply.Changed = entry.ToString();
-        reply.MayBeActive = !await new LoadNotice(services, time, _logger).SendAsync([entry], areNew: false).ConfigureAwait(false);
+        LogChanged(peer, "deleted", entry);
+        var isNoticed = await new LoadNotice(services, time, _logger).SendAsync([entry], areNew: false).ConfigureAwait(false);
+        return new() { Changed = entry.ToString(), MayBeActive = !isNoticed };
     }
 
     [LoggerMessage(Level = LogLevel.Information, Message = "{Peer} reads stored data: {Form}.")]

@@ -36,7 +36,11 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
             ? await ListAsync(filter, request, lines, cancellationToken).ConfigureAwait(false)
             : await WriteValuesAsync(filter, grain, lines, cancellationToken).ConfigureAwait(false);
         if (request.Form == DataForm.Export)
+        {
+            await reader.CountTokensAsync(cancellationToken).ConfigureAwait(false);
             await lines.WriteAsync(new EndLine(entries, reader.Counter, reader.Time), cancellationToken).ConfigureAwait(false);
+        }
+
         await lines.FlushAsync(cancellationToken).ConfigureAwait(false);
         return entries;
     }

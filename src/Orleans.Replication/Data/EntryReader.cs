@@ -137,6 +137,16 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
         }
     }
 
+    /// <summary>Raises <see cref="Counter"/> to the groups that issue the tokens of locks. Any value may hold such a token.</summary>
+    public async Task CountTokensAsync(CancellationToken cancellationToken)
+    {
+        foreach (var provider in DataKinds.NamesOf(ReplicationGroups.Default).Select(map.Find).OfType<DataProvider>())
+        {
+            foreach (var group in provider.Groups)
+                await ScanAsync(group, new(provider.Layout.Table, []), cancellationToken).CountAsync(cancellationToken).ConfigureAwait(false);
+        }
+    }
+
     /// <summary>Returns the first record of a range, without its value.</summary>
     public async Task<ScannedRecord?> SeekAsync(
         string group, string table, RecordRange range, CancellationToken cancellationToken)

@@ -5,7 +5,7 @@ using Orleans.Replication.Network.Rpc;
 namespace Orleans.Replication.Data;
 
 /// <summary>Raises the counters and times of groups to those of an import's source.</summary>
-internal sealed class ImportClock(DataRoutes routes, EntryWriter writer, TimeProvider time)
+internal sealed class ImportClock(DataMap map, DataRoutes routes, EntryWriter writer, TimeProvider time)
 {
     /// <summary>
     /// How far an import may put a group's time ahead of this silo's clock. All items, locks and leases of the group can
@@ -21,10 +21,13 @@ internal sealed class ImportClock(DataRoutes routes, EntryWriter writer, TimePro
     {
         var source = new DateTimeOffset(Math.Max(request.TimeTicks, request.CheckedTimeTicks), TimeSpan.Zero);
         var (lead, behind) = (source - time.GetUtcNow(), new List<string>());
+
+        // Single entries whose own groups are ahead come from this cluster, where all tokens have risen anyway.
+        var mayBeForeign = request.IsExport && request.Groups.Count > 0;
         foreach (var group in request.Groups)
         {
-            var now = await routes.ClientOf(group).ScanAsync(new(Groups.States.IStatesTable.TableName, []), cancellationToken)
-                .FirstAsync(cancellationToken).ConfigureAwait(false);
+            var now = await ReadAsync(group, cancellationToken).ConfigureAwait(false);
+            mayBeForeign |= now.Counter < request.Counter;
             if (now.Time < source && lead > MaxLead)
             {
                 throw new RpcException(
@@ -39,7 +42,29 @@ internal sealed class ImportClock(DataRoutes routes, EntryWriter writer, TimePro
                 behind.Add(group);
         }
 
+        if (mayBeForeign)
+            await RaiseOthersAsync(request, cancellationToken).ConfigureAwait(false);
         foreach (var group in request.CheckedTimeTicks == 0 ? behind : [])
             await writer.CreateLoad(group).RaiseAsync(request.Counter, source, cancellationToken).ConfigureAwait(false);
     }
+
+    /// <summary>A loaded value may hold a token that another group issues here, for example that of a lock in another shard.</summary>
+    private async Task RaiseOthersAsync(RaiseRequest request, CancellationToken cancellationToken)
+    {
+        foreach (var group in map.Providers.SelectMany(provider => provider.Groups).Append(ReplicationGroups.Default).Except(request.Groups))
+        {
+            try
+            {
+                if ((await ReadAsync(group, cancellationToken).ConfigureAwait(false)).Counter < request.Counter)
+                    await writer.CreateLoad(group).RaiseAsync(request.Counter, groupTime: default, cancellationToken).ConfigureAwait(false);
+            }
+            catch (ReplicationConfigurationException)
+            {
+                // The group is in the catalog, but no longer in the settings. It issues no tokens.
+            }
+        }
+    }
+
+    private ValueTask<RecordPage> ReadAsync(string group, CancellationToken cancellationToken) => routes.ClientOf(group)
+        .ScanAsync(new(Groups.States.IStatesTable.TableName, []), cancellationToken).FirstAsync(cancellationToken);
 }

@@ -63,7 +63,7 @@ internal sealed class StagedCopy(IGroupClient group, Replacement copy, int maxCo
         }
         catch (ReplicationDiskFullException error)
         {
-            throw new ReplicationDiskFullException($"A large entry needs room for both copies, and is unchanged. {error.Message}");
+            throw new RpcException(FailureKind.Rejected, $"A large entry needs room for both copies, and is unchanged. {error.Message}");
         }
     }
 

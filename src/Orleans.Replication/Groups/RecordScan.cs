@@ -50,8 +50,10 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
         using var pin = await LocalGroupClient
             .ReadAsync(group, ReadConsistency.Linearizable, maxStaleness: null, group, static group => group.Pin(), cancellationToken)
             .ConfigureAwait(false);
+
+        // Only a whole provider is refused. The records that one grain type has left behind can still be listed and exported.
         foreach (var range in PastFences ? [] : Ranges)
-            FenceTable.Of(group)?.RequireHere(Table, range.First.Span);
+            FenceTable.Of(group)?.RequireProviderHere(Table, range.First.Span);
         using var pages = Read(pin).GetEnumerator();
         while (MoveNext(pages, group.Name))
         {

@@ -261,6 +261,21 @@ public sealed class DataCommandTests(DataClusters clusters) : IClassFixture<Data
         Assert.Equal(1, await active.CountNotes());
     }
 
+    [Theory]
+    [InlineData("import")]
+    [InlineData("state", "put", "--etag", "none")]
+    public async Task Tokens_rise_above_a_loaded_entry_also_in_groups_that_get_none(params string[] command)
+    {
+        var gate = _sharded.Grains.GetGrain<Recipes.ILockGrain>(command[0]);
+        var etag = await _sharded.Get<IStateListing>().ListAsync(new StateFilter()).Select(state => state.Version)
+            .DefaultIfEmpty().MaxAsync() + 100_000_000;
+
+        await _sharded.SucceedAsync(
+            [.. command, _sharded.Save($$"""{"grain":"page/token-{{command[0]}}","name":"text","etag":"{{etag}}","value":{} }""")]);
+
+        Assert.True((await gate.TryAcquire("me", TimeSpan.FromMinutes(1)))!.Token > etag);
+    }
+
     [Fact]
     public async Task Equal_replicated_states_are_exported_as_equal_values()
     {

@@ -1,5 +1,6 @@
 using System.Threading.Channels;
 using Orleans.Hosting;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Recipes;
 using Orleans.Replication.Releases.Tests.Data;
 using Orleans.Streams;
@@ -35,6 +36,18 @@ public sealed class LoadedDataTests(KindsSilo shared) : IClassFixture<KindsSilo>
         Assert.Equal(new(false, new("kept", first.Token, second.Token)), await fenced.Write(first.Token, "late"));
         Assert.True(await register.Get() is (1, var higher) && higher > version);
         Assert.True(await settings.Get() is var now && now.Values["a"] == "kept" && now.Version > changed.Version);
+    }
+
+    [Fact]
+    public async Task A_collection_that_its_grain_type_has_left_behind_is_still_exported()
+    {
+        await _silo.Grains.GetGrain<IShelfGrain>("left").Add("one");
+        await _silo.SucceedAsync("catalog", "set", "grain/shelf/notes", "outside");
+        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        while (FenceTable.Of(_silo.Get<IReplicationHost>().GetGroup(ReplicationGroups.Default))!.IsEmpty)
+            await Task.Delay(50, patience.Token);
+
+        Assert.Contains(await _silo.LinesAsync("left"), line => (string?)line["name"] == "notes");
     }
 
     [Fact]

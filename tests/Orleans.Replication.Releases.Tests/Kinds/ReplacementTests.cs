@@ -100,10 +100,10 @@ public sealed class ReplacementTests(KindsSilo shared) : IClassFixture<KindsSilo
     }
 
     [Fact]
-    public async Task A_large_overwrite_waits_for_version_4_and_then_outlasts_a_restart_and_a_move()
+    public async Task A_large_overwrite_waits_for_version_4_and_for_room_and_then_outlasts_a_restart_and_a_move()
     {
-        var (speaks, sample) = (3, new DictionarySample());
-        await using var silo = KindsSilo.Create(options => options.NewestVersion = speaks);
+        var (speaks, reserve, sample) = (3, default(long?), new DictionarySample());
+        await using var silo = KindsSilo.Create(options => (options.NewestVersion, options.MinFreeDiskBytes) = (speaks, reserve));
         await silo.StartAsync();
         await new StateSample().AddAsync(silo, "large", "1");
         var items = await FillAsync(silo, "large", 5000, "a");
@@ -115,6 +115,21 @@ public sealed class ReplacementTests(KindsSilo shared) : IClassFixture<KindsSilo
         speaks = 4;
         await silo.RestartAsync();
         await silo.SucceedAsync("raise-version");
+        await FillAsync(silo, "deleted", 5000, "a");
+        reserve = 1L << 60;
+        await silo.RestartAsync();
+        using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(2));
+        while (!silo.Get<IReplicationHost>().GetGroup(ReplicationGroups.Default).Replica!.Engine.IsGroupLow)
+            await Task.Delay(50, patience.Token);
+
+        // The state is in the second line.
+        await silo.FailAsync(1, "room for both copies", "import", file, "--overwrite", "--from-line", "3");
+        var etag = (await DictionarySample.In(silo, "deleted").GetRangeAsync()).Version;
+        await silo.SucceedAsync("state", "delete", "sample/deleted", "--etag", $"{etag}");
+        Assert.Equal((5001, 0), (await DictionarySample.In(silo, "large").CountAsync(), await DictionarySample.In(silo, "deleted").CountAsync()));
+
+        reserve = null;
+        await silo.RestartAsync();
         await silo.SucceedAsync("import", file, "--overwrite");
         var (copy, _, head, _) = await StageAsync(silo, sample, "lost");
         await copy.SwitchAsync(head, null, default);

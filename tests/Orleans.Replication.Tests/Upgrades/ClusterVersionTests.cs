@@ -73,16 +73,17 @@ public sealed class ClusterVersionTests
     }
 
     [Theory]
-    [InlineData(Old)]
-    [InlineData(New)]
-    public async Task An_older_client_continues_while_the_states_keep_their_layout(int version)
+    [InlineData(Old, Old)]
+    [InlineData(New, Old)]
+    [InlineData(New, 3)]
+    public async Task An_older_client_continues_while_the_states_keep_their_layout(int version, int ofClient)
     {
         _speaks = version;
         await using var cluster = await SiloCluster.CreateAsync(1, Configure);
         if (version == New)
             await RaiseAsync(cluster);
         var builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Services.Configure<RaftReplicationOptions>(options => options.NewestVersion = Old);
+        builder.Services.Configure<RaftReplicationOptions>(options => options.NewestVersion = ofClient);
         builder.UseOrleansClient(client => client
             .UseStaticClustering(new IPEndPoint(IPAddress.Loopback, cluster.GatewayPort(0)))
             .AddRaftReplication(options => (options.Seeds, options.AccessToken) = ([cluster.Peer(0)], AccessCluster.Token)));
@@ -96,6 +97,13 @@ public sealed class ClusterVersionTests
             await state.WriteAsync(new Basket { Total = 5 }, null, Cancelled);
 
             Assert.Equal(5, (await state.ReadAsync(cancellationToken: Cancelled)).Total);
+            if (ofClient > Old)
+            {
+                var log = client.Services.GetRequiredService<IReplicationGroup>().GetLog(new LogReference<int>(state.Reference.Grain, "log"));
+                await log.AppendAsync(1, Cancelled);
+                var listed = client.Services.GetRequiredService<IStateListing>().ListAsync(new StateFilter { KeyPrefix = "b" }, Cancelled);
+                Assert.Equal(2, await listed.CountAsync(Cancelled));
+            }
         }
         finally
         {

@@ -54,6 +54,13 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
             throw new ReplicationConfigurationException($"{reason} Nothing was read.").WithCode(code);
     }
 
+    /// <summary>Like <see cref="RequireHere"/>, but ignores the fences of single grain types.</summary>
+    public void RequireProviderHere(string table, ReadOnlySpan<byte> key)
+    {
+        if (FindReason(table, key, ofGrains: false) is var (reason, code))
+            throw new ReplicationConfigurationException($"{reason} Nothing was read.").WithCode(code);
+    }
+
     public CommandRefusal? Refuse(IReplicatedTable table, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
     {
         if (IsEmpty && Replacements.Current is null)
@@ -106,14 +113,14 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
     }
 
     /// <inheritdoc cref="MoveGates.FindReason"/>
-    public CommandRefusal? FindReason(string table, ReadOnlySpan<byte> key, bool mayBeStale = false)
+    public CommandRefusal? FindReason(string table, ReadOnlySpan<byte> key, bool mayBeStale = false, bool ofGrains = true)
     {
         // A gate comes first, because its caller waits for the catalog.
         if (Gates.FindReason(table, key, mayBeStale) is { } moving)
             return moving;
         foreach (var (fence, range) in _fences)
         {
-            if (range?.Contains(table, key) == true)
+            if ((ofGrains || fence.GrainType.Length == 0) && range?.Contains(table, key) == true)
                 return new(fence.Reason, (int)RefusalCode.Left);
         }
 

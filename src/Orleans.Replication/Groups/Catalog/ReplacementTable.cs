@@ -9,7 +9,7 @@ using Orleans.Replication.Raft.StateMachine;
 
 namespace Orleans.Replication.Groups.Catalog;
 
-/// <summary>Replaces an entry of any kind and size atomically, in commands of limited size. Each group has this table.</summary>
+/// <summary>Replaces an entry of any kind and size atomically, in small commands (SAFETY 24). Each group has this table.</summary>
 /// <remarks>
 /// <code>
 /// step     effect                                                          readers see   writers
