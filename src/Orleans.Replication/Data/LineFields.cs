@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.Json;
 using Orleans.Replication.Groups.TypeNames;
@@ -22,7 +23,10 @@ internal sealed class LineFields
         "cleared", "grainHex", "grainType", "integerKey", "guidKey", "stringKey",
     ];
 
-    private readonly List<(string Name, ReadOnlyMemory<byte> Json)> _fields = new(6);
+    /// <summary>Each line of an import is parsed four times, so its names are not decoded.</summary>
+    private static readonly byte[][] RecordNames = Array.ConvertAll(OfRecord, Encoding.UTF8.GetBytes);
+
+    private readonly List<(string Name, ReadOnlyMemory<byte> Json)> _fields = new(8);
 
     /// <exception cref="JsonException">The line is not JSON.</exception>
     /// <exception cref="FormatException">The line is not an object, or repeats a field.</exception>
@@ -33,7 +37,7 @@ internal sealed class LineFields
             throw new FormatException("It is not a JSON object. Write one object for each entry, or one array of them.");
         while (reader.Read() && reader.TokenType == JsonTokenType.PropertyName)
         {
-            var name = reader.GetString()!;
+            var name = NameAt(ref reader);
             reader.Read();
             var start = (int)reader.TokenStartIndex;
             Skip(ref reader);
@@ -109,9 +113,21 @@ internal sealed class LineFields
     public string? Text(string name) => Find(name) switch
     {
         { IsEmpty: true } => null,
+        { Span: [(byte)'"', .. var plain, _] } when !plain.Contains((byte)'\\') => Encoding.UTF8.GetString(plain),
         { Span: [(byte)'"', ..] } json => Open(json).GetString(),
         _ => throw new FormatException($"'{name}' must be a text in quotes."),
     };
+
+    private static string NameAt(ref Utf8JsonReader reader)
+    {
+        for (var i = 0; i < RecordNames.Length; i++)
+        {
+            if (reader.ValueSpan.SequenceEqual(RecordNames[i]))
+                return OfRecord[i];
+        }
+
+        return reader.GetString()!;
+    }
 
     private static void Skip(ref Utf8JsonReader reader)
     {
@@ -134,9 +150,9 @@ internal sealed class LineFields
 
     private ReadOnlyMemory<byte> Find(string name)
     {
-        foreach (var field in _fields)
+        foreach (ref readonly var field in CollectionsMarshal.AsSpan(_fields))
         {
-            if (field.Name == name)
+            if (field.Name.Length == name.Length && field.Name == name)
                 return field.Json;
         }
 

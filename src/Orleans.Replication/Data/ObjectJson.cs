@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Text;
@@ -35,7 +36,7 @@ internal sealed class ObjectJson(JsonSerializerSettings orleans)
         using var text = new StringWriter();
 
         // A new serializer for each value, so that its $id numbers start at 1.
-        using (var writer = new ShallowWriter(text))
+        using (var writer = new ShallowWriter(text, view))
             JsonSerializer.Create(_views[(int)view]).Serialize(writer, value, typeof(T));
         return Encoding.UTF8.GetBytes(text.ToString());
     }
@@ -111,19 +112,22 @@ internal sealed class ObjectJson(JsonSerializerSettings orleans)
 
             // By default, the items are added to those of an initializer, and an object that it shares is changed.
             (property.Readable, property.Writable, property.ObjectCreationHandling) = (true, true, ObjectCreationHandling.Replace);
-            property.ValueProvider = new Setter(new(target), property.PropertyType is { IsGenericType: true, IsValueType: false });
+            if (target is FieldInfo { IsInitOnly: true })
+                property.ValueProvider = new ReflectionValueProvider(target);
+            if (property.PropertyType is { IsGenericType: true, IsValueType: false })
+                property.ValueProvider = new ComparerKeeper(property.ValueProvider!);
             return property;
         }
     }
 
     /// <summary>JSON has no comparers, so a dictionary or a set gets that of the member's initializer.</summary>
-    private sealed class Setter(ReflectionValueProvider member, bool mayHaveComparer) : IValueProvider
+    private sealed class ComparerKeeper(IValueProvider member) : IValueProvider
     {
         public object? GetValue(object target) => member.GetValue(target);
 
         public void SetValue(object target, object? value)
         {
-            if (mayHaveComparer && value?.GetType().GetProperty("Comparer") is { } own && GetValue(target) is { } initial
+            if (value?.GetType().GetProperty("Comparer") is { } own && GetValue(target) is { } initial
                 && initial.GetType() is var type && type.GetProperty("Comparer")?.GetValue(initial) is { } comparer
                 && !comparer.Equals(own.GetValue(value)) && type.Namespace?.StartsWith("System.", StringComparison.Ordinal) == true)
                 value = Activator.CreateInstance(type, value, comparer);
@@ -132,9 +136,13 @@ internal sealed class ObjectJson(JsonSerializerSettings orleans)
     }
 
     /// <summary>Stops at a property that returns a new object of its own type, before the stack overflows.</summary>
-    private sealed class ShallowWriter(TextWriter text) : JsonTextWriter(text)
+    private sealed class ShallowWriter(TextWriter text, JsonView view) : JsonTextWriter(text)
     {
         private const int MaxDepth = 128;
+
+        /// <summary>By default, 500 becomes 500.0, which a decimal keeps and prints.</summary>
+        public override void WriteValue(decimal value) =>
+            WriteRawValue(view == JsonView.Former ? JsonConvert.ToString(value) : value.ToString(CultureInfo.InvariantCulture));
 
         public override void WriteStartObject()
         {

@@ -48,11 +48,13 @@ internal sealed class DataSilo(int shards) : IAsyncDisposable
     private string Service => $"service-{shards}";
 
     /// <summary>Starts the tool as a process, with pipes.</summary>
-    public static Process StartTool(string[] arguments)
+    public static Process StartTool(string[] arguments, long? heapBytes = null)
     {
         var start = new ProcessStartInfo(
             "dotnet", [Path.Combine(AppContext.BaseDirectory, "orleans-replication.dll"), .. arguments]);
         start.RedirectStandardInput = start.RedirectStandardOutput = start.RedirectStandardError = true;
+        if (heapBytes is not null)
+            start.Environment["DOTNET_GCHeapHardLimit"] = $"{heapBytes:X}";
         return Process.Start(start)!;
     }
 

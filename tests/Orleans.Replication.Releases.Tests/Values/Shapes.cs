@@ -98,6 +98,19 @@ public sealed class PrivateFields(int seed) : IShape
     public string Rest() => $"{_secret} {string.Join(',', _lines.Select(line => line.Rest()))}";
 }
 
+/// <summary>Has a member of a common type.</summary>
+[GenerateSerializer]
+public sealed class Common<T> : IShape
+{
+    [Id(0)] public string Label { get; set; } = "old";
+    [Id(1)] public T? Value { get; init; }
+
+    public string Rest() => Value is System.Collections.IEnumerable items ? string.Join(',', items.Cast<object>()) : $"{Value}";
+}
+
+[GenerateSerializer]
+public readonly record struct Money(decimal Amount, string Currency);
+
 /// <summary>Has what JSON loses: the type of a number, a comparer, the order of a stack, or that two lists are one.</summary>
 [GenerateSerializer]
 public sealed record BeyondJson(string Label, object Any, object? Same) : IShape

@@ -51,6 +51,17 @@ public sealed class ToolInputTests(ValuesSilo shared)
     }
 
     [Fact]
+    public async Task A_line_that_is_larger_than_the_memory_is_refused()
+    {
+        var mebibyte = Pack(Encoding.UTF8.GetBytes(new string('x', 1 << 20)));
+        var file = Save([.. Pack("{\"value\":\""u8.ToArray()), .. Enumerable.Repeat(mebibyte, 200).SelectMany(bytes => bytes)]);
+
+        using var tool = DataSilo.StartTool(["import", file, .. _silo.At], heapBytes: 192 << 20);
+
+        Assert.StartsWith("Line 1: It has more than 19 MiB", await tool.StandardError.ReadToEndAsync(), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Each_listed_id_names_its_entry()
     {
         GrainId[] grains =

@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using System.Text.Json.Nodes;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
@@ -55,15 +56,30 @@ public sealed class ValueTests(ValuesSilo shared)
         await CheckAsync(Record());
         await CheckAsync(new Initializers { Roles = [.. Texts()], Home = seed % 3 == 0 ? null : Record(), IsActive = seed % 2 == 0 });
         await CheckAsync(graph);
+        await ((seed % 4) switch
+        {
+            0 => CheckMembersAsync((new Money(500, "EUR"), (decimal?)7, random.NextSingle(), 'x'), new byte[] { 1 }, ImmutableArray.Create(1)),
+            1 => CheckMembersAsync((new DateOnly(2030, 1, 2), new TimeSpan(ticks), DayOfWeek.Friday), GrainId.Create("a", "b"), new Uri("a:b")),
+            2 => CheckMembersAsync(ImmutableDictionary<Guid, Money>.Empty.Add(default, default), Texts().ToHashSet(), new Queue<int>([1, 2])),
+            _ => CheckMembersAsync(
+                (IReadOnlyList<string>)[.. Texts(), "a"], new SortedDictionary<int, double> { [1] = 2 }, _silo.Grains.GetGrain<IBillGrain>("a")),
+        });
         await CheckAsync(new PrivateFields(seed + 1));
         await CheckAsync(new Computed(
             "old", -random.NextInt64(), ulong.MaxValue - (uint)seed, seed % 4 == 0 ? double.NaN : random.NextDouble() * 1e-9,
             new(ticks, (DateTimeKind)random.Next(2)), new(ticks, TimeSpan.FromHours(random.Next(-9, 9)))));
         await CheckAsync(new BeyondJson("old", odd[seed % 4], seed % 4 == 3 ? odd[3] : null), isEditable: false);
 
+        async Task CheckMembersAsync<T1, T2, T3>(T1 one, T2 two, T3 three)
+        {
+            await CheckAsync(new Common<T1> { Value = one });
+            await CheckAsync(new Common<T2> { Value = two });
+            await CheckAsync(new Common<T3> { Value = three });
+        }
+
         async Task CheckAsync<T>(T value, bool isEditable = true) where T : IShape
         {
-            var (key, rest) = ($"{typeof(T).Name}-{seed}.", value.Rest());
+            var (key, rest) = ($"{typeof(T)}-{seed}.", value.Rest());
             var grain = _silo.Grains.GetGrain<IShapeGrain<T>>(key);
             await grain.Write(value);
             var export = await _silo.ExportAsync(key);
