@@ -99,6 +99,15 @@ internal sealed class ObjectJson(JsonSerializerSettings orleans)
             return contract;
         }
 
+        /// <summary>By default, an immutable dictionary is written with an <c>$id</c>, with which it cannot be read.</summary>
+        protected override JsonDictionaryContract CreateDictionaryContract(Type objectType)
+        {
+            var contract = base.CreateDictionaryContract(objectType);
+            if (contract.DefaultCreator is null)
+                contract.IsReference = false;
+            return contract;
+        }
+
         protected override JsonProperty CreateProperty(MemberInfo member, MemberSerialization memberSerialization)
         {
             var (property, type) = (base.CreateProperty(member, memberSerialization), member.DeclaringType!);

@@ -59,7 +59,7 @@ public sealed class ValueTests(ValuesSilo shared)
         await ((seed % 4) switch
         {
             0 => CheckMembersAsync((new Money(500, "EUR"), (decimal?)7, random.NextSingle(), 'x'), new byte[] { 1 }, ImmutableArray.Create(1)),
-            1 => CheckMembersAsync((new DateOnly(2030, 1, 2), new TimeSpan(ticks), DayOfWeek.Friday), GrainId.Create("a", "b"), new Uri("a:b")),
+            1 => CheckMembersAsync((new DateOnly(2030, 1, 2), new TimeSpan(ticks), DayOfWeek.Friday), GrainId.Create("a", "b"), new Uri("urn:b")),
             2 => CheckMembersAsync(ImmutableDictionary<Guid, Money>.Empty.Add(default, default), Texts().ToHashSet(), new Queue<int>([1, 2])),
             _ => CheckMembersAsync(
                 (IReadOnlyList<string>)[.. Texts(), "a"], new SortedDictionary<int, double> { [1] = 2 }, _silo.Grains.GetGrain<IBillGrain>("a")),
