@@ -67,8 +67,25 @@ internal sealed class ReplicasReadyCheck(
                 + $"{nameof(RaftOptions.DeadVoterGracePeriod)} ({options.Value.DeadVoterGracePeriod}). If it is running, check the network between it and this silo. Do not stop another voter meanwhile.";
         }
 
+        if (WaitsForVote(group))
+        {
+            return $"Group '{group.Name}' lacks a voter, and this silo has no vote yet. It gets one when it has caught up, "
+                + "or with 'orleans-replication members promote'. Do not stop another voter meanwhile.";
+        }
+
         var lag = group.CommitIndex - group.AppliedIndex;
         return lag <= MaxApplyLag ? null : string.Create(CultureInfo.InvariantCulture, $"Group '{group.Name}' has {lag} committed entries to apply on this silo.");
+    }
+
+    /// <summary>
+    /// True if the lost voter was removed before this silo has taken its place. That leaves an even number. With an odd one,
+    /// only the settings may differ: a cluster grows to five voters after its new silos are ready.
+    /// </summary>
+    private bool WaitsForVote(RaftGroupStatus group)
+    {
+        var voters = group.Members.Count(member => member.Role == RaftMemberRole.Voter);
+        return group.Role == RaftRole.Learner && options.Value.AutoAdmit
+            && voters % 2 == 0 && voters < options.Value.MaxVoters && !sets.IsShard(group.Name);
     }
 
     /// <summary>
