@@ -1,3 +1,4 @@
+using System.Diagnostics.Metrics;
 using System.Globalization;
 using System.Runtime.ExceptionServices;
 
@@ -17,6 +18,7 @@ internal sealed class Simulation
 
     public Simulation(int seed, string folder)
     {
+        OrleansHooks.Reset();
         RuntimeHooks.Seed(seed);
         _folder = folder;
 
@@ -87,6 +89,13 @@ internal sealed class Simulation
             _history.Dequeue();
     }
 
+    /// <summary>Notes a frequent event, only if the whole history is printed.</summary>
+    public void Detail(string text)
+    {
+        if (Echo is not null)
+            Note(text);
+    }
+
     /// <summary>Ends the run after the current step.</summary>
     public void Fail(string rule, string text) => Violation ??= new(rule, text, [.. _history]);
 
@@ -124,6 +133,7 @@ internal sealed class Simulation
         }
         catch (Exception e)
         {
+            OrleansHooks.HidesStacks = null;
             Fail(Rules.NoSurprise, e.ToString());
         }
     }
@@ -148,9 +158,11 @@ internal sealed class Simulation
         }
         catch (Exception e)
         {
+            OrleansHooks.HidesStacks = null;
             Fail(Rules.NoSurprise, $"An exception would have ended the process on {Scheduler.Running.Machine}: {e}");
         }
 
+        OrleansHooks.HidesStacks = null;
         AppDomain.CurrentDomain.FirstChanceException -= OnThrown;
         if (Violation is { } found)
             Violation = found with { History = [.. found.History, .. Reporters.SelectMany(report => report())] };
@@ -158,6 +170,7 @@ internal sealed class Simulation
         while (RuntimeHooks.TryTakeQueued(out _))
             continue;
         ReplicaGauges.RemoveAll();
+        DisposeMetersOfKilledSilos();
 
         void OnThrown(object? sender, FirstChanceExceptionEventArgs thrown)
         {
@@ -178,6 +191,15 @@ internal sealed class Simulation
 
             hasEnded = true;
         }
+    }
+
+    /// <summary>A meter stays in a list of the runtime, with its whole silo, until it is disposed of.</summary>
+    private static void DisposeMetersOfKilledSilos()
+    {
+        List<Meter> meters = [];
+        using (var listener = new MeterListener { InstrumentPublished = (instrument, _) => meters.Add(instrument.Meter) })
+            listener.Start();
+        meters.FindAll(meter => meter.Name is "Orleans.Replication" or "Microsoft.Orleans").ForEach(meter => meter.Dispose());
     }
 }
 

@@ -14,6 +14,10 @@ internal sealed class Network(Simulation sim)
     private readonly Dictionary<(Machine From, Machine To), Link> _links = [];
     private readonly Dictionary<(Machine Machine, int Port), Listener> _listeners = [];
     private readonly List<StreamEnd> _silent = [];
+    private readonly List<string> _protocols = [];
+
+    /// <summary>The machines that have an IP address.</summary>
+    public List<Peer> Peers { get; } = [];
 
     /// <summary>The round trip of all links, unless a link has its own.</summary>
     public TimeSpan RoundTrip { get; set; } = Ms(0.5);
@@ -39,6 +43,16 @@ internal sealed class Network(Simulation sim)
     /// <summary>Returns the links from and to a machine.</summary>
     public IEnumerable<Link> LinksOf(Machine machine) =>
         sim.Machines.Where(other => other != machine).SelectMany(other => new[] { this[machine, other], this[other, machine] });
+
+    public Peer PeerAt(IPAddress address) => Peers.Single(peer => peer.Address.Equals(address));
+
+    /// <summary>Each protocol of libp2p has a port of its own.</summary>
+    public int PortOf(string protocol)
+    {
+        if (!_protocols.Contains(protocol))
+            _protocols.Add(protocol);
+        return _protocols.IndexOf(protocol);
+    }
 
     /// <summary>Accepts streams, until the listener is unbound or its process ends.</summary>
     public IConnectionListener Listen(SimProcess process, int port)

@@ -1,6 +1,7 @@
 using System.Reflection;
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Simulator.Applications;
 
 namespace Orleans.Replication.Simulator;
 
@@ -61,14 +62,28 @@ internal static class Worker
         if (broken.Length > 0)
             Breaks.All.Single(one => one.Name == broken).Apply();
         RuntimeHooks.Install();
+        var (hasOrleans, seedFolder) = (false, Path.Combine(folder, "seed"));
         while (Console.ReadLine() is { } line)
-            Console.WriteLine(JsonSerializer.Serialize(Run(JsonSerializer.Deserialize<Job>(line)!, Path.Combine(folder, "seed"))));
+        {
+            var job = JsonSerializer.Deserialize<Job>(line)!;
+            var world = Catalog.Find(job);
+            if (!hasOrleans && world.Main.Method.DeclaringType!.Namespace == typeof(ApplicationWorld).Namespace)
+            {
+                // The first silo of a process draws random numbers and starts timers that later ones do not.
+                hasOrleans = true;
+                OrleansHooks.Install();
+                Run(new(0), ("warm-up", ApplicationWorld.WarmUpAsync), seedFolder);
+            }
+
+            Console.WriteLine(JsonSerializer.Serialize(Run(job, world, seedFolder)));
+        }
+
         return 0;
     }
 
-    private static Outcome Run(Job job, string folder)
+    private static Outcome Run(Job job, (string Name, Func<Simulation, Task> Main) found, string folder)
     {
-        var (name, main) = Catalog.Find(job);
+        var (name, main) = found;
         Directory.CreateDirectory(folder);
         var sim = new Simulation(job.Seed, folder)
         {

@@ -7,8 +7,8 @@ namespace Orleans.Replication.Simulator;
 /// <summary>Starts a <see cref="Worker"/> with the shim, and gives it jobs. Replaces a worker that has crashed or hangs.</summary>
 internal sealed class WorkerProcess(string shim, Break? broken = null) : IDisposable
 {
-    /// <summary>In real time. A seed takes about a second, so only a blocked thread reaches this.</summary>
-    private static readonly TimeSpan JobTimeout = TimeSpan.FromMinutes(5);
+    /// <summary>In real time. A seed takes seconds, and a hundred times as long at a low priority on a busy machine.</summary>
+    private static readonly TimeSpan JobTimeout = TimeSpan.FromMinutes(20);
 
     /// <summary>The data folders are in memory where the system offers that. They need some hundred MB at most.</summary>
     private readonly string _folder = Path.Combine(
@@ -62,7 +62,11 @@ internal sealed class WorkerProcess(string shim, Break? broken = null) : IDispos
     {
         if (Interlocked.Exchange(ref _process, null) is not { } process)
             return;
-        process.Kill();
+
+        // A worker that measures coverage writes its counts when it ends by itself.
+        process.StandardInput.BaseStream.Close();
+        if (!process.WaitForExit(TimeSpan.FromSeconds(10)))
+            process.Kill();
         process.WaitForExit();
         process.Dispose();
         Directory.Delete(_folder, recursive: true);

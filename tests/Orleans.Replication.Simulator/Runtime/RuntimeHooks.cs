@@ -14,7 +14,9 @@ internal static unsafe class RuntimeHooks
 {
     private const BindingFlags Any = BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.Static | BindingFlags.Instance;
     private const string TimerQueue = "System.Threading.TimerQueue, System.Private.CoreLib";
+    private const ulong Spread = 0x9E3779B97F4A7C15;
 
+    private static ulong _entropy;
     private static ShimState* _shim;
     private static ConcurrentQueue<object> _queued = null!;
     private static object[] _timerQueues = null!;
@@ -44,14 +46,15 @@ internal static unsafe class RuntimeHooks
     /// <summary>Starts the entropy of <see cref="Guid.NewGuid"/> and <see cref="Random"/> again.</summary>
     public static void Seed(int seed)
     {
-        _shim->Entropy = (ulong)seed * 0x9E3779B97F4A7C15;
+        _shim->Entropy = _entropy = (ulong)seed * Spread;
         Field(Random.Shared.GetType(), "t_random").SetValue(null, null);
+        _ = Random.Shared.Next();
     }
 
     /// <summary>Sets the clocks, in nanoseconds, and the queue that new timers enter.</summary>
     public static void Enter(long monotonic, long wall, object? timers)
     {
-        (_shim->Monotonic, _shim->Wall) = (monotonic, wall);
+        (_shim->Monotonic, _shim->Wall, _shim->Reads) = (monotonic, wall, 0);
         if (timers is not null && _timerQueues[0] != timers)
             _timerQueues[0] = timers;
     }
@@ -77,6 +80,8 @@ internal static unsafe class RuntimeHooks
     /// <summary>Runs a work item, a timer queue or an action, as a thread of the pool would.</summary>
     public static void Execute(object item)
     {
+        // Code that draws a number only at its first use in this process must not change the numbers of later steps.
+        _shim->Entropy = _entropy = ((_entropy ^ (_entropy >> 29)) * Spread) + 1;
         if (item is Task task)
             ExecuteFromThreadPool(task, Thread.CurrentThread);
         else if (item is Action action)
@@ -143,5 +148,6 @@ internal static unsafe class RuntimeHooks
         public long Monotonic;
         public long Wall;
         public ulong Entropy;
+        public ulong Reads;
     }
 }

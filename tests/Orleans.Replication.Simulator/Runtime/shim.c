@@ -10,8 +10,10 @@
 #include <time.h>
 #include <unistd.h>
 
+#define SPIN_READS 4093
+
 // RuntimeHooks.ShimState has the same layout.
-static struct { int64_t monotonic, wall; uint64_t entropy; } state;
+static struct { int64_t monotonic, wall; uint64_t entropy, reads; } state;
 static __thread int simulated __attribute__((tls_model("initial-exec")));
 static uintptr_t runtime_begin, runtime_end;
 static char is_entropy[1024];
@@ -39,6 +41,8 @@ void *simulator_start(void) {
 int clock_gettime(clockid_t id, struct timespec *time) {
   static int (*real)(clockid_t, struct timespec *);
   if (simulated && is_runtime(__builtin_return_address(0))) {
+    // The clocks stand still during a step. But Orleans spins through the last millisecond of a wait.
+    if (++state.reads % SPIN_READS == 0) *(id == CLOCK_REALTIME ? &state.wall : &state.monotonic) += 1000000;
     int64_t now = id == CLOCK_REALTIME ? state.wall : state.monotonic;
     time->tv_sec = now / 1000000000;
     time->tv_nsec = now % 1000000000;

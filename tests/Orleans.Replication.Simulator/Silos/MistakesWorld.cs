@@ -28,7 +28,7 @@ internal sealed class MistakesWorld
     private IEnumerable<string> DataGroups => _cluster.Histories.Keys.Skip(1);
 
     /// <summary>Has no seeds of its own: the world of silos gives it some.</summary>
-    [World("mistakes", share: 0)]
+    [World("mistakes", share: 1)]
     public static Task RunAsync(Simulation sim) => sim.Pick<Func<Simulation, Task>>(
         A_silo_with_the_groups_from_before_a_restore_serves_none_of_them,
         A_silo_with_the_groups_from_before_a_restore_serves_none_of_them,

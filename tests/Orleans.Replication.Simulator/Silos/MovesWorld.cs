@@ -38,7 +38,7 @@ internal sealed class MovesWorld
     private TimeSpan Bound => 8 * (_cluster.Bound - (2 * _cluster.Layout.GracePeriod));
 
     /// <summary>Has no seeds of its own: the world of silos gives it some.</summary>
-    [World("moves", share: 0)]
+    [World("moves", share: 1)]
     public static async Task RunAsync(Simulation sim)
     {
         var world = new MovesWorld(sim, sim.Pick(3, 4), Conditions.Draw(sim));

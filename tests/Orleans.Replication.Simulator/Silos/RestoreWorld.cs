@@ -23,7 +23,7 @@ internal sealed class RestoreWorld
     }
 
     /// <summary>Has no seeds of its own: the world of silos gives it some.</summary>
-    [World("restore", share: 0)]
+    [World("restore", share: 1)]
     public static Task RunAsync(Simulation sim) => sim.Chance(0.7)
         ? A_restore_on_another_number_of_silos_is_interrupted_at_any_step(sim)
         : sim.Pick<Func<Simulation, Task>>(

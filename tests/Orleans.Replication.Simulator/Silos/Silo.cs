@@ -16,7 +16,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Simulator.Silos;
 
 /// <summary>A machine that runs the replication of a silo with all its services, but without Orleans and libp2p.</summary>
-internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress address) : IHost
+internal sealed class Silo(SiloCluster cluster, Machine machine) : Peer(cluster.Sim, machine), IHost
 {
     private static readonly TimeSpan StopTimeout = Seconds(30);
     private static readonly TimeSpan RestartDelay = Seconds(5);
@@ -27,13 +27,6 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
 
     /// <summary>The last process whose start has ended. Only then does Orleans pass calls to it.</summary>
     private (SimProcess Process, IServiceProvider Services)? _serving;
-
-    public Machine Machine => machine;
-
-    public IPAddress Address => address;
-
-    /// <summary>The identity in the data folder.</summary>
-    public string PeerId { get; set; } = DrawPeerId(cluster.Sim);
 
     /// <summary>True if the name server knows this silo. It learns of a silo when that starts for the first time.</summary>
     public bool IsListed { get; set; }
@@ -48,8 +41,6 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
 
     /// <summary>What the last process knows about the identities of the groups; nothing before the first one.</summary>
     public GroupIdentities Identities { get; private set; } = new(TimeProvider.System, NullLoggerFactory.Instance);
-
-    private Simulation Sim => cluster.Sim;
 
     /// <summary>The replica of a group; null if the silo is down or has none.</summary>
     public RaftGroup? Find(string group) => _running is { Process.IsDead: false } running ? running.Host.Find(group) : null;
@@ -122,7 +113,7 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
             await _running!.Process.RunAsync(() => group.RemoveAsync(silo.PeerId));
             return true;
         }
-        catch (Exception e) when (e is RaftException or ProcessKilledException || (e is IOException && machine.Disk.HasEverFailed))
+        catch (Exception e) when (e is RaftException or ProcessKilledException || (e is IOException && Machine.Disk.HasEverFailed))
         {
             Sim.Note($"{silo} is not removed: {e.Message}");
             return false;
@@ -165,7 +156,7 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
     {
         if (_isRetired)
             return;
-        var (process, settings) = (machine.Boot(), Settings);
+        var (process, settings) = (Machine.Boot(), Settings);
         IsListed = true;
         Sim.Count("starts");
         try
@@ -181,15 +172,15 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
         {
             Sim.Note($"{this} is refused: {e.Message}");
             Sim.Count("refused settings");
-            if (machine.Process == process)
-                machine.Kill();
+            if (Machine.Process == process)
+                Machine.Kill();
         }
         catch (Exception e) when (_stopping == process
-            || (e is ReplicationException or RaftException && (machine.Disk.HasEverFailed || machine.HasOlderCopy)))
+            || (e is ReplicationException or RaftException && (Machine.Disk.HasEverFailed || Machine.HasOlderCopy)))
         {
             Sim.Note($"{this} cannot start: {e.Message}");
             await Sim.Delay(RestartDelay);
-            if (machine.Process == process && _stopping != process)
+            if (Machine.Process == process && _stopping != process)
                 await StartAsync();
         }
     }
@@ -200,8 +191,8 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
             return;
         _stopping = running.Process;
         await Task.WhenAny(running.Process.RunAsync(() => running.Host.DisposeAsync().AsTask()), Sim.Delay(StopTimeout));
-        if (machine.Process == running.Process)
-            machine.Kill();
+        if (Machine.Process == running.Process)
+            Machine.Kill();
     }
 
     /// <summary>Ends the process, and empties the disk.</summary>
@@ -210,19 +201,9 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
     {
         Sim.Note($"the disk is lost: {this}");
         Sim.Count("lost disks");
-        machine.Wipe();
+        Machine.Wipe();
         if (!keepsKey)
-            PeerId = DrawPeerId(Sim);
-    }
-
-    public override string ToString() => $"{machine} ({PeerId[^6..]})";
-
-    private static string DrawPeerId(Simulation sim)
-    {
-        // The identity multihash of an Ed25519 key.
-        byte[] id = [0x00, 0x24, 0x08, 0x01, 0x12, 0x20, .. new byte[32]];
-        sim.Dice.NextBytes(id.AsSpan(6));
-        return Libp2p.PeerId.Parse(SimpleBase.Base58.Bitcoin.Encode(id)).ToString();
+            PeerId = DrawPeerId();
     }
 
     private async Task StartServicesAsync(SimProcess process, SiloSettings settings)
@@ -231,17 +212,17 @@ internal sealed class Silo(SiloCluster cluster, Machine machine, IPAddress addre
             .AddSingleton(process.Time)
             .AddSingleton(process.Logs)
             .AddSingleton(typeof(ILogger<>), typeof(Logger<>))
-            .AddSingleton<ISiloTransport>(new SimulatedTransport(cluster, this, process))
+            .AddSingleton<ISiloTransport>(new SimulatedTransport(this, process))
             .AddSingleton<ISiloEnvironment>(new SimulatedEnvironment(cluster.Names, process))
             .AddSingleton<IClaimSource>(new SimulatedClaims(settings, cluster.Layout))
             .AddSingleton(new Serialization.Serializer(null!)) // Only operations on states use it.
             .AddRaftReplication(options =>
             {
-                cluster.Configure(options, machine);
+                cluster.Configure(options, Machine);
                 options.RestoreFrom = RestoreFrom;
             });
         foreach (var (name, history) in cluster.Histories)
-            services.AddReplicatedTable(name, (_, _) => new LedgerTable(history, machine, () => cluster.HasOther(this, name)));
+            services.AddReplicatedTable(name, (_, _) => new LedgerTable(history, Machine, () => cluster.HasOther(this, name)));
         var provider = services.BuildServiceProvider();
         var host = provider.GetRequiredService<ReplicationHost>();
         Identities = provider.GetRequiredService<GroupIdentities>();

@@ -1,5 +1,3 @@
-using System.Diagnostics.Metrics;
-using System.Net;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft.Backups;
@@ -35,7 +33,6 @@ internal sealed class SiloCluster
     public const string Set = "s";
     public const string FurtherGroup = "g";
 
-    private readonly List<string> _protocols = [];
     private readonly Dictionary<string, string> _incarnations = [];
     private readonly Dictionary<(string Group, long Term), string> _leaders = [];
 
@@ -45,12 +42,11 @@ internal sealed class SiloCluster
     /// <summary>Creates the machines. Starts nothing.</summary>
     public SiloCluster(Simulation sim, SiloLayout layout)
     {
-        DisposeMetersOfKilledSilos();
         (Sim, Layout, Names) = (sim, layout, new(this));
         Silos =
         [
             .. Enumerable.Range(0, layout.Silos).Select(i => new Silo(
-                this, sim.AddMachine($"{(char)('A' + i)}", Conditions.DrawClockRate(sim)), new IPAddress([10, 0, 0, (byte)(i + 1)]))),
+                this, sim.AddMachine($"{(char)('A' + i)}", Conditions.DrawClockRate(sim)))),
         ];
         Histories = Enumerable.Range(0, layout.Shards).Select(i => ShardSets.GroupOf(Set, i)).Prepend(ReplicationGroups.Default)
             .Concat(layout.HasFurtherGroup ? [FurtherGroup] : []).ToDictionary(name => name, name => new History(sim, name));
@@ -95,13 +91,6 @@ internal sealed class SiloCluster
 
     /// <summary>True if a silo's folder of a group is not part of its history.</summary>
     public bool HasOther(Silo silo, string group) => _others.Count > 0 && IsOther(silo, IncarnationIn(silo, group));
-
-    public int PortOf(string protocol)
-    {
-        if (!_protocols.Contains(protocol))
-            _protocols.Add(protocol);
-        return _protocols.IndexOf(protocol);
-    }
 
     public void Configure(RaftReplicationOptions options, Machine machine)
     {
@@ -151,15 +140,6 @@ internal sealed class SiloCluster
                 await Sim.Delay(Ms(250));
             }
         }
-    }
-
-    /// <summary>A meter stays in a list of the runtime, with its whole silo, until it is disposed of.</summary>
-    private static void DisposeMetersOfKilledSilos()
-    {
-        List<Meter> meters = [];
-        using (var listener = new MeterListener { InstrumentPublished = (instrument, _) => meters.Add(instrument.Meter) })
-            listener.Start();
-        meters.FindAll(meter => meter.Name == "Orleans.Replication").ForEach(meter => meter.Dispose());
     }
 
     private static string? IncarnationIn(Silo silo, string group) => GroupRestore.ReadIncarnation(GroupFolder.PathOf(silo.Machine.Folder, group));

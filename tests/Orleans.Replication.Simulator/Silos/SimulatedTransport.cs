@@ -8,7 +8,7 @@ namespace Orleans.Replication.Simulator.Silos;
 /// Takes the place of libp2p. Each protocol has a port of its own. A connection is a stream without data: when it ends,
 /// or its peer is silent for too long, all streams with that peer end.
 /// </summary>
-internal sealed class SimulatedTransport(SiloCluster cluster, Silo self, SimProcess process) : ISiloTransport
+internal sealed class SimulatedTransport(Peer self, SimProcess process) : IClientTransport
 {
     private const string Connection = "connection";
 
@@ -19,8 +19,9 @@ internal sealed class SimulatedTransport(SiloCluster cluster, Silo self, SimProc
     private readonly List<(string Peer, ConnectionContext Stream)> _connections = [];
     private readonly List<(string Peer, ConnectionContext Stream)> _streams = [];
     private readonly List<IConnectionListener> _listeners = [];
-    private readonly Dictionary<string, Silo> _known = [];
+    private readonly Dictionary<string, Peer> _known = [];
     private readonly Dictionary<string, object> _kept = [];
+    private readonly Dictionary<string, TimeSpan> _heardAt = [];
     private bool _isDisposed;
 
     public event Action<string>? PeerConnected;
@@ -29,7 +30,7 @@ internal sealed class SimulatedTransport(SiloCluster cluster, Silo self, SimProc
 
     public string PeerId { get; } = self.PeerId;
 
-    private Simulation Sim => cluster.Sim;
+    private Simulation Sim => self.Sim;
 
     public void Serve(string protocol, Func<string, bool> allowPeer, Func<string, ConnectionContext, Task> serve) =>
         _served.Add((protocol, allowPeer, serve));
@@ -39,7 +40,7 @@ internal sealed class SimulatedTransport(SiloCluster cluster, Silo self, SimProc
         Serve(Connection, allowPeer, HoldAsync);
         foreach (var (protocol, allow, serve) in _served)
         {
-            var listener = Sim.Network.Listen(process, cluster.PortOf(protocol));
+            var listener = Sim.Network.Listen(process, Sim.Network.PortOf(protocol));
             _listeners.Add(listener);
             Sim.Spawn(async () =>
             {
@@ -67,7 +68,7 @@ internal sealed class SimulatedTransport(SiloCluster cluster, Silo self, SimProc
 
     public async ValueTask<string> FindPeerAsync(IPEndPoint endPoint, CancellationToken cancellationToken)
     {
-        var silo = cluster.Silos.Single(one => one.Address.Equals(endPoint.Address));
+        var silo = Sim.Network.PeerAt(endPoint.Address);
         return silo == self ? PeerId : await DialAsync(silo, cancellationToken);
     }
 
@@ -76,10 +77,20 @@ internal sealed class SimulatedTransport(SiloCluster cluster, Silo self, SimProc
             ? [$"/ip4/{silo.Address}/tcp/{SiloCluster.Port}/p2p/{peerId}"]
             : [];
 
+    public ValueTask StartClientAsync(CancellationToken cancellationToken) => default;
+
+    public ValueTask PrepareAsync(string peerId, IReadOnlyList<string> addresses, CancellationToken cancellationToken)
+    {
+        Learn(peerId, addresses);
+        return default;
+    }
+
+    public TimeSpan SilenceOf(string peerId) =>
+        IsConnected(peerId) && !Answers(_known[peerId].Machine) ? Sim.Now - _heardAt[peerId] : TimeSpan.Zero;
+
     public void KeepConnected(string peerId, IReadOnlyList<string> addresses)
     {
-        if (addresses.Count > 0 && ClusterPeers.TcpEndPointOf(addresses[0]) is IPEndPoint endPoint)
-            _known[peerId] = cluster.Silos.Single(one => one.Address.Equals(endPoint.Address));
+        Learn(peerId, addresses);
         var turn = new object();
         if (_kept.TryAdd(peerId, turn))
             Sim.Spawn(() => KeepAsync(peerId, turn));
@@ -106,6 +117,15 @@ internal sealed class SimulatedTransport(SiloCluster cluster, Silo self, SimProc
 
     private static Task EndOf(ConnectionContext stream) => Task.Delay(Timeout.Infinite, stream.ConnectionClosed);
 
+    private bool Answers(Machine other) =>
+        other.Process is { IsPaused: false } && !Sim.Network[self.Machine, other].IsCut && !Sim.Network[other, self.Machine].IsCut;
+
+    private void Learn(string peerId, IReadOnlyList<string> addresses)
+    {
+        if (addresses.Count > 0 && ClusterPeers.TcpEndPointOf(addresses[0]) is IPEndPoint endPoint)
+            _known[peerId] = Sim.Network.PeerAt(endPoint.Address);
+    }
+
     private async Task KeepAsync(string peer, object turn)
     {
         await Sim.Delay(TimeSpan.Zero);
@@ -117,7 +137,7 @@ internal sealed class SimulatedTransport(SiloCluster cluster, Silo self, SimProc
     }
 
     /// <returns>The peer id of the silo.</returns>
-    private async Task<string> DialAsync(Silo silo, CancellationToken cancellationToken)
+    private async Task<string> DialAsync(Peer silo, CancellationToken cancellationToken)
     {
         // The handshakes of Noise and of the multiplexer.
         await Sim.Delay(6 * Sim.Network[self.Machine, silo.Machine].OneWay).WaitAsync(cancellationToken);
@@ -131,13 +151,13 @@ internal sealed class SimulatedTransport(SiloCluster cluster, Silo self, SimProc
         return peer;
     }
 
-    private ValueTask<ConnectionContext> OpenAsync(Silo silo, string protocol, CancellationToken cancellationToken) => _isDisposed
+    private ValueTask<ConnectionContext> OpenAsync(Peer silo, string protocol, CancellationToken cancellationToken) => _isDisposed
         ? throw new IOException("The transport has stopped.")
-        : Sim.Network.ConnectAsync(process, silo.Machine.Id, cluster.PortOf(protocol), cancellationToken);
+        : Sim.Network.ConnectAsync(process, silo.Machine.Id, Sim.Network.PortOf(protocol), cancellationToken);
 
     private async Task AnswerAsync(ConnectionContext stream, Func<string, bool> allow, Func<string, ConnectionContext, Task> serve)
     {
-        var silo = cluster.Silos.Single(one => one.Machine.Id == stream.ConnectionId);
+        var silo = Sim.Network.Peers.Single(one => one.Machine.Id == stream.ConnectionId);
         var peer = silo.PeerId;
         if (allow(peer))
         {
@@ -155,13 +175,14 @@ internal sealed class SimulatedTransport(SiloCluster cluster, Silo self, SimProc
     {
         var (wasConnected, other) = (IsConnected(peer), _known[peer].Machine);
         _connections.Add((peer, connection));
+        _heardAt[peer] = Sim.Now;
         if (!wasConnected)
             PeerConnected?.Invoke(peer);
         var end = EndOf(connection);
         for (var heardAt = Sim.Now; !end.IsCompleted && Sim.Now - heardAt < MaxSilence; await Task.WhenAny(end, Sim.Delay(MaxSilence / 4)))
         {
-            if (other.Process is { IsPaused: false } && !Sim.Network[self.Machine, other].IsCut && !Sim.Network[other, self.Machine].IsCut)
-                heardAt = Sim.Now;
+            if (Answers(other))
+                _heardAt[peer] = heardAt = Sim.Now;
         }
 
         connection.Abort();

@@ -60,7 +60,7 @@ internal sealed class Faults
             ("one-way cut", host => Break(OneDirectionOf(host.Machine), LinkFault.Cut)),
             ("other flush time", host => host.Machine.Disk.FlushTime = Conditions.DrawFlushTime(sim)),
             ("full disk", host => host.Machine.Disk.Fault = sim.Pick(DiskFault.NearlyFull, DiskFault.Full)),
-            ("clock jump", host => host.Machine.Clock.WallError = Seconds(sim.Pick(-1, 1) * sim.Between(0.1, 1000))),
+            ("clock jump", host => host.Machine.Clock.WallError = Seconds(sim.Pick(-1, 1) * sim.Between(0.1, MaxClockJumpSeconds))),
         ];
         sim.Dice.Shuffle(all);
         _kinds = all[..sim.Pick(2, 3, 5, 8, all.Length)];
@@ -68,6 +68,8 @@ internal sealed class Faults
         foreach (var machine in sim.Machines)
             machine.Disk.Flushing += () => OnFlushing(machine);
     }
+
+    public double MaxClockJumpSeconds { get; init; } = 1000;
 
     public void Inject(IHost host) => Inject(host, _sim.Pick(_kinds));
 

@@ -1,0 +1,69 @@
+namespace Orleans.Replication.Simulator.Applications;
+
+/// <summary>Restarts, new machines, upgrades and long outages.</summary>
+internal sealed class MachineActs(ApplicationWorld world)
+{
+    /// <summary>Calls that fail for this time need an alarm.</summary>
+    private static readonly TimeSpan Long = Seconds(60);
+
+    private readonly Simulation _sim = world.Sim;
+    private readonly Deployment _deployment = world.Deployment;
+
+    public IEnumerable<Act> All =>
+    [
+        new("rollout", 2, () => _deployment.RollOutAsync(world.Settings)),
+        new("cold start", 1, () => _deployment.RestartAsync(world.Settings)),
+        new("new machine", world.Settings.Silos > 1 ? 2 : 0, ReplaceAsync),
+        new("outage", 1, OutageAsync),
+        new("upgrade", world.Users.Version < ClusterVersions.Newest ? 16 : 0, UpgradeAsync),
+    ];
+
+    private async Task ReplaceAsync()
+    {
+        await _deployment.WaitForAsync(_deployment.Silos, "ready", "shards");
+        var silo = _sim.Pick(_deployment.Silos);
+        var lost = silo.PeerId;
+        _sim.Note($"the disk is lost: {silo}");
+        silo.Wipe();
+        _sim.Spawn(silo.StartAsync);
+        await world.Terminal.RequireAsync($"members remove {lost}");
+        await _deployment.WaitForAsync(_deployment.Silos, "ready", "shards");
+    }
+
+    private async Task UpgradeAsync()
+    {
+        if (world.Settings.Version < ClusterVersions.Newest)
+            await _deployment.RollOutAsync(world.Settings with { Version = ClusterVersions.Newest });
+        await world.Terminal.RequireAsync("raise-version");
+        world.Users.Version = ClusterVersions.Newest;
+    }
+
+    private async Task OutageAsync()
+    {
+        await world.Healed;
+        foreach (var node in _deployment.Silos.Where(_ => _sim.Chance(0.4)).DefaultIfEmpty(_deployment.Silos[0]))
+            world.Faults.Inject(node);
+        await _sim.Delay(Long);
+        var alarms = await Task.WhenAll(_deployment.Nodes.Select(node => node.FindAlarmAsync()));
+        if (alarms.All(alarm => alarm is null))
+        {
+            await world.Users.PauseAsync();
+            await Task.WhenAll(world.Users.Rows.Where(row => !row.IsDormant).Select(RequireWriteOrAlarmAsync));
+        }
+
+        world.Heal();
+    }
+
+    private async Task RequireWriteOrAlarmAsync(Row row)
+    {
+        for (var (end, attempts) = (_sim.Now + Long, 0); _sim.Now < end || attempts < 5; attempts++, await _sim.Delay(Seconds(5)))
+        {
+            if (await row.AddAsync())
+                return;
+            if ((await Task.WhenAll(_deployment.Nodes.Select(node => node.FindAlarmAsync()))).Any(alarm => alarm is not null))
+                return;
+        }
+
+        row.Report(row.Found(ApplicationRules.Alarms, $"All health checks pass, but {row.LastError}"));
+    }
+}

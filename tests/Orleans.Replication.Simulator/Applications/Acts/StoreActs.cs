@@ -1,0 +1,63 @@
+namespace Orleans.Replication.Simulator.Applications;
+
+/// <summary>The steps of a move in from another store, and of a move out. Other acts come between them.</summary>
+internal sealed class StoreActs(ApplicationWorld world)
+{
+    private static readonly string[] Providers = ["storage/Default", "reminders"];
+
+    private readonly Deployment _deployment = world.Deployment;
+    private readonly Terminal _terminal = world.Terminal;
+
+    public IEnumerable<Act> All =>
+    [
+        new("move in", In(StorePhase.Before, 100), () => _deployment.RestartAsync(With(StorePhase.MovingIn))),
+        new("delete the old store", In(StorePhase.MovingIn, 16), FinishMoveInAsync),
+        new("move out", In(StorePhase.Here, 1), () => _deployment.RollOutAsync(With(StorePhase.MovingOut))),
+        new("give up the move out", In(StorePhase.MovingOut, 3), GiveUpAsync),
+        new("leave", In(StorePhase.MovingOut, 12), LeaveAsync),
+    ];
+
+    private int In(StorePhase phase, int weight) => world.Settings.Store == phase ? weight : 0;
+
+    private Settings With(StorePhase phase) => world.Settings with { Store = phase };
+
+    private async Task FinishMoveInAsync()
+    {
+        await CompleteAsync("move-in", compares: true);
+        await _deployment.RollOutAsync(With(StorePhase.Here));
+        world.Settings.OldStore.Erase();
+    }
+
+    private async Task GiveUpAsync()
+    {
+        await _deployment.RollOutAsync(With(StorePhase.Here));
+        foreach (var provider in Providers)
+            await _terminal.RequireAsync($"catalog forget move-out/{provider}", "has no");
+    }
+
+    private async Task LeaveAsync()
+    {
+        // Rows of a move in leave only after their grains have read them.
+        foreach (var row in world.Users.Rows.Where(row => row.IsDormant && row.Kind.Is(Traits.Portable)))
+            await Patience.RetryAsync(world.Sim, row.ReadAsync);
+        await CompleteAsync("move-out", compares: false);
+        await _deployment.RestartAsync(With(StorePhase.Left));
+    }
+
+    /// <summary>Waits until the tool calls the moves complete. Decides conflicts for the cluster.</summary>
+    private async Task CompleteAsync(string direction, bool compares)
+    {
+        var failed = await Patience.RetryAsync(world.Sim, async () =>
+        {
+            foreach (var provider in Providers.Where(_ => compares))
+                await _terminal.RunAsync($"stores compare {direction}/{provider}");
+            var reply = await _terminal.RunAsync("stores --check");
+            compares = reply.Says("needs attention");
+            foreach (var provider in Providers.Where(_ => compares && reply.Says("stores accept")))
+                await _terminal.RunAsync($"stores accept {direction}/{provider}");
+            return reply.IsDone ? null : reply;
+        });
+        if (failed is not null)
+            throw new FindingException(new(ApplicationRules.Commands, "stores --check", $"{failed}"));
+    }
+}

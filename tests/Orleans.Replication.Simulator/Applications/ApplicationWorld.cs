@@ -1,0 +1,150 @@
+namespace Orleans.Replication.Simulator.Applications;
+
+/// <summary>Something that an operator does, by the steps in the documentation.</summary>
+/// <param name="Weight">How often it is drawn, relative to the others; 0 while it makes no sense.</param>
+internal sealed record Act(string Name, int Weight, Func<Task> RunAsync);
+
+/// <summary>
+/// A whole application on real Orleans silos. Grains write while an operator performs random acts, and most acts meet
+/// a fault. After each act, all faults are healed, and each grain is compared with its model.
+/// </summary>
+internal sealed class ApplicationWorld
+{
+    private readonly Conditions _conditions;
+    private readonly Func<IEnumerable<Act>> _acts;
+
+    public ApplicationWorld(Simulation sim, Settings settings, IEnumerable<Kind> kinds)
+    {
+        (Sim, Deployment, Findings) = (sim, new(sim, settings), new(sim));
+        Terminal = new(Deployment);
+        Faults = new(sim, Deployment.Nodes) { MaxClockJumpSeconds = 2 };
+        Users = new(Deployment, [.. kinds.SelectMany(RowsOf)]);
+
+        // Backups contain RocksDB's files, whose sizes vary by some bytes. So a message takes no time for its size.
+        _conditions = new(Ms(sim.Between(0.3, 30)), Ms(sim.Between(0.2, 20)), Megabits: 1e9, Lateness: 0);
+        _conditions.Apply(sim);
+        sim.Network.FailsFast = sim.Chance(0.5);
+        sim.Description = $"{settings}";
+        var (machines, data, places, stores) = (new MachineActs(this), new DataActs(this), new PlaceActs(this), new StoreActs(this));
+        _acts = () => Users.Version < 3 ? machines.All
+            : Settings.Store is StorePhase.Before or StorePhase.Left ? [.. machines.All, .. stores.All]
+            : [.. machines.All, .. data.All, .. places.All, .. stores.All];
+    }
+
+    public Simulation Sim { get; }
+
+    public Deployment Deployment { get; }
+
+    public Settings Settings => Deployment.Settings;
+
+    public Terminal Terminal { get; }
+
+    public Users Users { get; }
+
+    public Faults Faults { get; }
+
+    public Findings Findings { get; }
+
+    /// <summary>Completes when the fault of the current act has ended.</summary>
+    public Task Healed { get; private set; } = Task.CompletedTask;
+
+    [World("application", share: 2)]
+    public static async Task RunAsync(Simulation sim)
+    {
+        var settings = Settings.Draw(sim);
+        if (settings is { Version: < 3, Store: StorePhase.MovingOut })
+            settings = settings with { Store = StorePhase.Here };
+        var kinds = Kind.All.Where(kind => kind.Type switch
+        {
+            "stored" => true,
+            "shelf" or "rare" or "sharedsubscriber" => sim.Chance(0.2),
+            "follower" => settings.HasStateChanges,
+            _ => sim.Chance(0.5) || (kind.Is(Traits.Portable) && settings.Store != StorePhase.Here),
+        });
+        var world = new ApplicationWorld(sim, settings, kinds);
+        try
+        {
+            await world.StartAsync();
+            Act? last = null;
+            for (var (left, faultChance) = (sim.Dice.Next(3, 7), sim.Pick(0.2, 0.5, 0.8)); left > 0; left--)
+            {
+                // Many faults need the same act twice.
+                var acts = world._acts().SelectMany(act => Enumerable.Repeat(act, act.Weight * (act.Name == last?.Name ? 2 : 1)));
+                await world.PerformAsync(last = sim.Pick([.. acts]), hasFault: left == 1 || sim.Chance(faultChance));
+            }
+
+            await world.Users.CheckAsync(wakesAll: true);
+        }
+        catch (FindingException e)
+        {
+            world.Findings.Report(e.Finding);
+        }
+    }
+
+    public static Task WarmUpAsync(Simulation sim) =>
+        new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 1, HasClient = true, HasStateChanges = true }, Kind.All).StartAsync();
+
+    public async Task StartAsync()
+    {
+        await Deployment.StartAsync();
+        await Users.CheckAsync(wakesAll: true);
+    }
+
+    /// <summary>For scenarios: performs acts by their names, without faults.</summary>
+    public async Task PerformAsync(params string[] names)
+    {
+        foreach (var name in names)
+            await PerformAsync(_acts().Single(act => act.Name == name), hasFault: false);
+    }
+
+    /// <summary>Plans a fault. The one before it must have ended.</summary>
+    public void Disturb(TimeSpan delay) => Healed = DisturbAsync(delay);
+
+    public void Heal()
+    {
+        Settings.OldStore.IsDown = Settings.NextStore.IsDown = false;
+        foreach (var link in Sim.Network.Links.Where(link => link.Fault != LinkFault.None).ToList())
+            link.Fault = LinkFault.None;
+        Faults.Heal(Deployment.Nodes);
+        _conditions.Apply(Sim);
+    }
+
+    private async Task PerformAsync(Act act, bool hasFault)
+    {
+        Sim.Note($"ACT: {act.Name}");
+        Sim.Count($"acts ({act.Name})");
+        Findings.Record(act.Name);
+        Users.Start();
+        if (hasFault)
+            Disturb(Ms(280 + Sim.Between(20, 4000)));
+        await Sim.Delay(Ms(300));
+        await act.RunAsync();
+        await Healed;
+        await Deployment.WaitForAsync(Deployment.Nodes, "ready");
+        await Users.CheckAsync();
+    }
+
+    private async Task DisturbAsync(TimeSpan delay)
+    {
+        await Sim.Delay(delay);
+        if (Sim.Chance(0.15))
+            Terminal.Machine.Kill();
+        if (Settings.Store is StorePhase.MovingIn or StorePhase.MovingOut && Sim.Chance(0.4))
+        {
+            Sim.Note("the other store is down");
+            Settings.OldStore.IsDown = Settings.NextStore.IsDown = true;
+        }
+
+        Faults.Inject(Sim.Pick(Deployment.Nodes));
+        await Sim.Delay(Seconds(Sim.Between(1, 25)));
+        Heal();
+    }
+
+    private IEnumerable<Row> RowsOf(Kind kind)
+    {
+        // With a slash or as a number, the key of another store fits several grains.
+        yield return new(Deployment, Findings, kind, Sim.Pick("x", "y/z", "42"));
+        if (kind.Type != "shelf")
+            yield return new(Deployment, Findings, kind, Sim.Pick("u", "v/w", "43")) { IsDormant = true };
+    }
+}

@@ -1,0 +1,111 @@
+using Orleans.Replication.Simulator.Silos;
+
+namespace Orleans.Replication.Simulator.Applications;
+
+/// <summary>The machines of the application, and the ways in which an orchestrator restarts them.</summary>
+internal sealed class Deployment
+{
+    public Deployment(Simulation sim, Settings settings)
+    {
+        (Sim, Settings) = (sim, settings);
+        Silos = [.. Enumerable.Range(0, settings.Silos).Select(i => new Node(this, $"{(char)('A' + i)}", Role.Silo))];
+        List<Node> nodes = [.. Silos];
+        if (settings.HasWorker)
+            nodes.Add(new(this, "W", Role.Worker));
+        if (settings.HasClient)
+            nodes.Add(new(this, "K", Role.Client));
+        Nodes = nodes;
+        OrleansHooks.HidesStacks = () => sim.Scheduler.Running.Machine is not null;
+    }
+
+    public Simulation Sim { get; }
+
+    /// <summary>The settings of the processes that start from now on.</summary>
+    public Settings Settings { get; set; }
+
+    public IReadOnlyList<Node> Nodes { get; }
+
+    /// <summary>The silos with replicas.</summary>
+    public IReadOnlyList<Node> Silos { get; }
+
+    public IEnumerable<string> Seeds => Silos.Select(silo => $"{silo.Address}:{SiloCluster.Port}");
+
+    /// <summary>Runs code on one of the nodes that serve, as a load balancer would choose it.</summary>
+    public Task<T> CallAsync<T>(Func<IServiceProvider, Task<T>> call) =>
+        Sim.Pick([.. Nodes.Where(node => node.IsServing).DefaultIfEmpty(Nodes[0])]).CallAsync(call);
+
+    /// <summary>Starts new processes on all machines, and waits until they are ready.</summary>
+    public async Task StartAsync()
+    {
+        foreach (var node in Nodes)
+            node.Machine.Kill();
+        foreach (var alike in Nodes.GroupBy(node => node.Role == Role.Client))
+        {
+            foreach (var node in alike)
+                Sim.Spawn(node.StartAsync);
+            await WaitForAsync(alike, "ready");
+        }
+    }
+
+    /// <summary>Stops all nodes before the first one starts with the new settings.</summary>
+    public async Task RestartAsync(Settings settings)
+    {
+        foreach (var alike in Nodes.Reverse().GroupBy(node => node.Role))
+            await Task.WhenAll(alike.Select(node => node.StopAsync()));
+        Settings = settings;
+        await StartAsync();
+    }
+
+    /// <summary>Restarts one node after the other.</summary>
+    public async Task RollOutAsync(Settings settings)
+    {
+        Settings = settings;
+        foreach (var node in Nodes)
+        {
+            Sim.Note($"rollout: {node}");
+            await node.StopAsync();
+            Sim.Spawn(node.StartAsync);
+            await WaitForAsync([node], "ready");
+        }
+    }
+
+    /// <summary>Empties all disks, and starts a new cluster.</summary>
+    public Task ReplaceAllAsync(Settings settings)
+    {
+        Settings = settings;
+        foreach (var node in Nodes)
+            node.Wipe();
+        return StartAsync();
+    }
+
+    /// <summary>Requires that the health checks with these tags pass on each of the nodes.</summary>
+    public async Task WaitForAsync(IEnumerable<Node> nodes, params string[] tags)
+    {
+        foreach (var node in nodes)
+        {
+            if (await Patience.RetryAsync(Sim, () => node.FindAlarmAsync(tags)) is { } alarm)
+                Sim.Fail(ApplicationRules.Answers, alarm);
+        }
+    }
+}
+
+/// <summary>Waits for what must be true in the end.</summary>
+internal static class Patience
+{
+    /// <summary>Covers the longest fault, and then Orleans' own time limits: for probes, for joining, for transactions.</summary>
+    public static readonly TimeSpan Limit = Seconds(400);
+
+    /// <summary>Repeats an attempt while it returns a problem.</summary>
+    /// <returns>The last problem; null after a success.</returns>
+    public static async Task<T?> RetryAsync<T>(Simulation sim, Func<Task<T?>> attempt)
+        where T : class
+    {
+        for (var began = sim.Now; ; await sim.Delay(Ms(250) + ((sim.Now - began) / 5)))
+        {
+            var isLast = sim.Now - began > Limit;
+            var problem = await attempt();
+            if (problem is null || isLast)
+                return problem;
+        }
+    }
+}

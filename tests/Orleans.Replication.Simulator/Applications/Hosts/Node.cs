@@ -1,0 +1,160 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Hosting;
+using Orleans.Configuration;
+
+namespace Orleans.Replication.Simulator.Applications;
+
+internal enum Role
+{
+    Silo,
+
+    /// <summary>A silo without a replica.</summary>
+    Worker,
+    Client,
+}
+
+/// <summary>A machine that runs a whole Orleans silo or client. A process that ends by itself is started again.</summary>
+internal sealed class Node(Deployment deployment, string id, Role role)
+    : Peer(deployment.Sim, deployment.Sim.AddMachine(id, Conditions.DrawClockRate(deployment.Sim))), IHost
+{
+    private const int MaxFailedStarts = 8;
+
+    private static readonly TimeSpan StopTimeout = Seconds(30);
+    private static readonly TimeSpan RestartDelay = Seconds(5);
+
+    private Running? _last;
+    private int _failedStarts;
+
+    public Deployment Deployment => deployment;
+
+    public Role Role => role;
+
+    /// <summary>Only one silo has <see cref="RareGrain"/>.</summary>
+    public bool HasAllClasses => deployment.Nodes[0] == this;
+
+    public bool IsStopping => _last is { Process.IsDead: false, IsStopping: true };
+
+    public bool IsServing => _last is { Process.IsDead: false, HasStarted: true, IsStopping: false };
+
+    /// <summary>Why a process has last ended by itself.</summary>
+    public string? LastExit { get; private set; }
+
+    /// <summary>Runs code of the application in the process of this node.</summary>
+    /// <exception cref="ReplicationUnavailableException">The node does not serve.</exception>
+    public Task<T> CallAsync<T>(Func<IServiceProvider, Task<T>> call) => IsServing && _last is { } running
+        ? running.Process.RunAsync(() => call(running.Services!))
+        : Task.FromException<T>(new ReplicationUnavailableException($"{this} is down."));
+
+    /// <summary>Returns what a monitor would report about the checks with these tags, or all; null if nothing.</summary>
+    public async Task<string?> FindAlarmAsync(params string[] tags)
+    {
+        if (!IsServing || Machine.Process!.IsPaused)
+            return $"{this} does not answer. {LastExit}";
+        if (role == Role.Client)
+            return null;
+        try
+        {
+            var report = await CallAsync(services => services.GetRequiredService<HealthCheckService>()
+                .CheckHealthAsync(check => tags.Length == 0 || check.Tags.Overlaps(tags)));
+            return report.Entries.Where(entry => entry.Value.Status != HealthStatus.Healthy)
+                .Select(entry => $"{this}: {entry.Key}: {entry.Value.Description}").FirstOrDefault();
+        }
+        catch (ProcessKilledException)
+        {
+            return $"{this} has ended.";
+        }
+    }
+
+    public async Task StartAsync()
+    {
+        var (running, settings) = (_last = new(Machine.Boot()), deployment.Settings);
+        if (role != Role.Silo)
+            PeerId = DrawPeerId();
+        Sim.Count("starts");
+        try
+        {
+            await running.Process.RunAsync(async () =>
+            {
+                running.Services = Build(running, settings);
+                foreach (var service in running.Services.GetServices<IHostedService>())
+                    await service.StartAsync(CancellationToken.None);
+                (running.HasStarted, _failedStarts) = (true, 0);
+            });
+        }
+        catch (Exception e)
+        {
+            if (e is not ProcessKilledException && ++_failedStarts > MaxFailedStarts)
+                Sim.Fail(ApplicationRules.Answers, $"{this} does not start: {e}");
+            Exit(running, $"Its start has failed: {e}");
+        }
+    }
+
+    public async Task StopAsync()
+    {
+        if (_last is not { Process.IsDead: false, IsStopping: false } running)
+            return;
+        running.IsStopping = true;
+        if (running.HasStarted)
+            await Task.WhenAny(running.Process.RunAsync(StopServicesAsync), Sim.Delay(StopTimeout));
+        if (Machine.Process == running.Process)
+            Machine.Kill();
+
+        async Task StopServicesAsync()
+        {
+            using var limit = new CancellationTokenSource(StopTimeout);
+            foreach (var service in running.Services!.GetServices<IHostedService>().Reverse())
+                await service.StopAsync(limit.Token);
+            await running.Services!.DisposeAsync();
+        }
+    }
+
+    /// <summary>Ends the process, and empties the disk. The next process has a new identity.</summary>
+    public void Wipe()
+    {
+        Machine.Wipe();
+        PeerId = DrawPeerId();
+    }
+
+    private ServiceProvider Build(Running running, Settings settings)
+    {
+        var services = new ServiceCollection();
+        var surroundings = new Surroundings(this, running.Process, why => Exit(running, why));
+        surroundings.AddTo(services);
+        services.Configure<ClusterOptions>(options => options.ClusterId = options.ServiceId = "simulated");
+        if (role == Role.Client)
+            services.AddOrleansClient(client => settings.Apply(client, this));
+        else
+            services.AddOrleans(silo => settings.Apply(silo, this));
+        surroundings.ReplaceOrleansParts(services, hasSockets: !settings.CallsOverLibp2p);
+        return services.BuildServiceProvider();
+    }
+
+    private void Exit(Running running, string why)
+    {
+        Sim.Scheduler.After(TimeSpan.Zero, Sim.Scheduler.Outside, () => Sim.Spawn(RestartAsync));
+
+        async Task RestartAsync()
+        {
+            if (running.Process.IsDead || running.IsStopping)
+                return;
+            Sim.Note($"{this} ends: {LastExit = why}");
+            Sim.Count("processes that have ended themselves");
+            Machine.Kill();
+            await Sim.Delay(RestartDelay * Math.Max(1, _failedStarts));
+            if (_last == running)
+                await StartAsync();
+        }
+    }
+
+    private sealed class Running(SimProcess process)
+    {
+        public SimProcess Process => process;
+
+        public ServiceProvider? Services { get; set; }
+
+        public bool HasStarted { get; set; }
+
+        public bool IsStopping { get; set; }
+    }
+}

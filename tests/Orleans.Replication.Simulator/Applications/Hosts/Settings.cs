@@ -1,0 +1,186 @@
+using System.Text.Json.Serialization.Metadata;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
+using Orleans.Journaling.Json;
+using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Simulator.Silos;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Simulator.Applications;
+
+/// <summary>Where the default grain storage and the reminders are.</summary>
+internal enum StorePhase
+{
+    Before,
+    MovingIn,
+    Here,
+    MovingOut,
+    Left,
+}
+
+/// <summary>The application's configuration. A process keeps the one that it has started with.</summary>
+internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
+{
+    public const string Secret = "the-secret-of-all-silos";
+    public const string Streams = "events";
+    public const string Directory = "raft";
+    public const string Group = SiloCluster.FurtherGroup;
+    public const string Set = SiloCluster.Set;
+
+    public int Silos { get; init; } = 3;
+
+    /// <summary>True if there is also a silo without a replica.</summary>
+    public bool HasWorker { get; init; }
+
+    public bool HasClient { get; init; }
+
+    public bool CallsOverLibp2p { get; init; }
+
+    /// <summary>The group or shard set that the providers name.</summary>
+    public string Place { get; init; } = ReplicationGroups.Default;
+
+    public string StreamPlace { get; init; } = Group;
+
+    public bool HasShards { get; init; }
+
+    public bool HasStateChanges { get; init; }
+
+    public bool StoresBinary { get; init; }
+
+    public bool DeletesOnClear { get; init; }
+
+    public bool MapsOldRows { get; init; }
+
+    /// <summary>True for rarer heartbeats and polls than the defaults. An idle second then takes fewer steps.</summary>
+    public bool IsRelaxed { get; init; } = true;
+
+    public int Version { get; init; } = ClusterVersions.Newest;
+
+    public StorePhase Store { get; init; } = StorePhase.Here;
+
+    public string? RestoreFrom { get; init; }
+
+    /// <summary>For scenarios: further settings of each silo.</summary>
+    public Action<ISiloBuilder>? More { get; init; }
+
+    public static Settings Default(Simulation sim) => new(new(sim, OldKeys.Redis), new(sim, OldKeys.Redis));
+
+    public static Settings Draw(Simulation sim)
+    {
+        var (hasWorker, hasShards) = (sim.Chance(0.35), sim.Chance(0.3));
+        var streamPlace = hasShards && sim.Chance(0.5) ? Set : Group;
+        return new(new(sim, sim.Pick(OldKeys.Redis, OldKeys.AdoNet)), new(sim, OldKeys.Redis))
+        {
+            Silos = sim.Pick(1, 3, 3, 3, 4),
+            HasWorker = hasWorker,
+            HasClient = sim.Chance(0.35),
+            CallsOverLibp2p = !hasWorker && sim.Chance(0.4),
+            Place = hasShards ? Set : sim.Pick(ReplicationGroups.Default, ReplicationGroups.Default, Group),
+            StreamPlace = streamPlace,
+            HasShards = hasShards,
+            HasStateChanges = !hasWorker && streamPlace == Group,
+            StoresBinary = sim.Chance(0.3),
+            DeletesOnClear = sim.Chance(0.5),
+            IsRelaxed = sim.Chance(0.85),
+            MapsOldRows = sim.Chance(0.5),
+            Version = sim.Chance(0.2) ? sim.Dice.Next(ClusterVersions.Unstated, ClusterVersions.Newest) : ClusterVersions.Newest,
+            Store = sim.Chance(0.3) ? sim.Pick(StorePhase.Before, StorePhase.MovingOut) : StorePhase.Here,
+        };
+    }
+
+    public void Apply(ISiloBuilder silo, Node node)
+    {
+        silo.Configure<RaftReplicationOptions>(ConfigureAll).Configure<GrainDirectoryOptions>(options => options.CacheSize = 1000);
+        if (node.Role == Role.Worker)
+            silo.UseRemoteRaftReplication(options => ConfigureAccess(options, node));
+        else
+            silo.AddRaftReplication(options => ConfigureReplicas(options, node));
+        silo.ConfigureEndpoints(node.Address, EndpointOptions.DEFAULT_SILO_PORT, EndpointOptions.DEFAULT_GATEWAY_PORT)
+            .UseRaftClustering()
+            .UseTransactions()
+            .AddRaftGrainStorage("PubSubStore", options => options.Group = Place)
+            .AddRaftLogConsistencyProviderAsDefault(options => options.Group = Place)
+            .AddRaftTransactionalStateStorageAsDefault(options => options.Group = Place)
+            .AddRaftGrainDirectory(Directory, options => options.Group = Place)
+            .AddRaftJournalStorageAsDefault(options => options.Group = Place)
+            .UseJsonJournalFormat(new DefaultJsonTypeInfoResolver())
+            .AddRaftStreams(Streams, ConfigureStreams);
+        AddStores(silo);
+        if (CallsOverLibp2p)
+            silo.UseLibp2pTransport();
+        if (IsRelaxed)
+            silo.Services.Configure<StreamPullingAgentOptions>(Streams, options => options.GetQueueMsgsTimerPeriod = Ms(500));
+        if (StoresBinary)
+            silo.Services.AddSingleton<IGrainStorageSerializer, OrleansGrainStorageSerializer>();
+        if (!node.HasAllClasses)
+            silo.Services.PostConfigure<GrainTypeOptions>(options => options.Classes.Remove(typeof(RareGrain)));
+        silo.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
+        More?.Invoke(silo);
+    }
+
+    public void Apply(IClientBuilder client, Node node)
+    {
+        client.AddRaftReplication(options => ConfigureAccess(options, node)).AddRaftStreams(Streams, ConfigureStreams);
+        _ = CallsOverLibp2p ? client.UseLibp2pTransport() : client.UseRaftClustering();
+    }
+
+    public override string ToString() =>
+        $"{Silos} silos{(HasWorker ? ", a worker" : "")}{(HasClient ? ", a client" : "")}, version {Version}, "
+        + $"data in {Place}, streams in {StreamPlace}, {Store}";
+
+    private static void ConfigureAccess(RaftAccessOptions options, Node node) =>
+        (options.Seeds, options.AccessToken) = ([.. node.Deployment.Seeds], Secret + "-access");
+
+    private void ConfigureAll(RaftReplicationOptions options)
+    {
+        options.NewestVersion = Version;
+        if (Store == StorePhase.Left)
+            options.CatalogChanges = ["grain/stored/stored@1", "grain/placed/placed@1", "grain/placed/draft@1"];
+        if (HasShards)
+            options.Shards[Set] = new() { Count = 2 };
+    }
+
+    private void ConfigureReplicas(RaftReplicationOptions options, Node node)
+    {
+        (options.Discovery, options.Voters) = ([$"{NameServer.NameOfAll}:{SiloCluster.Port}"], Math.Min(Silos, 3));
+        (options.ClusterSecret, options.AdminToken, options.AccessToken) = (Secret + "-cluster", Secret, Secret + "-access");
+        (options.DataDirectory, options.RestoreFrom, options.LogSegmentBytes) = (node.Machine.Folder, RestoreFrom, 64 << 10);
+        options.DeadVoterGracePeriod = TimeSpan.FromHours(1);
+        options.Groups.Add(Group);
+        if (IsRelaxed)
+            (options.MinElectionTimeout, options.MaxElectionTimeout) = (Seconds(2), Seconds(3));
+    }
+
+    private void ConfigureStreams(RaftStreamOptions options) =>
+        (options.Group, options.StateChanges, options.Queues) = (StreamPlace, HasStateChanges, 2);
+
+    private void AddStores(ISiloBuilder silo)
+    {
+        if (Store is StorePhase.Before or StorePhase.Left)
+        {
+            var other = Store == StorePhase.Before ? OldStore : NextStore;
+            other.AddStorage(silo, "Default");
+            other.AddReminders(silo);
+            return;
+        }
+
+        silo.AddRaftGrainStorageAsDefault(options => (options.Group, options.DeleteStateOnClear) = (Place, DeletesOnClear))
+            .UseRaftReminderService(options => options.Group = Place);
+        if (Store == StorePhase.MovingIn)
+        {
+            StatesMoveIn.Add(silo.Services, "Default", ConfigureMoveIn, (services, _) => OldStore.Open(services));
+            silo.MoveRemindersFrom(OldStore.AddReminders);
+        }
+        else if (Store == StorePhase.MovingOut)
+        {
+            NextStore.AddStorage(silo, "next");
+            silo.MoveStatesTo("Default", "next").MoveRemindersTo(NextStore.AddReminders);
+        }
+    }
+
+    private void ConfigureMoveIn(StateMoveInOptions options)
+    {
+        if (MapsOldRows)
+            options.MapState<StoredGrain>("stored").MapState<PlacedGrain>("placed");
+    }
+}

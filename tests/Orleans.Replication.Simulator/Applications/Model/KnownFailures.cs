@@ -1,0 +1,19 @@
+namespace Orleans.Replication.Simulator.Applications;
+
+/// <summary>
+/// Faults of the product that are not fixed yet. A run counts them, and goes on without the affected grain. Each entry
+/// names its cause as narrowly as it can. Delete it to see the fault, and with its fix.
+/// </summary>
+internal static class KnownFailures
+{
+    /// <param name="events">What has happened in the run.</param>
+    /// <returns>Null for a finding that is not known.</returns>
+    public static string? Find(Finding finding, List<string> events) => finding switch
+    {
+        { Rule: ApplicationRules.Kept or ApplicationRules.Once, Kind.Type: "rare" } => "the subscriber's silo was away",
+        { Rule: ApplicationRules.Kept, Kind.Type: "till" } when events.Contains("new cluster") => "tokens repeat after an import",
+        { Rule: ApplicationRules.Kept or ApplicationRules.Once, Kind: { } kind }
+            when kind.Is(Traits.Streamed) && events.Contains("new place for streams") => "streams escape the catalog",
+        _ => null,
+    };
+}

@@ -1,0 +1,62 @@
+using HarmonyLib;
+
+namespace Orleans.Replication.Simulator;
+
+/// <summary>Everything that reaches into Orleans. None of it changes what a silo does.</summary>
+internal static class OrleansHooks
+{
+    /// <summary>
+    /// Exceptions have no stack trace while this returns true. Orleans sends them to other silos, and their length
+    /// depends on what the compiler has inlined so far.
+    /// </summary>
+    public static Func<bool>? HidesStacks { get; set; }
+
+    public static void Install()
+    {
+        var harmony = new Harmony("orleans");
+        harmony.Patch(AccessTools.PropertyGetter(typeof(Exception), nameof(Exception.StackTrace)), new HarmonyMethod(ShowsStacks));
+
+        // The watchdog has threads of its own, and only writes to the log.
+        harmony.Patch(AccessTools.Method(Find("Runtime.Watchdog", "Runtime"), "Start"), new HarmonyMethod(Skip));
+
+        // All time limits of transactions share one static timer. It would end with the first process that uses it,
+        // and a transaction manager would then wait for ever.
+        harmony.Patch(AccessTools.Method(Find("Timers.Internal.TimerManager", "Core"), "Delay"), new HarmonyMethod(DelayInProcess));
+
+        // Each start of a silo forces a full garbage collection, which would take half of the simulator's time.
+        harmony.Patch(Find("Runtime.Catalog", "Runtime").GetConstructors().Single(), transpiler: new HarmonyMethod(WithoutCollection));
+    }
+
+    /// <summary>Resets the static counters that would carry one seed into the next.</summary>
+    public static void Reset()
+    {
+        AccessTools.Field(typeof(SiloAddress), "LastGeneration").SetValue(null, 0L);
+        AccessTools.Field(Find("Runtime.MessageFactory", "Core"), "_nextId").SetValue(null, 0UL);
+    }
+
+    private static Type Find(string type, string assembly) =>
+        Type.GetType($"Orleans.{type}, Orleans.{assembly}", throwOnError: true)!;
+
+    private static bool ShowsStacks() => HidesStacks?.Invoke() != true;
+
+    private static bool DelayInProcess(TimeSpan timeSpan, ref Task<bool> __result, CancellationToken cancellationToken)
+    {
+        __result = DelayAsync();
+        return false;
+
+        async Task<bool> DelayAsync()
+        {
+            // Orleans' timer ticks every 50 ms.
+            var delay = Task.Delay(Ms(Math.Max(0, timeSpan.TotalMilliseconds) + 50), cancellationToken);
+            await delay.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            return !delay.IsCanceled;
+        }
+    }
+
+    private static bool Skip() => false;
+
+    private static IEnumerable<CodeInstruction> WithoutCollection(IEnumerable<CodeInstruction> code) => code.MethodReplacer(
+        AccessTools.Method(typeof(GC), nameof(GC.GetTotalMemory), [typeof(bool)]), ((Delegate)NoMemory).Method);
+
+    private static long NoMemory(bool _) => 0;
+}
