@@ -68,6 +68,13 @@ public sealed partial class NethermindTransport : ISiloTransport
                 + "has no relays. Turn RelaysPeers off and listen only at direct addresses, or remove UseNethermindLibp2p().");
         }
 
+        if (Stack.IsTooNew)
+        {
+            throw new ReplicationConfigurationException(
+                $"Nethermind.Libp2p {Stack.Version} is too new for this package. Reference a build of the library's commit b87fc19, "
+                + "or remove UseNethermindLibp2p().");
+        }
+
         if (!await PeerVerification.IsDoneAsync(cancellationToken).ConfigureAwait(false))
             RequireTrustedNetwork();
         try
@@ -154,8 +161,8 @@ public sealed partial class NethermindTransport : ISiloTransport
         if (!_options.Value.NetworkIsTrusted)
         {
             throw new ReplicationConfigurationException(
-                $"{problem} Reference Nethermind.Libp2p.Protocols.Noise, .Yamux and .Multistream in a version that has the "
-                + "library's commit 0d46a3e, or remove UseNethermindLibp2p(). If you trust every host of the network, set "
+                $"{problem} Reference Nethermind.Libp2p.Protocols.Noise, .Yamux and .Multistream as built from the "
+                + "library's commit b87fc19, or remove UseNethermindLibp2p(). If you trust every host of the network, set "
                 + "Orleans:NethermindLibp2p:NetworkIsTrusted to true.");
         }
 

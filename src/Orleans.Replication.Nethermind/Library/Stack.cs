@@ -25,6 +25,9 @@ internal sealed class Stack(Identity identity)
     public static string? Version =>
         typeof(NoiseProtocol).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion;
 
+    /// <summary>True if the library resets streams itself. This package's channels and its way to open a stream do not fit then.</summary>
+    public static bool IsTooNew => typeof(IChannel).GetMember("AbortAsync").Length > 0;
+
     public string Security => _noise.Id;
 
     public string Muxer => _yamux.Id;
