@@ -31,7 +31,7 @@ else
   git diff --quiet "$commit" -- 'src/*/PublicAPI.*.txt' || refuse "The public API has changed since $commit. Run this on a checkout of it."
 fi
 
-release="$(build/build-release.sh "$commit")"
+release="$(build/build-release.sh "$commit" --pack)"
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 cp -R tests/Orleans.Replication.Releases.Writer/{Writer.csproj,*.cs,Application} "$work"

@@ -58,16 +58,17 @@ link_cache() {
   done
 }
 
-# compare_api COMMIT FOLDER
+# compare_api COMMIT
 compare_api() {
-  local id assembly left="" right="" suppressions="$root/build/compat/$1.xml"
-  for id in $(packages_in "$2/feed" | cut -d ' ' -f 1); do
+  local folder id assembly left="" right="" suppressions="$root/build/compat/$1.xml"
+  folder="$(build/build-release.sh "$1")" || return
+  for id in $(cd "$folder/source/src" && grep -L '<IsPackable>false' ./*/*.csproj | cut -d / -f 2); do
     packages_in "$work/feed" | grep "^$id " > /dev/null || { echo "The package $id no longer exists."; return 1; }
     # The tool has no API, and its assembly has another name.
-    for assembly in "$2/source/src/$id"/bin/Release/*/"$id.dll"; do
+    for assembly in "$folder/source/src/$id"/bin/Release/*/"$id.dll"; do
       [ -e "$assembly" ] || continue
       left="$left,$assembly"
-      right="$right,$root/${assembly#"$2/source/"}"
+      right="$right,$root/${assembly#"$folder/source/"}"
     done
   done
   if [ ! -e "$suppressions" ]; then
@@ -132,27 +133,31 @@ run_sample() {
 }
 
 commits=($(sed -E '/^(#|$)/d; s/ .*//' build/releases.txt))
-folders=()
 for commit in "${commits[@]}"; do
-  folder="$(build/build-release.sh "$commit")"
-  case $? in
-    0) folders+=("$folder") ;;
-    3) exit 3 ;;
-    *) echo "FAILED  $commit: the build of the release"; failed=1; finish ;;
-  esac
+  git cat-file -e "$commit^{commit}" 2> /dev/null ||
+    { echo "This clone does not have the commit $commit. For a shallow clone, run 'git fetch --unshallow'." >&2; exit 3; }
 done
 
 check "the packages of this checkout" pack || finish
 link_cache
-for i in "${!commits[@]}"; do
-  commit="${commits[i]}"
-  check "$commit: public API" compare_api "$commit" "${folders[i]}" && sed -n '/^        /p' "$work/output"
-  if [ -d "${folders[i]}/source/samples/Nethermind" ]; then
+
+# The samples mostly wait, so the releases are built meanwhile. compare_api repeats a failed build, and shows its errors.
+for commit in "${commits[@]}"; do
+  build/build-release.sh "$commit"
+done > /dev/null 2>&1 &
+
+for commit in "${commits[@]}"; do
+  if git cat-file -e "$commit:samples/Nethermind" 2> /dev/null; then
     echo "skipped $commit: samples/Nethermind, because not every package source has Nethermind.Libp2p"
   fi
   check "$commit: the samples build" build_samples "$commit" || continue
   for sample in Bank Consensus; do
     check "$commit: $sample runs to its end" run_sample "$commit" "$sample"
   done
+done
+
+wait
+for commit in "${commits[@]}"; do
+  check "$commit: public API" compare_api "$commit" && sed -n '/^        /p' "$work/output"
 done
 finish

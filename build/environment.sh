@@ -7,3 +7,10 @@ export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
 # they spend much of their time on optimizations that never pay off, and on spinning. The numbers are hexadecimal.
 export DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=1000 DOTNET_EnableWriteXorExecute=0
 export DOTNET_gcServer=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
+
+# Each program has 150 MB of libraries beside it. Copies of them would be 3 GB, which the flushes of the tests then wait for.
+export CreateHardLinksForCopyLocalIfPossible=true
+
+# build/install-tools.sh puts the server for the test of backups in S3 here.
+seaweed="${XDG_CACHE_HOME:-$HOME/.cache}/orleans-replication/seaweedfs"
+export PATH="$PATH:$seaweed/bin"

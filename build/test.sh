@@ -53,7 +53,8 @@ build_projects() {
   done
   mkdir -p artifacts
   echo "{\"solution\":{\"path\":\"../Orleans.Replication.slnx\",\"projects\":[${listed#,}]}}" > artifacts/tests.slnf
-  dotnet build artifacts/tests.slnf --configuration "$configuration" --nologo --verbosity quiet -p:RunAnalyzers=false
+  dotnet build artifacts/tests.slnf --configuration "$configuration" --nologo --verbosity quiet -p:RunAnalyzers=false \
+    -p:BuildForLongTests="$all"
 }
 
 install_javascript_peers &
@@ -76,7 +77,7 @@ run() {
 # Runs the simulator's scenarios, and reports them as the test runner does.
 simulate() {
   local log="$logs/Orleans.Replication.Simulator" status=0
-  dotnet "tests/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
+  nice -n 19 dotnet "tests/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
     --scenarios --keep-going --workers 1 > "$log.output" 2>&1 || status=$?
   printf '\n== Orleans.Replication.Simulator\n%s\n' "$(cat "$log.output")"
   if [ "$status" -eq 3 ]; then
@@ -96,16 +97,19 @@ wait_for_a_turn() {
   done
 }
 
-for name in "${projects[@]}"; do
-  wait_for_a_turn
-  run "$name" &
-done
-wait_for_a_turn
-simulate
-wait
+# Load cannot change the result of a scenario. So they use the processor time that the tests leave.
+simulate &
+(
+  for name in "${projects[@]}"; do
+    wait_for_a_turn
+    run "$name" &
+  done
+  wait
+)
 if [ "$all" = yes ]; then
   run Orleans.Replication.Nemesis --parallel collections --max-threads 3
 fi
+wait
 
 # The number behind a word of a run's summary; 0 when the run ended without one.
 count() {

@@ -10,14 +10,15 @@ on:
 permissions:
   contents: read
 
+# The weekly run has the ref of main too. A push must not cancel it.
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   build-and-test:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 150
     env:
       CI: true
     steps:
@@ -30,6 +31,8 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 22
+      - uses: mamba-org/setup-micromamba@v2
+      - run: build/install-tools.sh --all
       - run: .ci/run
       - if: github.event_name == 'schedule'
         run: build/test.sh --all --no-build
@@ -47,11 +50,14 @@ jobs:
       - uses: actions/setup-dotnet@v4
         with:
           global-json-file: global.json
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - uses: mamba-org/setup-micromamba@v2
       - run: |
-          sudo apt-get update -qq
-          sudo apt-get install -y -qq iproute2 nftables procps util-linux curl bindfs
+          build/install-tools.sh --all
           sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - run: sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" CI=true build/test.sh "$SCOPE"
+      - run: sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" "XDG_CACHE_HOME=$HOME/.cache" CI=true build/test.sh "$SCOPE"
         env:
           SCOPE: ${{ github.event_name == 'schedule' && '--all' || '--long' }}
 

@@ -4,12 +4,13 @@ using System.Xml.Linq;
 namespace Orleans.Replication.Packages.Tests;
 
 /// <summary>The packages contain and require what they should.</summary>
+[Trait("Takes", "long")]
 public sealed class PackageTests
 {
     public static TheoryData<string> Packages => [.. Feed.Packages.Select(file => Path.GetFileName(file))];
 
     [Theory]
-    [MemberData(nameof(Packages))]
+    [MemberData(nameof(Packages), DisableDiscoveryEnumeration = true)]
     public void Packages_of_this_repository_depend_on_exact_versions_of_each_other(string package)
     {
         var own = Feed.Dependencies(Path.Combine(Feed.Folder, package)).Where(dependency => dependency.Key.StartsWith("Orleans.Replication", StringComparison.Ordinal));
@@ -24,13 +25,13 @@ public sealed class PackageTests
         Assert.Matches(@"^\[[^,]+\]$", Feed.Dependencies(Feed.Find(package))[dependency]);
 
     [Theory]
-    [MemberData(nameof(Packages))]
+    [MemberData(nameof(Packages), DisableDiscoveryEnumeration = true)]
     public void No_package_accepts_the_next_major_version_of_Orleans(string package) => Assert.All(
         Feed.Dependencies(Path.Combine(Feed.Folder, package)).Where(other => other.Key.StartsWith("Microsoft.Orleans", StringComparison.Ordinal)),
         orleans => Assert.Matches(@"^\[10\.[^,]+(\]|, ?11\.0\.0\))$", orleans.Value));
 
     [Theory]
-    [MemberData(nameof(Packages))]
+    [MemberData(nameof(Packages), DisableDiscoveryEnumeration = true)]
     public void The_version_of_a_package_is_above_those_of_all_releases(string package)
     {
         var version = Version.Parse(Regex.Match(package, @"\d+\.\d+\.\d+").Value);
@@ -53,7 +54,7 @@ public sealed class PackageTests
     }
 
     [Theory]
-    [MemberData(nameof(Packages))]
+    [MemberData(nameof(Packages), DisableDiscoveryEnumeration = true)]
     public void Every_package_has_a_readme_and_an_icon(string package)
     {
         var files = Feed.Files(Path.Combine(Feed.Folder, package));

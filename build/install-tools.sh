@@ -1,0 +1,42 @@
+#!/usr/bin/env bash
+# Installs the programs that tests need (docs/testing.md), on Debian or Ubuntu. Uses sudo unless it runs as root.
+#   build/install-tools.sh [--all]      (--all: also those of the longest tests)
+# SeaweedFS needs micromamba. It goes into a folder that build/environment.sh adds to the PATH.
+set -uo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+source build/environment.sh
+
+missing=()
+status=0
+
+# need PROGRAM PACKAGE...
+need() {
+  PATH="$PATH:/usr/sbin" command -v "$1" > /dev/null || missing+=("${@:2}")
+}
+
+as_root() {
+  if [ "$EUID" -eq 0 ]; then "$@"; else sudo --non-interactive "$@"; fi
+}
+
+need cc gcc libc6-dev
+need redis-server redis-server
+compgen -G '/usr/lib/postgresql/*/bin/initdb' > /dev/null || missing+=(postgresql)
+[ ! -e /dev/fuse ] || need bindfs bindfs
+need nft nftables
+need tc iproute2
+need sysctl procps
+need curl curl
+need chromium chromium
+[ "${1:-}" != --all ] || need prometheus prometheus
+
+if [ "${#missing[@]}" -gt 0 ]; then
+  as_root apt-get update -qq &&
+    as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" > /dev/null ||
+    { echo "Could not install: ${missing[*]}. Their tests are skipped."; status=1; }
+fi
+
+if ! command -v weed > /dev/null; then
+  micromamba create --quiet --yes --prefix "$seaweed" --channel conda-forge seaweedfs ||
+    { echo "Could not install SeaweedFS with micromamba. The test of backups in S3 is skipped."; status=1; }
+fi
+exit "$status"
