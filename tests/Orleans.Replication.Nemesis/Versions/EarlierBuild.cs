@@ -1,16 +1,24 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
 
 namespace Orleans.Replication.Nemesis.Versions;
 
-/// <summary>The real build of the last release, or of <see cref="NemesisSettings.EarlierCommit"/>.</summary>
+/// <summary>The real build of an earlier commit.</summary>
 internal sealed class EarlierBuild(string folder)
 {
+    /// <summary>The oldest release whose silos run beside those of this build.</summary>
+    public const string OfVersion2 = "1f0164e";
+
     private const int NoSuchCommit = 3;
 
     private static readonly string Root = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "..", "..", "..", "..", ".."));
 
     /// <summary>Drills run in parallel, and a second build would delete the folder of the first.</summary>
-    private static readonly Lazy<Task<EarlierBuild>> Build = new(() => BuildAsync(CancellationToken.None));
+    private static readonly ConcurrentDictionary<string, Lazy<Task<EarlierBuild>>> Builds = [];
+
+    /// <summary>The last release, or <see cref="NemesisSettings.EarlierCommit"/>.</summary>
+    public static string Last =>
+        NemesisSettings.EarlierCommit ?? File.ReadLines(Path.Combine(Root, "build", "releases.txt")).Last().Split(' ')[0];
 
     public string KeyValue => Output("samples/KeyValue", "KeyValue.dll");
 
@@ -19,11 +27,11 @@ internal sealed class EarlierBuild(string folder)
     public string Tool => Output("src/Orleans.Replication.Cli", "orleans-replication.dll");
 
     /// <summary>Builds the commit, unless that was done before. Skips the test if this clone lacks the commit.</summary>
-    public static Task<EarlierBuild> GetAsync(CancellationToken cancellationToken) => Build.Value.WaitAsync(cancellationToken);
+    public static Task<EarlierBuild> GetAsync(string commit, CancellationToken cancellationToken) =>
+        Builds.GetOrAdd(commit, _ => new(() => BuildAsync(commit, CancellationToken.None))).Value.WaitAsync(cancellationToken);
 
-    private static async Task<EarlierBuild> BuildAsync(CancellationToken cancellationToken)
+    private static async Task<EarlierBuild> BuildAsync(string commit, CancellationToken cancellationToken)
     {
-        var commit = NemesisSettings.EarlierCommit ?? File.ReadLines(Path.Combine(Root, "build", "releases.txt")).Last().Split(' ')[0];
         using var script = Process.Start(new ProcessStartInfo("bash", [Path.Combine(Root, "build", "build-release.sh"), commit])
         {
             RedirectStandardOutput = true,

@@ -30,7 +30,7 @@ public sealed class EarlierVersionTests : IAsyncDisposable
     [Trait("Takes", "longest")]
     public async Task Silos_of_an_earlier_build_can_be_upgraded_one_after_the_other()
     {
-        var earlier = await EarlierBuild.GetAsync(Cancelled);
+        var earlier = await EarlierBuild.GetAsync(EarlierBuild.Last, Cancelled);
         _pauses.Begin("all earlier");
         _cluster = await KeyValueCluster.StartAsync(program: earlier.KeyValue, cancellationToken: Cancelled);
         var (last, first, second) = (Cluster.Silos[0], Cluster.Silos[1], Cluster.Silos[2]);

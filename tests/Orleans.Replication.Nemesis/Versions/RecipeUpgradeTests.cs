@@ -3,7 +3,7 @@ using Orleans.Replication.Nemesis.Shards;
 
 namespace Orleans.Replication.Nemesis.Versions;
 
-/// <summary>A map and a scheduler of the last release keep their data through an upgrade.</summary>
+/// <summary>A map and a scheduler of cluster version 2 keep their data through an upgrade.</summary>
 public sealed class RecipeUpgradeTests
 {
     private readonly StoredRecipes _recipes = new();
@@ -14,7 +14,7 @@ public sealed class RecipeUpgradeTests
     [Trait("Takes", "longest")]
     public async Task Both_releases_share_the_states_and_the_rise_converts_them()
     {
-        var earlier = await EarlierBuild.GetAsync(Cancelled);
+        var earlier = await EarlierBuild.GetAsync(EarlierBuild.OfVersion2, Cancelled);
         await using var cluster = new ShardedSilos(1) { Program = earlier.Silo, GracePeriod = TimeSpan.FromMinutes(10) };
         await cluster.AddAsync(3, Cancelled);
         var silos = cluster.Silos.ToArray();

@@ -4,7 +4,7 @@ using Orleans.Replication.Nemesis.Tool;
 
 namespace Orleans.Replication.Nemesis.Versions;
 
-/// <summary>A silo with a new and a previous secret, beside silos and the tool of the last release.</summary>
+/// <summary>A silo with a new and a previous secret, beside silos and the tool of a release that knows only one.</summary>
 public sealed class SecretChangeTests : IDisposable
 {
     private const string Old = "the old value of the ";
@@ -20,7 +20,7 @@ public sealed class SecretChangeTests : IDisposable
     [Fact]
     public async Task Silos_of_both_releases_find_and_join_each_other_during_a_change()
     {
-        var earlier = await EarlierBuild.GetAsync(Cancelled);
+        var earlier = await EarlierBuild.GetAsync(EarlierBuild.OfVersion2, Cancelled);
         await using var founder = await StartAsync(0, names: 0, earlier.KeyValue, Settings(Old));
         Assert.Equal(CallOutcome.Acknowledged, (await founder.Client.PutAsync("key", [1], Cancelled)).Outcome);
 

@@ -15,9 +15,15 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task Silos_can_go_back_until_the_version_rises_and_no_write_is_lost()
+    public Task Silos_can_go_back_until_the_version_rises_and_no_write_is_lost() => UpgradeAsync(EarlierBuild.Last);
+
+    [Fact]
+    [Trait("Takes", "longest")]
+    public Task An_upgrade_can_skip_releases() => UpgradeAsync(EarlierBuild.OfVersion2);
+
+    private async Task UpgradeAsync(string commit)
     {
-        var earlier = await EarlierBuild.GetAsync(Cancelled);
+        var earlier = await EarlierBuild.GetAsync(commit, Cancelled);
         await using var cluster = new ShardedSilos(Shards)
         {
             Program = earlier.Silo,
@@ -59,7 +65,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         await stop.CancelAsync();
         await load;
 
-        await AssertEarlierIsRefusedAsync(cluster, silos[2], earlier);
+        await AssertEarlierIsRefusedAsync(cluster, silos[2], earlier, held.Speaks);
         var lost = await writes.FindLostAsync(cluster.Silos, Cancelled);
         await ReportAsync(writes.AcknowledgedCount + counters.Sum(counter => counter.AcknowledgedCount), lost.Count);
         Assert.True(lost.Count == 0, $"{lost.Count} acknowledged writes are lost, among them: {string.Join(", ", lost.Take(10))}");
@@ -93,26 +99,28 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         Eventually.StartLimit);
 
     /// <summary>After the rise, the earlier release gets a reason: as a tool, on its former folder, and on an empty one.</summary>
-    private static async Task AssertEarlierIsRefusedAsync(ShardedSilos cluster, KeyValueSilo silo, EarlierBuild earlier)
+    private static async Task AssertEarlierIsRefusedAsync(ShardedSilos cluster, KeyValueSilo silo, EarlierBuild earlier, int version)
     {
         const string Reason = "the cluster has risen to version";
         var backup = await cluster.AskAsync(silo, ["backup", cluster["risen.backup"]], earlier.Tool, Cancelled);
         Assert.Contains(Reason, backup.Errors, StringComparison.Ordinal);
 
         var (data, log) = (cluster[silo.Name], cluster[$"{silo.Name}.log"]);
-        await Eventually.HoldsAsync(() => File.Exists(Path.Combine(data, "format")), "the folder to have a version", Cancelled);
+        var format = Path.Combine(data, "format");
+        await Eventually.HoldsAsync(
+            () => File.Exists(format) && File.ReadAllText(format).Trim() == $"{version}", "the folder to have the version", Cancelled);
         await silo.StopAsync(Cancelled);
         silo.Program = earlier.Silo;
         await silo.StartAsync();
         await Eventually.HoldsAsync(
-            () => !silo.IsRunning && Logged("start a newer release"), "the earlier release to refuse the folder", Cancelled, Eventually.StartLimit);
+            () => !silo.IsRunning && Logged("a newer release"), "the earlier release to refuse the folder", Cancelled, Eventually.StartLimit);
 
         Directory.Move(data, data + "-kept");
         Directory.CreateDirectory(data);
         File.Copy(Path.Combine(data + "-kept", "identity.key"), Path.Combine(data, "identity.key"));
         await silo.StartAsync();
         await Eventually.HoldsAsync(
-            () => Logged(Reason, after: "start a newer release"), "the earlier release to log the refusal", Cancelled, Eventually.StartLimit);
+            () => Logged(Reason, after: "a newer release"), "the earlier release to log the refusal", Cancelled, Eventually.StartLimit);
         silo.Kill();
         await Eventually.HoldsAsync(() => !silo.IsRunning, $"{silo} to end", Cancelled);
 

@@ -8,7 +8,7 @@ using Orleans.Replication.Recipes;
 namespace Orleans.Replication.Nemesis.Versions;
 
 /// <summary>
-/// A map and a scheduler that silos of any release use in turn. The last release stores each as one state, and cluster
+/// A map and a scheduler that silos of any release use in turn. Cluster version 2 stores each as one state, and cluster
 /// version 3 as a dictionary. Both are replicated grains, so the silo of the gateway runs them.
 /// </summary>
 internal sealed class StoredRecipes
