@@ -139,6 +139,7 @@ public sealed partial class MigrationTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task No_backup_is_left_if_a_later_group_fails()
     {
         await File.WriteAllTextAsync(Backup + ".other", "something else");

@@ -13,6 +13,7 @@ namespace Orleans.Replication.Tests.Dashboard;
 public sealed class DashboardTests
 {
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Outside_development_only_a_policy_opens_the_page()
     {
         await using var silos = new WebSilos(1, "Production");

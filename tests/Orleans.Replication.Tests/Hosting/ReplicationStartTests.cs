@@ -20,6 +20,7 @@ public sealed class ReplicationStartTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Two_single_silos_with_different_folders_stay_separate()
     {
         await using var one = await TestSilo.StartOneAsync(_folder.Sub("one"));
@@ -82,6 +83,7 @@ public sealed class ReplicationStartTests : IDisposable
 
     /// <summary>A cluster of one silo is to grow, and its new list of peers names three.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Unknown_peers_of_an_existing_group_are_refused_with_the_command_that_adds_them()
     {
         var folder = _folder.Sub("silo");

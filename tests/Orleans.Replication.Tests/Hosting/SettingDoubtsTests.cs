@@ -48,6 +48,7 @@ public sealed class SettingDoubtsTests : IDisposable
     public void A_random_secret_is_not_a_placeholder(string secret) => Assert.False(Placeholders.IsInSecret(secret));
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_relay_that_is_not_in_Peers_is_refused_unless_the_silo_has_data()
     {
         var relay = TestSilo.MakePeer(_folder.Sub("relay"), _ports[1]);

@@ -39,6 +39,7 @@ public sealed class AdminProtocolTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Unauthenticated_callers_are_displaced_and_do_not_keep_operators_out()
     {
         using var folder = new TestFolder();

@@ -88,6 +88,7 @@ public sealed class CatalogTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task After_a_move_silos_and_clients_reach_the_new_place_by_the_former_name()
     {
         await using var silos = new CatalogSilos { Options = options => options.Shards["set"] = new() { Count = 2, Replicas = 1 } };
@@ -108,6 +109,7 @@ public sealed class CatalogTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Another_service_is_refused_as_a_silo_without_a_replica_and_as_a_client()
     {
         await using var silos = new CatalogSilos();

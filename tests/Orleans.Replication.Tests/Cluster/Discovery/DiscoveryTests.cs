@@ -183,6 +183,7 @@ public sealed class DiscoveryTests : IDisposable
 
     /// <summary>Those who look for the reason read the latest part of the log.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_that_waits_repeats_the_reason()
     {
         var time = new FakeTimeProvider();
@@ -315,6 +316,7 @@ public sealed class DiscoveryTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_listens_on_IPv6_when_a_name_leads_there()
     {
         Assert.SkipUnless(HasIPv6Loopback(), "This machine has no IPv6.");

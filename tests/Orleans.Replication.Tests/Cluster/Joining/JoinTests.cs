@@ -64,6 +64,7 @@ public sealed class JoinTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_with_another_token_cannot_join()
     {
         var first = await StartFirstAsync(options => (options.JoinToken, options.AutoAdmit) = (Token, true));

@@ -22,6 +22,7 @@ public sealed class RestoreFromTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_single_silo_restores_once_and_watches_from_lost_versions_get_the_restored_state()
     {
         long kept, lost;

@@ -10,6 +10,7 @@ namespace Orleans.Replication.Tests.Cluster.Shards;
 public sealed class ShardPlanTests
 {
     [Fact]
+    [Trait("Takes", "long")]
     public void Six_silos_have_equal_shares_of_256_shards_also_after_a_silo_has_joined_and_another_was_lost()
     {
         var cluster = new ShardCluster(new Random(1), count: 256, replicas: 3, maxMoves: 8);

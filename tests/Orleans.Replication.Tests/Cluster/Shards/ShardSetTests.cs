@@ -133,6 +133,7 @@ public sealed class ShardSetTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task The_shards_of_a_set_are_measured_together()
     {
         using var folder = new TestFolder();
@@ -297,6 +298,7 @@ public sealed class ShardSetTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_replica_of_a_replaced_incarnation_serves_no_calls()
     {
         const string name = $"{Set}.0";

@@ -150,6 +150,7 @@ public sealed class ShardedGrainTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Each_shard_of_a_set_can_be_watched_and_nothing_else()
     {
         using var folder = new TestFolder();
@@ -228,6 +229,7 @@ public sealed class ShardedGrainTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_replica_is_not_read_before_it_has_the_changes_that_this_silo_made_elsewhere()
     {
         using var folder = new TestFolder();

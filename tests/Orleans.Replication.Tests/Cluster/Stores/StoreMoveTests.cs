@@ -23,6 +23,7 @@ public sealed class StoreMoveTests
     private Action<ISiloBuilder> _setting = _ => { };
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_copy_that_has_read_its_rows_long_ago_replaces_no_write_and_no_clear()
     {
         var old = new FakeStates(OldKeys.Redis) { Hold = _scans.Task };

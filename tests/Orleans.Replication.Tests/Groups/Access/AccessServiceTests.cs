@@ -148,6 +148,7 @@ public sealed class AccessServiceTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_watch_sends_its_position_even_without_changes_and_ends_with_its_stream()
     {
         await ConnectAsync();

@@ -10,6 +10,7 @@ namespace Orleans.Replication.Tests.Network.Transport;
 public sealed class ConnectionTimeoutTests
 {
     [Fact]
+    [Trait("Takes", "long")]
     public async Task The_limits_follow_the_settings_of_a_running_group()
     {
         await using var cluster = await SiloCluster.CreateAsync(1, silo => silo.AddRaftReplication());

@@ -85,6 +85,7 @@ public sealed class Libp2pTransportTests(Libp2pSilos silos) : IClassFixture<Libp
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_silo_can_restart_and_keeps_its_address()
     {
         var cluster = silos.Cluster;

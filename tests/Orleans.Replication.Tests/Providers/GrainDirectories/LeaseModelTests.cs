@@ -6,6 +6,7 @@ public sealed class LeaseModelTests(ITestOutputHelper output)
     private static readonly LeaseFault[] Faults = Enum.GetValues<LeaseFault>();
 
     [Fact]
+    [Trait("Takes", "long")]
     public void No_old_activation_answers_after_a_new_one_under_random_faults()
     {
         var takeovers = 0;

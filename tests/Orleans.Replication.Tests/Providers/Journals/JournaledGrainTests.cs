@@ -30,6 +30,7 @@ public sealed class JournaledGrainTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_cleared_journal_starts_again()
     {
         await using var cluster = await TestSilos.CreateAsync(1, WithJournals);
@@ -57,6 +58,7 @@ public sealed class JournaledGrainTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Activations_on_all_silos_receive_new_events_automatically()
     {
         await using var cluster = await TestSilos.CreateAsync(3, WithJournals);

@@ -37,6 +37,7 @@ public sealed class RemindersInSilosTests
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_reminder_whose_first_tick_was_missed_fires_at_its_next_period()
     {
         await using var cluster = await TestSilos.CreateAsync(1, WithReminders);

@@ -40,6 +40,7 @@ public sealed class TransactionsInSilosTests
 
     /// <summary>If an activation ended while it still writes, the next one would meet a conflict, and Orleans would end it while a call runs on it, which then waits for 30 s.</summary>
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Grains_that_are_deactivated_immediately_after_a_commit_answer_the_next_call()
     {
         await using var cluster = await TestSilos.CreateAsync(
