@@ -4,7 +4,8 @@ namespace Orleans.Replication.Hosting.Health;
 
 /// <summary>
 /// Finds a starved thread pool. Heartbeats run on the pool, so threads that the application blocks cause elections. A check is
-/// late if its timer fired late, or if a work item waited long in the queue. One late check may be a pause of the process.
+/// late if its timer fired late, or if a work item waited long in the queue. The checks need the pool too, so a full
+/// stop shows only afterwards, as one long delay. A pause of the process looks the same.
 /// </summary>
 /// <param name="limit">The delay from which a check is late.</param>
 /// <param name="queue">Queues a work item behind all others.</param>
@@ -15,7 +16,8 @@ internal sealed partial class PoolStalls(TimeSpan limit, Action<Action> queue, T
     /// <summary>The number of checks that are judged together.</summary>
     public const int Window = 30;
 
-    private const int MinLateChecks = 3;
+    /// <summary>The delays of the late checks must add up to this many limits.</summary>
+    private const int MinLimits = 3;
 
     private readonly Queue<TimeSpan> _delays = new();
     private long _checkedAt = time.GetTimestamp();
@@ -32,11 +34,11 @@ internal sealed partial class PoolStalls(TimeSpan limit, Action<Action> queue, T
         _delays.Enqueue(MeasureDelay());
         if (_delays.Count > Window)
             _delays.Dequeue();
-        var late = _delays.Count(delay => delay >= limit);
-        if (_problem is null && late >= MinLateChecks)
+        var late = _delays.Where(delay => delay >= limit).Sum(delay => delay.Ticks);
+        if (_problem is null && late >= MinLimits * limit.Ticks)
         {
             LogStarved(_problem =
-                $"The thread pool is starved: work has waited for up to {_delays.Max().TotalMilliseconds:F0} ms, with "
+                $"The thread pool is starved, or the process was paused: work has waited for {_delays.Max().TotalMilliseconds:F0} ms, with "
                 + $"{ThreadPool.ThreadCount} threads on {Environment.ProcessorCount} cores. Late heartbeats cause elections. Remove "
                 + "blocking calls, raise ThreadPoolMinThreads, or give the process more processor time.");
         }
@@ -47,7 +49,7 @@ internal sealed partial class PoolStalls(TimeSpan limit, Action<Action> queue, T
         }
     }
 
-    /// <remarks>The pool runs timers before other work. So a timer alone does not show a long queue.</remarks>
+    /// <remarks>A timer may overtake other work, so it alone does not show a long queue.</remarks>
     private TimeSpan MeasureDelay()
     {
         var (now, hasRun) = (time.GetTimestamp(), _waited.IsCompleted);

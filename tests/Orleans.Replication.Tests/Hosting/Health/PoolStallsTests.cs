@@ -17,7 +17,7 @@ public sealed class PoolStallsTests
     {
         Check(times: 4, runsWork: false);
 
-        Assert.Contains("up to 3000 ms", _pool.Problem, StringComparison.Ordinal);
+        Assert.Contains("for 2000 ms", _pool.Problem, StringComparison.Ordinal);
         Assert.Single(_work);
     }
 
@@ -32,12 +32,20 @@ public sealed class PoolStallsTests
     }
 
     [Fact]
-    public void Short_delays_and_single_pauses_are_not_reported()
+    public void A_pool_that_has_run_no_check_for_long_is_reported_at_the_next_one()
+    {
+        Check(times: 1, lateMilliseconds: 15_000);
+
+        Assert.Contains("for 15000 ms", _pool.Problem, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void Short_and_rare_delays_are_not_reported()
     {
         for (var i = 0; i < 4; i++)
         {
             Check(times: PoolStalls.Window, lateMilliseconds: 499);
-            Check(times: 1, lateMilliseconds: 60_000);
+            Check(times: 1, lateMilliseconds: 1_400);
             Assert.Null(_pool.Problem);
         }
     }
