@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using HarmonyLib;
 
 namespace Orleans.Replication.Simulator;
@@ -22,6 +23,13 @@ internal static class OrleansHooks
         // All time limits of transactions share one static timer. It would end with the first process that uses it,
         // and a transaction manager would then wait for ever.
         harmony.Patch(AccessTools.Method(Find("Timers.Internal.TimerManager", "Core"), "Delay"), new HarmonyMethod(DelayInProcess));
+
+        // These go through a dictionary in the order of the hash codes of objects, which differ between runs.
+        foreach (var type in (string[])["Runtime.Messaging.ConnectionListener", "Runtime.ActivationWorkingSet"])
+        {
+            var constructor = AccessTools.GetDeclaredConstructors(Find(type, "Runtime"), searchForStatic: false).Single();
+            harmony.Patch(constructor, postfix: new HarmonyMethod(KeepOrder));
+        }
 
         // Each start of a silo forces a full garbage collection, which would take half of the simulator's time.
         harmony.Patch(Find("Runtime.Catalog", "Runtime").GetConstructors().Single(), transpiler: new HarmonyMethod(WithoutCollection));
@@ -51,6 +59,13 @@ internal static class OrleansHooks
             await delay.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             return !delay.IsCanceled;
         }
+    }
+
+    private static void KeepOrder(object __instance, System.Reflection.MethodBase __originalMethod)
+    {
+        var field = AccessTools.GetDeclaredFields(__originalMethod.DeclaringType)
+            .Single(one => one.FieldType.Name == typeof(ConcurrentDictionary<,>).Name);
+        field.SetValue(__instance, Activator.CreateInstance(field.FieldType, EqualityComparer<object>.Create(ReferenceEquals, _ => 0)));
     }
 
     private static bool Skip() => false;

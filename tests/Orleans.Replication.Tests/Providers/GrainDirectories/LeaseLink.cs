@@ -25,18 +25,7 @@ internal sealed class LeaseLink(LeaseClient inner, IServiceProvider services) : 
         .Configure<RaftReplicationOptions>(options => options.ActivationLease = TimeSpan.FromSeconds(2))
         .Configure<ReminderOptions>(options => options.MinimumReminderPeriod = LeasedGrain.Period)
         .AddRaftGrainDirectory(PreciousGrain.DirectoryName)
-        .UseRaftReminderService()
-        .Services.Insert(0, ServiceDescriptor.Singleton<IIncomingGrainCallFilter, Arrivals>());
-
-    /// <summary>Calls <see cref="ILeasedGrain.WhoAsync"/>, and waits only until the call has reached the activation.</summary>
-    /// <remarks>Not for a grain with a reminder: during a lapse, Orleans queues the call behind the tick that waits.</remarks>
-    public static async Task<Task<(SiloAddress Silo, long Token)>> DeliverAsync(ILeasedGrain grain)
-    {
-        var before = Arrivals.At(grain);
-        var call = grain.WhoAsync();
-        await Wait.UntilAsync("the call arrives", () => Task.FromResult(Arrivals.At(grain) > before));
-        return call;
-    }
+        .UseRaftReminderService();
 
     /// <summary>Activates a new grain on a silo, through that silo.</summary>
     public static async Task<(ILeasedGrain Grain, long Token)> ActivateAsync(IServiceProvider silo)
@@ -85,18 +74,5 @@ internal sealed class LeaseLink(LeaseClient inner, IServiceProvider services) : 
     {
         var goal = Volatile.Read(ref _refused) + count;
         return Wait.UntilAsync($"{count} more requests fail", () => Task.FromResult(Volatile.Read(ref _refused) >= goal));
-    }
-
-    /// <summary>Counts the calls that reach an activation, before the lease can delay them.</summary>
-    private sealed class Arrivals : IIncomingGrainCallFilter
-    {
-        public static int At(ILeasedGrain grain) => GrainTrace.Of(grain).Count("arrival", token: 0);
-
-        public Task Invoke(IIncomingGrainCallContext context)
-        {
-            if (context is { Grain: LeasedGrain grain, MethodName: nameof(ILeasedGrain.WhoAsync) })
-                GrainTrace.Of(grain).Add("arrival", token: 0);
-            return context.Invoke();
-        }
     }
 }

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using Orleans.Concurrency;
 using Orleans.GrainDirectory;
 using Orleans.Placement;
 using Orleans.Runtime;
@@ -12,18 +11,8 @@ public interface ILeasedGrain : IGrainWithGuidKey
     /// <summary>Returns the silo and the fencing token of the activation.</summary>
     Task<(SiloAddress Silo, long Token)> WhoAsync();
 
-    /// <summary>Runs until <see cref="GrainTrace.Finish"/> is completed.</summary>
-    [AlwaysInterleave]
-    Task RunAsync();
-
     /// <summary>Starts a timer and a reminder.</summary>
     Task StartTicksAsync();
-
-    /// <summary>Stops them, and deactivates the grain.</summary>
-    Task LeaveAsync();
-
-    /// <summary>Migrates to the silo of the caller's placement hint.</summary>
-    Task MoveAsync();
 }
 
 /// <summary>What all activations of one grain have done.</summary>
@@ -32,8 +21,6 @@ internal sealed class GrainTrace
     private static readonly ConcurrentDictionary<Guid, GrainTrace> All = [];
 
     private readonly ConcurrentQueue<(string What, long Token)> _events = [];
-
-    public TaskCompletionSource Finish { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     public static GrainTrace Of(IAddressable grain) => All.GetOrAdd(grain.GetPrimaryKey(), static _ => new());
 
@@ -67,30 +54,10 @@ public sealed class LeasedGrain : Grain, ILeasedGrain, IRemindable
         return (GrainContext.Address.SiloAddress!, this.GetFencingToken());
     }
 
-    public async Task RunAsync()
-    {
-        await TraceAsync("run");
-        await GrainTrace.Of(this).Finish.Task;
-        await TraceAsync("ran");
-    }
-
     public Task StartTicksAsync()
     {
         this.RegisterGrainTimer(() => TraceAsync("timer"), new(Period, Period) { Interleave = true });
         return this.RegisterOrUpdateReminder("tick", Period, Period);
-    }
-
-    public async Task LeaveAsync()
-    {
-        foreach (var reminder in await this.GetReminders())
-            await this.UnregisterReminder(reminder);
-        DeactivateOnIdle();
-    }
-
-    public Task MoveAsync()
-    {
-        MigrateOnIdle();
-        return Task.CompletedTask;
     }
 
     private Task TraceAsync(string what)
