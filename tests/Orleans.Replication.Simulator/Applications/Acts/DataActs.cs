@@ -120,7 +120,7 @@ internal sealed class DataActs(ApplicationWorld world)
                 continue;
             }
 
-            var all = line["value"]!["All"]!;
+            var all = line["value"]![nameof(Numbers.All)]!;
             var numbers = all as JsonArray ?? all["$values"]!.AsArray();
             if (row.Compare([.. numbers.GetValues<int>()], before.Or(row.Content)) is { } finding)
                 row.Report(finding);
