@@ -115,7 +115,7 @@ public sealed class HealthCheckTests
         var services = new ServiceCollection();
         services.AddLogging();
         if (manager is not null)
-            services.AddSingleton(manager);
+            services.AddSingleton(manager).AddSingleton<Replication.Groups.KnownSets>();
         services.AddHealthChecks().AddRaftReplicationHealthChecks();
         await using var provider = services.BuildServiceProvider();
         var checks = provider.GetRequiredService<HealthCheckService>();
