@@ -115,7 +115,23 @@ internal sealed class Upgrader(
             var code = refusal is PeerNotAllowedException ? YamuxErrorCode.Gated : YamuxErrorCode.ResourceLimitExceeded;
             FrameHeader.Write(secured.Output, new FrameHeader(FrameType.GoAway, FrameFlags.None, StreamId: 0, (uint)code));
             await secured.Output.FlushAsync(cancellationToken).ConfigureAwait(false);
+            if (direction == ConnectionDirection.Inbound)
+                await LingerAsync(secured, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             throw;
+        }
+    }
+
+    /// <summary>
+    /// Waits a moment for a refused peer to close. Otherwise its next write may fail before it has read the reason.
+    /// </summary>
+    private async Task LingerAsync(SecureConnection secured, CancellationToken cancellationToken)
+    {
+        using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(1), swarm.Time);
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
+        while (!either.IsCancellationRequested
+            && await secured.Input.ReadAsync(either.Token).ConfigureAwait(false) is { IsCompleted: false } read)
+        {
+            secured.Input.AdvanceTo(read.Buffer.End);
         }
     }
 
