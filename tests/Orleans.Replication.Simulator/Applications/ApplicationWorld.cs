@@ -82,7 +82,8 @@ internal sealed class ApplicationWorld
     }
 
     public static Task WarmUpAsync(Simulation sim) =>
-        new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 1, HasClient = true, HasStateChanges = true }, Kind.All).StartAsync();
+        new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 1, HasClient = true, HasStateChanges = true }, Kind.All)
+            .StartAsync();
 
     public async Task StartAsync()
     {

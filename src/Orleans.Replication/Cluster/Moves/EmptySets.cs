@@ -51,7 +51,8 @@ internal sealed partial class EmptySets(
         };
 
         // The change itself ends this job, which must not hide the answer.
-        if ((await Cluster.ProposeAsync(CatalogTable.Change(catalog, change), CancellationToken.None).ConfigureAwait(false)).Status == CommandStatus.Ok)
+        var result = await Cluster.ProposeAsync(CatalogTable.Change(catalog, change), CancellationToken.None).ConfigureAwait(false);
+        if (result.Status == CommandStatus.Ok)
             LogRemoved(set);
     }
 

@@ -19,7 +19,8 @@ namespace Orleans.Replication.Hosting.Health;
 /// </para>
 /// </summary>
 internal sealed class ReplicasReadyCheck(
-    ReplicationManager manager, IOptions<RaftReplicationOptions> options, KnownSets sets, KnownSilos? silos = null, JoinClient? joining = null) : IHealthCheck
+    ReplicationManager manager, IOptions<RaftReplicationOptions> options, KnownSets sets, KnownSilos? silos = null,
+    JoinClient? joining = null) : IHealthCheck
 {
     /// <summary>Maximum number of committed entries that are not applied yet. Under load, a few always are.</summary>
     private const long MaxApplyLag = 1_000;

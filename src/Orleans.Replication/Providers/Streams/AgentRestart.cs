@@ -54,7 +54,8 @@ internal sealed class AgentRestart(IServiceProvider services) : IControllable
         await before.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         foreach (var provider in names.SelectMany(services.GetKeyedServices<IControllable>).OfType<PersistentStreamProvider>())
         {
-            if (await RunAsync(PersistentStreamProviderCommand.GetAgentsState).ConfigureAwait(false) is not StreamLifecycleOptions.RunState.AgentsStarted)
+            var state = await RunAsync(PersistentStreamProviderCommand.GetAgentsState).ConfigureAwait(false);
+            if (state is not StreamLifecycleOptions.RunState.AgentsStarted)
                 continue;
             try
             {

@@ -26,7 +26,8 @@ internal static class Transactions
         foreach (var fault in faults.Prepend((3, Failure.Before)))
         {
             var times = await Task.WhenAll(RecoverAsync("raft", fault), RecoverAsync("other", fault));
-            var text = $"After {fault}, the grains answer in {times[0].TotalSeconds:F0} s; on another store in {times[1].TotalSeconds:F0} s.";
+            var text = $"After {fault}, the grains answer in {times[0].TotalSeconds:F0} s; "
+                + $"on another store in {times[1].TotalSeconds:F0} s.";
             sim.Note(text);
             sim.Require(times[0] < times[1] + Seconds(10), text);
 

@@ -158,7 +158,8 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
 
     /// <summary>Requests the gateways from one silo. Does not throw: on failure, returns null and adds the reason to <paramref name="failures"/>.</summary>
     private async Task<GatewayList?> TryAskAsync(
-        IClientTransport transport, (string Peer, IReadOnlyList<string> Addresses) member, ConcurrentQueue<string> failures, CancellationToken cancellationToken)
+        IClientTransport transport, (string Peer, IReadOnlyList<string> Addresses) member, ConcurrentQueue<string> failures,
+        CancellationToken cancellationToken)
     {
         using var deadline = new CancellationTokenSource(_options.RequestTimeout, _time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(deadline.Token, cancellationToken);
