@@ -80,6 +80,7 @@ internal sealed class ImportCommand : WritingCommand
             new { write.Entries, Existing = skipped, Written = write.Entries - skipped, MayBeActive = mayBeActive },
             people => people.Line($"Imported {write.Entries - skipped:N0} of {write.Entries:N0} entries."
                 + (keeps ? $" Kept {skipped:N0} that exist." : "")
+                + (keeps && skipped > 0 ? $" The first is {DataFiles.Printable(write.Existing.First)}." : "")
                 + (mayBeActive
                     ? " A grain that is active may still have its former state, and then its next write fails. If the "
                         + "application has used these grains, restart the silos, one at a time."

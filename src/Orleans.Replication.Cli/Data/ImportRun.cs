@@ -79,7 +79,12 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
         Import = new()
         {
             SkipsRest = batch.IsOpen,
-            Existing = new() { Count = batch.Entries, FirstLine = ResumeLine, First = "a large entry" },
+            Existing = new()
+            {
+                Count = batch.Entries,
+                FirstLine = ResumeLine,
+                First = Last.Import.Existing?.First is { Length: > 0 } name ? name : "a large entry",
+            },
         },
     };
 

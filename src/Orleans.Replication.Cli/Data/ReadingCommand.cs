@@ -41,8 +41,14 @@ internal abstract class ReadingCommand : DataCommand
         if (!backup.IsWhole)
             Note(arguments, $"This backup has only the group '{archive.Groups[0]}'. Data in other groups and shards is not in it.");
         var export = new EntryExport(await backup.OpenAsync(cancellationToken).ConfigureAwait(false), services: null);
-        return await ReadAsync((request, to) => export.WriteAsync(request, to, cancellationToken), arguments, report)
-            .ConfigureAwait(false);
+        return await ReadAsync(WriteAsync, arguments, report).ConfigureAwait(false);
+
+        Task<long> WriteAsync(ReadDataRequest request, Stream destination)
+        {
+            // The lines may return to the backup's cluster, whose silos may be older than this tool.
+            request.KnowsChecks = archive.Manifest?.ClusterVersion >= LineCheck.Since;
+            return export.WriteAsync(request, destination, cancellationToken);
+        }
     }
 
     protected sealed override Task<int> AskAsync(

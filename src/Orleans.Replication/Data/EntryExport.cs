@@ -130,7 +130,7 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
             Bytes = fidelity == Fidelity.Exact ? default(ReadOnlyMemory<byte>?) : record[start..],
             Frame = record.Span[..start].SequenceEqual(found.Layout.Frame) ? default(ReadOnlyMemory<byte>?) : record[..start],
         };
-        return _hasChecks && line is { Json.IsEmpty: false, Bytes: not null } or { Key.IsEmpty: false }
+        return _hasChecks && line is { Json.IsEmpty: false } or { Key.IsEmpty: false }
             ? line with { Check = LineCheck.Of(line) }
             : line;
     }

@@ -68,6 +68,10 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
             Copy = _openCopy,
             SkipsRest = _existing.Any(entry => entry.Head is null),
         };
+
+        // A large entry is counted with its last batch, but only this one has its name.
+        if (reply is { SkipsRest: true, Existing: null or { Count: 0 } })
+            reply.Existing = new() { First = _existing.First().Id.ToString() };
         if (entries.FindAll(entry => entry.Doubt is not null) is [var first, ..] doubtful)
             reply.Doubtful = new() { Count = doubtful.Count, FirstLine = first.Line, First = first.Doubt };
         if (request.HasEtag && entries is [var only]

@@ -35,7 +35,7 @@ internal readonly record struct LineCheck(ulong Value, uint Bytes, uint Key)
     /// <exception cref="FormatException">The key was edited.</exception>
     public static RecordLine Resolve(RecordLine line)
     {
-        if (line is { Check: null, Key.IsEmpty: true })
+        if (line is { Key.IsEmpty: true } and ({ Check: null } or { Bytes: null }))
             return line;
         var now = Of(line);
         if (line.Check is not { } exported || (!line.Key.IsEmpty && now.Key != exported.Key))

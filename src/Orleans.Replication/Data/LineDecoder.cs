@@ -89,7 +89,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
 
     /// <summary>False for a line that may be unchanged since its export.</summary>
     private bool IsByHand(RecordLine line) =>
-        request.HasEtag || (line.Part is null && line.ETag == 0) || line is { Check: not null, Bytes: null };
+        request.HasEtag || (line.Part is null && line.ETag == 0)
+        || (line is { Check: { } exported, Bytes: null } && exported != LineCheck.Of(line));
 
     private GrainKeys KeysOf(Runtime.GrainType type) => _keys.TryGetValue(type, out var known) ? known
         : _keys[type] = services.GetRequiredService<IDeclaredStates>().KeysOf(type);

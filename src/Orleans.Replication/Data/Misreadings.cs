@@ -87,7 +87,8 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
                 Severity.Error,
                 $"'{difference.Member}' is repeated or out of order. '$id' and '$type' must come first in their object."),
             DifferenceKind.Missing when !isRead =>
-                new(Severity.Doubt, $"The grain would ignore '{difference.Member}', because its type reads no such member."),
+                new(Severity.Doubt, $"The grain would ignore '{difference.Member}', because its type reads no such member. "
+                    + "Check its name, and that the serializer can set it."),
             _ when !isRead => new(
                 isEdited ? Severity.Doubt : Severity.Note, $"{Reading()} Its type computes this member, or cannot set it."),
 

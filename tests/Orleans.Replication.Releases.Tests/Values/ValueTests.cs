@@ -134,6 +134,20 @@ public sealed class ValueTests(ValuesSilo shared)
         Assert.Equal((19.9m, 2, 1, DayOfWeek.Monday, true), (bill.Total, bill.Points, bill.Due.Month, bill.Day, bill.IsPaid));
     }
 
+    [Theory]
+    [InlineData("json")]
+    [InlineData("state")]
+    public async Task A_mistyped_member_in_an_exported_line_is_refused(string name)
+    {
+        await _silo.SucceedAsync("import", _silo.Save(Line($"mistyped-{name}", name, Good)));
+        var line = (await _silo.LinesAsync($"mistyped-{name}")).Single().ToJsonString();
+
+        var edited = _silo.Save(line.Replace("Total", "Totl", StringComparison.Ordinal));
+        await _silo.FailAsync(2, "Totl", "import", edited, "--overwrite");
+
+        Assert.Equal(19.9m, (await _silo.Grains.GetGrain<IBillGrain>($"mistyped-{name}").Read(name)).Total);
+    }
+
     [Fact]
     public async Task An_edit_that_would_be_lost_or_was_not_meant_is_refused()
     {
