@@ -46,8 +46,12 @@ internal sealed partial class Admission(
         while (!folder.IsAdmitted)
         {
             var answers = await Task.WhenAll(peers.Channels.Select(peer => AskAsync(peer.Key, peer.Value, cancellationToken))).ConfigureAwait(false);
-            foreach (var told in answers.Select(answer => configurationOf(answer.Response)).OfType<LoggedConfiguration>())
-                peers.Learn(told);
+            foreach (var (_, response) in answers)
+            {
+                if (configurationOf(response) is { } told)
+                    peers.Learn(told, response.Admitted);
+            }
+
             var isDone = folder.MayFound
                 ? await FoundAsync(answers, cancellationToken).ConfigureAwait(false)
                 : await JoinAsync(answers, cancellationToken).ConfigureAwait(false);

@@ -23,6 +23,7 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
     private readonly ConcurrentDictionary<string, int> _doublings = new();
     private GroupConfiguration? _logged;
     private LoggedConfiguration? _told;
+    private bool _isToldFromOptions;
     private bool _disposed;
 
     /// <summary>Raised when a peer was added or removed, or has another address.</summary>
@@ -79,13 +80,15 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
     }
 
     /// <summary>Updates the peers after a peer has reported a committed configuration.</summary>
-    public void Learn(LoggedConfiguration told)
+    /// <param name="told">The configuration.</param>
+    /// <param name="isAdmitted">False for a peer that waits to join. At index 0, it reports only what its options name.</param>
+    public void Learn(LoggedConfiguration told, bool isAdmitted = true)
     {
         lock (_gate)
         {
-            if (told.Index <= (_told?.Index ?? -1))
+            if (told.Index <= (_told?.Index ?? -1) && !(_isToldFromOptions && isAdmitted))
                 return;
-            _told = told;
+            (_told, _isToldFromOptions) = (told, told.Index == 0 && !isAdmitted);
             Update();
         }
     }

@@ -22,6 +22,26 @@ internal static class Members
     }
 
     [Scenario]
+    public static async Task A_voter_with_an_empty_disk_joins_although_another_empty_node_has_answered_first(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim, new() { Spares = 2 });
+        Member[] empty = [cluster["A"], cluster["E"]], full = [cluster["B"], cluster["C"]];
+        await cluster.RequireWriteAsync(full, Seconds(10));
+        foreach (var member in cluster.Members)
+            member.Machine.Kill();
+        foreach (var member in empty)
+        {
+            member.Wipe();
+            member.Voters = [.. cluster.Members.Where(other => other != member).Select(other => other.Peer)];
+            await member.StartAsync();
+        }
+
+        await sim.Delay(Seconds(5));
+        await Task.WhenAll(full.Select(member => member.StartAsync()));
+        await cluster.RequireWriteAsync([cluster["A"]], Seconds(30));
+    }
+
+    [Scenario]
     public static async Task Voters_elect_after_their_leader_died_while_they_flushed_a_configuration(Simulation sim)
     {
         var cluster = await Cluster.StartAsync(sim, new() { Spares = 1 });
