@@ -91,13 +91,6 @@ internal sealed class ApplicationWorld
         await Users.CheckAsync(wakesAll: true);
     }
 
-    /// <summary>For scenarios: performs acts by their names, without faults.</summary>
-    public async Task PerformAsync(params string[] names)
-    {
-        foreach (var name in names)
-            await PerformAsync(_acts().Single(act => act.Name == name), hasFault: false);
-    }
-
     /// <summary>Plans a fault. The one before it must have ended.</summary>
     public void Disturb(TimeSpan delay) => Healed = DisturbAsync(delay);
 
