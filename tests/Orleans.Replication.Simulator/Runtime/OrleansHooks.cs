@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Net;
 using HarmonyLib;
 
 namespace Orleans.Replication.Simulator;
@@ -30,6 +31,9 @@ internal static class OrleansHooks
             var constructor = AccessTools.GetDeclaredConstructors(Find(type, "Runtime"), searchForStatic: false).Single();
             harmony.Patch(constructor, postfix: new HarmonyMethod(KeepOrder));
         }
+
+        // Silo addresses are interned, also across seeds. A message is shorter if two of them share their IP address object.
+        harmony.Patch(AccessTools.Constructor(typeof(SiloAddress), [typeof(IPEndPoint), typeof(int)]), new HarmonyMethod(Unshare));
 
         // Each start of a silo forces a full garbage collection, which would take half of the simulator's time.
         harmony.Patch(Find("Runtime.Catalog", "Runtime").GetConstructors().Single(), transpiler: new HarmonyMethod(WithoutCollection));
@@ -67,6 +71,8 @@ internal static class OrleansHooks
             .Single(one => one.FieldType.Name == typeof(ConcurrentDictionary<,>).Name);
         field.SetValue(__instance, Activator.CreateInstance(field.FieldType, EqualityComparer<object>.Create(ReferenceEquals, _ => 0)));
     }
+
+    private static void Unshare(ref IPEndPoint __0) => __0 = new(new IPAddress(__0.Address.GetAddressBytes()), __0.Port);
 
     private static bool Skip() => false;
 
