@@ -19,12 +19,8 @@ internal static partial class DiskFlush
     private const int NoSuchControl = 25;
     private const int NotSupportedOnMac = 45;
 
-    /// <summary>
-    /// The <c>fsync</c> that the runtime and RocksDB call. An import from "libc" would skip a preloaded library, for example one
-    /// that injects faults.
-    /// </summary>
-    private static readonly Lazy<FileCall> FSync = new(() =>
-        Marshal.GetDelegateForFunctionPointer<FileCall>(NativeLibrary.GetExport(NativeLibrary.GetMainProgramHandle(), "fsync")));
+    private static readonly Lazy<FileCall> FSync = Find("fsync");
+    private static readonly Lazy<FileCall> FDataSync = Find("fdatasync");
 
     [UnmanagedFunctionPointer(CallingConvention.Cdecl, SetLastError = true)]
     private delegate int FileCall(SafeFileHandle file);
@@ -90,18 +86,21 @@ internal static partial class DiskFlush
                 return error;
         }
 
-        return ErrorOf(OperatingSystem.IsLinux() && !withTimes ? FDataSync(file) : FSync.Value(file));
+        return ErrorOf(OperatingSystem.IsLinux() && !withTimes ? FDataSync.Value(file) : FSync.Value(file));
     }
+
+    /// <summary>
+    /// Finds the function that the runtime and RocksDB call. An import from "libc" would skip a preloaded library, for example
+    /// one that injects faults.
+    /// </summary>
+    private static Lazy<FileCall> Find(string name) => new(() =>
+        Marshal.GetDelegateForFunctionPointer<FileCall>(NativeLibrary.GetExport(NativeLibrary.GetMainProgramHandle(), name)));
 
     private static int ErrorOf(int result) => result == -1 ? Marshal.GetLastPInvokeError() : 0;
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
     private static partial int Open(string path, int flags);
-
-    [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
-    [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
-    private static partial int FDataSync(SafeFileHandle file);
 
     [LibraryImport("libc", EntryPoint = "fcntl", SetLastError = true)]
     [DefaultDllImportSearchPaths(DllImportSearchPath.SafeDirectories)]
