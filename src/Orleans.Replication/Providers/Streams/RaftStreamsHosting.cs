@@ -1,9 +1,11 @@
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Runtime;
@@ -40,6 +42,10 @@ public static partial class RaftReplicationExtensions
         RaftStreamAdapterFactory.AddOptions(builder.Services, name, configureOptions);
         ProviderClaim.Add<RaftStreamOptions>(builder.Services, DataNames.Streams, name, options => options.Group);
         builder.Services.AddKeyedSingleton<EventLogs>(name, (services, _) => new EventLogs(name, services));
+        builder.Services.AddKeyedSingleton<DeliveryStatus>(name, (services, _) => new DeliveryStatus(
+            name,
+            services.GetRequiredKeyedService<EventLogs>(name).Time,
+            services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RaftStreamAdapter)));
         builder.Services.AddTransient<IConfigurationValidator>(services =>
         {
             var group = services.GetRequiredService<IOptionsMonitor<RaftStreamOptions>>().Get(name).Group;
