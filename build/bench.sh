@@ -29,6 +29,7 @@
 #                                                         a grain call to another silo over libp2p, beside Orleans' plain TCP and Orleans' TLS, at 1, 16 and 128 callers
 #   build/bench.sh leases [--rounds N] [--calls N]        a call of a grain of the Raft directory with the activation lease, beside one without it
 #   build/bench.sh streams [--events N] [--rounds N]      published events a second, until their delivery, beside Orleans' memory streams
+#   build/bench.sh streams --idle 100000 [--rounds N]     the processor time of an event beside that many idle streams, and beside 1,000
 #   build/bench.sh dashboard [--rounds N]                 the processor time that open pages of the dashboard cost three silos
 #   build/bench.sh write-cost [--callers N...]            what a write of a grain's state costs three silos: thread-pool items, allocations, processor time, log entries
 #   build/bench.sh overload [--impatient] [--one-process] 30,000 callers on silos with the heap of a small container, beside their peak rate

@@ -50,10 +50,11 @@ internal sealed class StreamsCommand : Command
     private readonly Option<int> _rounds = new("--rounds") { Description = "Rounds of each provider.", DefaultValueFactory = _ => 5 };
     private readonly Option<int> _events = new("--events") { Description = "Events in a round.", DefaultValueFactory = _ => 100_000 };
     private readonly Option<int> _producers = new("--producers") { Description = "Producers and streams.", DefaultValueFactory = _ => 100 };
+    private readonly Option<int?> _idle = new("--idle") { Description = "Compares the CPU time of an event beside this many streams, and 1,000." };
 
     public StreamsCommand() : base("streams", "Measures published events beside Orleans' memory streams.")
     {
-        foreach (var option in (Option[])[_work, _rounds, _events, _producers])
+        foreach (var option in (Option[])[_work, _rounds, _events, _producers, _idle])
             Options.Add(option);
         SetAction(RunAsync);
     }
@@ -85,6 +86,8 @@ internal sealed class StreamsCommand : Command
 
     private async Task<int> RunAsync(ParseResult arguments, CancellationToken cancellationToken)
     {
+        if (arguments.GetValue(_idle) is { } idle)
+            return await IdleStreams.RunAsync(() => _work.Empty(arguments).FullName, idle, arguments.GetValue(_rounds));
         var producers = Math.Max(1, arguments.GetValue(_producers));
         var each = Math.Max(1, arguments.GetValue(_events) / producers);
         var hosts = BenchSilo.Plan(_work.Empty(arguments).FullName, 3).Select(silo => silo.Build(AddProviders)).ToList();

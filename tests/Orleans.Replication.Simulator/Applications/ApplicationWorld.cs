@@ -57,7 +57,7 @@ internal sealed class ApplicationWorld
         var kinds = Kind.All.Where(kind => kind.Type switch
         {
             "stored" => true,
-            "shelf" or "rare" or "sharedsubscriber" => sim.Chance(0.2),
+            "shelf" => sim.Chance(0.2),
             "follower" => settings.HasStateChanges,
             _ => sim.Chance(0.5) || (kind.Is(Traits.Portable) && settings.Store != StorePhase.Here),
         });

@@ -10,6 +10,7 @@ namespace Orleans.Replication.Providers.Streams;
 /// <summary>
 /// Restarts the pulling agents of a stream provider after its subscriptions were loaded. An agent keeps the subscribers of each
 /// stream, and registers itself once in the stream's record. After a load it has the wrong subscribers, and learns of no new ones.
+/// It also lacks its <see cref="MissedClasses"/>.
 /// </summary>
 /// <remarks>Each silo stops and starts its own agents, so the loss of the calling silo cannot leave them stopped.</remarks>
 internal sealed class AgentRestart(IServiceProvider services) : IControllable
@@ -42,16 +43,24 @@ internal sealed class AgentRestart(IServiceProvider services) : IControllable
             : Task.CompletedTask;
     }
 
+    /// <param name="stopping">Of the agent that asks. If another restart has stopped it first, nothing more is needed.</param>
+    public static Task OnThisSiloAsync(string provider, IServiceProvider services, CancellationToken stopping) =>
+        ((AgentRestart)services.GetRequiredKeyedService<IControllable>(Name)).EnqueueAsync([provider], stopping);
+
+    public Task<object?> ExecuteCommand(int command, object? arg) => EnqueueAsync((string[])arg!, CancellationToken.None);
+
     /// <remarks>Orleans drops a command when a later one has arrived. So restarts run one after the other.</remarks>
-    public Task<object?> ExecuteCommand(int command, object? arg)
+    private Task<object?> EnqueueAsync(string[] names, CancellationToken needless)
     {
         lock (_lock)
-            return _last = RestartAsync(_last, (string[])arg!);
+            return _last = RestartAsync(_last, names, needless);
     }
 
-    private async Task<object?> RestartAsync(Task before, string[] names)
+    private async Task<object?> RestartAsync(Task before, string[] names, CancellationToken needless)
     {
-        await before.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await before.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+        if (needless.IsCancellationRequested)
+            return null;
         foreach (var provider in names.SelectMany(services.GetKeyedServices<IControllable>).OfType<PersistentStreamProvider>())
         {
             var state = await RunAsync(PersistentStreamProviderCommand.GetAgentsState).ConfigureAwait(false);

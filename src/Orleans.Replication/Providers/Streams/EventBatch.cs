@@ -34,10 +34,13 @@ internal sealed class EventBatch : IBatchContainer, IOnDeserialized
     private readonly byte[] _events;
 
     [Id(4)]
-    private readonly int _skipped;
+    private int _skipped;
 
     [NonSerialized]
     private Serializer _serializer;
+
+    [NonSerialized]
+    private bool _startsAtToken;
 
     private EventBatch(StreamId streamId, long position, byte[] context, byte[] events, int skipped, Serializer serializer) =>
         (_streamId, _position, _context, _events, _skipped, _serializer) = (streamId, position, context, events, skipped, serializer);
@@ -51,6 +54,9 @@ internal sealed class EventBatch : IBatchContainer, IOnDeserialized
     public long Position => _position;
 
     public bool IsEmpty => _events.Length == 0;
+
+    /// <summary>True for one subscriber's copy, if its first event is that of the subscriber's token.</summary>
+    public bool StartsAtToken => _startsAtToken;
 
     /// <summary>The approximate size in memory.</summary>
     public int Bytes => OverheadBytes + _context.Length + _events.Length;
@@ -73,11 +79,22 @@ internal sealed class EventBatch : IBatchContainer, IOnDeserialized
         return new(stream, position, reader.Bytes().ToArray(), reader.Bytes().ToArray(), 0, serializer);
     }
 
+    /// <summary>Returns the <see cref="StreamIndex.HashOf"/> of an encoded batch, without a copy.</summary>
+    public static int HashStream(ReadOnlyMemory<byte> encoded)
+    {
+        var reader = FieldReader.Record(encoded);
+        return StreamIndex.HashOf(reader.Span(), reader.Span());
+    }
+
     /// <summary>Returns a batch without events.</summary>
     public static EventBatch Empty(StreamId stream, long position, Serializer serializer) => new(stream, position, [], [], 0, serializer);
 
-    /// <summary>Returns this batch without the events before an index.</summary>
-    public EventBatch From(int index) => new(_streamId, _position, _context, _events, index, _serializer);
+    /// <summary>Returns a copy that starts with the event of a token; with all events for <see cref="StreamNews.NoEvent"/>.</summary>
+    public EventBatch From(int index) =>
+        new(_streamId, _position, _context, _events, Math.Max(0, index), _serializer) { _startsAtToken = index >= 0 };
+
+    /// <summary>Leaves out the first event of a batch that <see cref="StartsAtToken"/>, before it is sent.</summary>
+    public void StartAfterToken() => (_skipped, _startsAtToken) = (_skipped + 1, false);
 
     /// <inheritdoc/>
     /// <remarks>Leaves out the events of other types, as Orleans' own providers do.</remarks>

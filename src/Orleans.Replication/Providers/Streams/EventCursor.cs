@@ -8,7 +8,7 @@ namespace Orleans.Replication.Providers.Streams;
 /// delays no other. Used only by the pulling agent, one turn at a time.
 /// </summary>
 /// <param name="position">The position of the first batch.</param>
-/// <param name="index">The index of the first event in that batch.</param>
+/// <param name="index">The index of the first event in that batch, or <see cref="StreamNews.NoEvent"/>.</param>
 internal sealed class EventCursor(EventReader reader, StreamId stream, long position, int index) : IQueueCacheCursor
 {
     public const long None = long.MaxValue;
@@ -17,21 +17,24 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, long posi
     private static readonly TimeSpan AbandonedAfter = TimeSpan.FromMinutes(10);
 
     private readonly Queue<EventBatch> _buffer = [];
+
+    /// <summary>The batches that the agent has taken and may not have delivered.</summary>
+    private readonly List<EventBatch> _taken = [];
     private EventBatch? _current;
     private long _bytes;
     private long _round;
     private long? _failedAt;
-
-    /// <summary>The first position that the agent has taken and may not have delivered.</summary>
-    private long _taken = None;
+    private bool _hasBegun;
 
     public StreamId Stream => stream;
+
+    public int Hash { get; } = StreamIndex.HashOf(stream.Namespace.Span, stream.Key.Span);
 
     /// <summary>The position from which the buffer lacks events; <see cref="None"/> if it has all that the reader has read.</summary>
     public long Missing { get; set; } = None;
 
-    /// <summary>A batch that was delivered before this cursor. Orleans expects to find it first, and skips it.</summary>
-    public EventBatch? Delivered { get; set; }
+    /// <summary>The batch before the cursor's position. Orleans has named it, and expects to find it first.</summary>
+    public EventBatch? First { get; set; }
 
     /// <summary>True if it is worth reading the log again.</summary>
     public bool IsHungry => Missing != None && _bytes < reader.CursorBytes / 2;
@@ -42,12 +45,15 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, long posi
     /// <summary>The first position that the subscriber may still need; <see cref="None"/> if it has received everything.</summary>
     public long Undelivered => _failedAt is { } failed && reader.Time.GetElapsedTime(failed) > AbandonedAfter
         ? None
-        : Math.Min(_taken, _buffer.TryPeek(out var next) ? next.Position : Missing);
+        : (_taken.FirstOrDefault() ?? First)?.Position ?? (_buffer.TryPeek(out var next) ? next.Position : Missing);
+
+    public EventBatch? FindTaken(long at) => _taken.Find(batch => batch.Position == at && !batch.IsEmpty);
 
     /// <summary>Adds the next batch of the stream, unless earlier ones are missing.</summary>
+    /// <remarks>An empty batch is worth a call only as the first one: the subscriber may not have named its start yet.</remarks>
     public void Offer(EventBatch batch)
     {
-        if (Missing != None || batch.Position < position || batch.IsEmpty)
+        if (Missing != None || batch.Position < position || (batch.IsEmpty && _hasBegun))
             return;
         if (_bytes >= reader.CursorBytes)
         {
@@ -55,7 +61,8 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, long posi
             return;
         }
 
-        _buffer.Enqueue(batch.Position == position && index > 0 ? batch.From(index) : batch);
+        _hasBegun = true;
+        _buffer.Enqueue(batch.Position == position && index >= 0 ? batch.From(index) : batch);
         Account(batch.Bytes);
     }
 
@@ -74,14 +81,12 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, long posi
     public bool MoveNext()
     {
         if (!reader.TakesSeveral || _round != reader.Round)
-            _taken = None;
-        (_round, _failedAt, _current, Delivered) = (reader.Round, null, Delivered, null);
+            _taken.Clear();
+        (_round, _failedAt, _current, First) = (reader.Round, null, First, null);
         if (_current is null && _buffer.TryDequeue(out _current))
-        {
-            _taken = Math.Min(_taken, _current.Position);
             Account(-_current.Bytes);
-        }
-
+        if (_current is not null)
+            _taken.Add(_current);
         return _current is not null;
     }
 

@@ -36,6 +36,8 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
 
     private OffsetLog Layout => field ??= Open("layout");
 
+    private SubscriberClasses Classes => field ??= services.GetRequiredKeyedService<SubscriberClasses>(provider);
+
     /// <summary>Resolves the default of <see cref="RaftStreamOptions.StateChanges"/>.</summary>
     public static bool HasStateChanges(string provider, IServiceProvider services)
     {
@@ -74,6 +76,8 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
                 + $"Change the state, use another namespace, or set {nameof(RaftStreamOptions)}.{nameof(Options.StateChanges)} to false.");
         }
 
+        if (Classes.Current.FindMisfit(stream) is { } misfit)
+            throw misfit;
         if (_count == 0)
             await CreateAsync().ConfigureAwait(false);
         await _writers.GetOrAdd(NumberOf(stream, _count), static (number, logs) => logs.CreateWriter(number), this)
@@ -83,7 +87,7 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
     private EventWriter CreateWriter(int number) =>
         new(Open(number), new LogRules(0, Options.MaxQueueBytes, Options.Retention, LogOverflow.DropConsumed));
 
-    private OffsetLog Open(string name)
+    public OffsetLog Open(string name)
     {
         // In braces, only the name would decide the shard. So they are escaped.
         var owner = GrainId.Create(Owner, $"{Uri.EscapeDataString(provider)}/{name}");

@@ -1,7 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
-using Orleans.Providers.Streams.Common;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
@@ -29,6 +28,9 @@ internal sealed partial class HistoryReceiver(
     private long _delivered;
     private long _savedAt = time.GetTimestamp();
     private Task _saving = Task.CompletedTask;
+
+    /// <summary>The first version that a subscriber without a cursor needs.</summary>
+    public long Held { get; set; } = long.MaxValue;
 
     /// <inheritdoc/>
     /// <remarks>Does nothing. Orleans calls this method only once, but opening the queue may need retries, so the first read opens it.</remarks>
@@ -103,7 +105,8 @@ internal sealed partial class HistoryReceiver(
         if (!_saving.IsCompleted || time.GetElapsedTime(_savedAt) < options.CheckpointInterval)
             return;
         _savedAt = time.GetTimestamp();
-        (var delivered, _delivered) = (_delivered, cache.DeliveredUpTo(feed.SafeStart));
+        var now = Math.Min(Held - 1, cache.DeliveredUpTo(feed.SafeStart));
+        (var delivered, _delivered) = (Math.Min(_delivered, Held - 1), now);
         if (delivered > _saved)
             _saving = SaveAsync(delivered);
     }
@@ -130,23 +133,4 @@ internal sealed partial class HistoryReceiver(
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "Could not save the position of queue {Queue} of stream provider '{Provider}'. If this silo fails before the next save, more events are delivered again.")]
     private partial void LogNotSaved(Exception error, string provider, QueueId queue);
-}
-
-/// <summary>Notifies an agent that a stream has new events after a version. The cursor of each subscriber reads the events.</summary>
-internal sealed class StreamNews(StreamId streamId, long after) : IBatchContainer
-{
-    /// <inheritdoc/>
-    public StreamId StreamId => streamId;
-
-    /// <inheritdoc/>
-    /// <remarks>
-    /// The start position of new subscribers. It is not the version of the change, because a compacted change replaces earlier changes, and the cursor must start before them to report it.
-    /// </remarks>
-    public StreamSequenceToken SequenceToken { get; } = new EventSequenceTokenV2(after + 1);
-
-    /// <inheritdoc/>
-    public IEnumerable<Tuple<T, StreamSequenceToken>> GetEvents<T>() => [];
-
-    /// <inheritdoc/>
-    public bool ImportRequestContext() => false;
 }

@@ -82,13 +82,11 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
     public IQueueCache CreateQueueCache(QueueId queueId)
     {
         var logs = _logs!;
-        var several = services.GetRequiredService<IOptionsMonitor<StreamPullingAgentOptions>>().Get(name).BatchContainerBatchSize > 1;
-        return _queues[queueId] = new StreamQueue(
-            queueId,
-            logs,
-            log => new(name, log, options.CheckpointInterval, _serializer, logs.Time, _logger) { TakesSeveral = several },
-            logs.HasStates ? CreateHistory(queueId, logs.Time) : null,
-            _logger);
+        var queue = new StreamQueue(queueId, logs, logs.HasStates ? CreateHistory(queueId, logs.Time) : null, services, _logger);
+
+        // This is a turn of the agent. The DeliveryFilter recognizes its calls by the component.
+        services.GetRequiredService<IGrainContextAccessor>().GrainContext.SetComponent(queue);
+        return _queues[queueId] = queue;
     }
 
     /// <inheritdoc/>
@@ -112,11 +110,13 @@ internal sealed class RaftStreamAdapterFactory : IQueueAdapterFactory
 {
     private readonly HashRingBasedStreamQueueMapper _mapper;
     private readonly RaftStreamAdapter _adapter;
+    private readonly DeliveryFilter _failures;
 
     private RaftStreamAdapterFactory(string name, RaftStreamOptions options, IServiceProvider services)
     {
         _mapper = new HashRingBasedStreamQueueMapper(new HashRingStreamQueueMapperOptions { TotalQueueCount = options.Queues }, name);
         _adapter = new RaftStreamAdapter(name, _mapper, options, services);
+        _failures = new(services);
     }
 
     public static RaftStreamAdapterFactory Create(IServiceProvider services, string name) =>
@@ -148,5 +148,5 @@ internal sealed class RaftStreamAdapterFactory : IQueueAdapterFactory
     public IStreamQueueMapper GetStreamQueueMapper() => _mapper;
 
     /// <inheritdoc/>
-    public Task<IStreamFailureHandler> GetDeliveryFailureHandler(QueueId queueId) => Task.FromResult<IStreamFailureHandler>(new NoOpStreamDeliveryFailureHandler());
+    public Task<IStreamFailureHandler> GetDeliveryFailureHandler(QueueId queueId) => Task.FromResult<IStreamFailureHandler>(_failures);
 }

@@ -52,6 +52,8 @@ public static partial class RaftReplicationExtensions
             var hasStates = EventLogs.HasStateChanges(name, services);
             return new ProviderGroupValidator($"Stream provider '{name}'", group, services, hasStates ? StreamsNeedReplica : null, !hasStates);
         });
+        SubscriberClasses.AddTo(builder.Services, name);
+        DeliveryFilter.AddTo(builder.Services);
         return builder.AddPersistentStreams(name, RaftStreamAdapterFactory.Create, configureStream ?? (_ => { }));
     }
 

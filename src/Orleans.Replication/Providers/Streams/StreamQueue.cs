@@ -1,8 +1,10 @@
 using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
-using Orleans.Providers.Streams.Common;
-using Orleans.Replication.Groups.Collections;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
 using Orleans.Runtime;
+using Orleans.Serialization;
 using Orleans.Streams;
 
 namespace Orleans.Replication.Providers.Streams;
@@ -13,15 +15,29 @@ namespace Orleans.Replication.Providers.Streams;
 /// </summary>
 /// <param name="states">Null if the provider has no streams of state changes.</param>
 internal sealed partial class StreamQueue(
-    QueueId queue, EventLogs logs, Func<OffsetLog, EventReader> createReader, (HistoryCache Cache, HistoryReceiver Receiver)? states, ILogger logger)
+    QueueId queue, EventLogs logs, (HistoryCache Cache, HistoryReceiver Receiver)? states, IServiceProvider services, ILogger logger)
     : IQueueCache, IQueueAdapterReceiver
 {
-    private readonly Dictionary<int, EventReader> _readers = [];
+    private readonly SubscriberClasses _classes = services.GetRequiredKeyedService<SubscriberClasses>(logs.Provider);
+    private readonly DeliveryStatus _status = services.GetRequiredKeyedService<DeliveryStatus>(logs.Provider);
+    private readonly StreamPullingAgentOptions _agent =
+        services.GetRequiredService<IOptionsMonitor<StreamPullingAgentOptions>>().Get(logs.Provider);
+    private readonly Dictionary<int, (EventReader Reader, CheckpointHold Hold)> _readers = [];
 
     /// <summary>Streams that look like those of states, and have events from a time when the provider had no state changes.</summary>
     private readonly HashSet<StreamId> _published = [];
     private int _logs;
+    private bool _knowsClasses;
+    private Task _restart = Task.CompletedTask;
     private Type? _lastError;
+
+    public Handshakes Handshakes { get; } = new(logs.Options.CheckpointInterval, logs.Time);
+
+    public Deliveries Deliveries => field ??= new(_classes, Missed, _status, _agent.MaxEventDeliveryTime, logs.Time, services);
+
+    private MissedClasses Missed => field ??= new(_classes);
+
+    private CheckpointHold StatesHold => field ??= new(_status);
 
     /// <inheritdoc/>
     /// <remarks>Does nothing. Orleans calls this method only once, so the reads open the queue.</remarks>
@@ -33,15 +49,37 @@ internal sealed partial class StreamQueue(
     /// <inheritdoc/>
     public async Task<IList<IBatchContainer>> GetQueueMessagesAsync(int maxCount, CancellationToken cancellationToken)
     {
-        var changes = states is var (_, receiver) ? await receiver.GetQueueMessagesAsync(maxCount, cancellationToken).ConfigureAwait(true) : [];
-        var news = new List<IBatchContainer>();
+        // The token is that of the agent's timer.
+        (Deliveries.Stopping, Handshakes.News) = (cancellationToken, null);
         if (_logs == 0)
             await TryAsync(OpenAsync(cancellationToken)).ConfigureAwait(true);
-        foreach (var reader in _readers.Values)
-            await TryAsync(reader.ReadAsync(news, cancellationToken)).ConfigureAwait(true);
+        var missed = Missed.Find();
+        if (!_knowsClasses || Restarts(missed, cancellationToken))
+            return [];
+        var news = new List<IBatchContainer>();
+        foreach (var (reader, hold) in _readers.Values)
+        {
+            await TryAsync(reader.ReadAsync(hold.News, Update(hold), cancellationToken)).ConfigureAwait(true);
+            news.AddRange(hold.News);
+        }
+
         _published.UnionWith(news.Select(item => item.StreamId).Where(IsOfState));
-        news.AddRange(changes);
+        if (states is var (_, receiver))
+            await TryAsync(ReadStatesAsync(receiver)).ConfigureAwait(true);
+        news.RemoveAll(Skips);
+        if (news.Count > 0)
+            (Missed.HasBegun, Handshakes.News) = (true, news);
         return news;
+
+        long Update(CheckpointHold hold) => Math.Min(hold.Update(missed), Handshakes.IsOverdue ? 0 : EventCursor.None);
+
+        async Task ReadStatesAsync(HistoryReceiver history)
+        {
+            history.Held = Update(StatesHold);
+            var changes = await history.GetQueueMessagesAsync(maxCount, cancellationToken).ConfigureAwait(true);
+            StatesHold.News.AddRange(changes.Cast<StreamNews>());
+            news.AddRange(changes);
+        }
     }
 
     /// <inheritdoc/>
@@ -49,19 +87,24 @@ internal sealed partial class StreamQueue(
 
     /// <inheritdoc/>
     /// <remarks>Saves nothing: the agent may have dropped news. Subscribers that stay active tell the next agent where they are.</remarks>
-    public Task Shutdown(TimeSpan timeout) => Task.CompletedTask;
+    public Task Shutdown(TimeSpan timeout)
+    {
+        foreach (var hold in _readers.Values.Select(log => log.Hold).Append(StatesHold))
+            hold.Update([]);
+        return Task.CompletedTask;
+    }
 
     /// <inheritdoc/>
     public IQueueCacheCursor GetCacheCursor(StreamId streamId, StreamSequenceToken? token) => IsOfState(streamId)
         ? states!.Value.Cache.GetCacheCursor(streamId, token)
-        : _readers[EventLogs.NumberOf(streamId, _logs)].Open(streamId, token);
+        : _readers[EventLogs.NumberOf(streamId, _logs)].Reader.Open(streamId, token);
 
     /// <inheritdoc/>
     public QueueCacheCursorResult<IQueueCacheCursor> TryGetCacheCursorAtPosition(StreamId streamId, StreamSubscriptionStartPosition startPosition) =>
         IsOfState(streamId)
             ? states!.Value.Cache.TryGetCacheCursorAtPosition(streamId, startPosition)
             : QueueCacheCursorResult<IQueueCacheCursor>.FromCursor(GetCacheCursor(
-                streamId, startPosition == StreamSubscriptionStartPosition.EarliestAvailable ? new EventSequenceTokenV2(0) : null));
+                streamId, startPosition == StreamSubscriptionStartPosition.EarliestAvailable ? StreamNews.TokenAt(0) : null));
 
     /// <inheritdoc/>
     /// <remarks>The readers limit their pages themselves.</remarks>
@@ -85,11 +128,46 @@ internal sealed partial class StreamQueue(
     private bool IsOfState(StreamId stream) =>
         states is not null && StateStreams.TryGetState(stream, out _, out _) && !_published.Contains(stream);
 
+    /// <summary>Has the agent started again if a class that it has missed is there now.</summary>
+    private bool Restarts(SubscriberClass[] missed, CancellationToken stopping)
+    {
+        if (Array.Find(missed, one => one.IsBound) is not { } returned)
+            return false;
+        if (_restart.IsCompleted)
+        {
+            LogRestarting(queue, logs.Provider, returned.Type);
+            _restart = TryAsync(AgentRestart.OnThisSiloAsync(logs.Provider, services, stopping));
+        }
+
+        return true;
+    }
+
+    /// <summary>Reports the events of a stream whose key does not fit a subscriber that was unknown when they were stored.</summary>
+    private bool Skips(IBatchContainer news)
+    {
+        if (_classes.Current.FindMisfit(news.StreamId) is not { } misfit)
+            return false;
+        foreach (var batch in (((StreamNews)news).Batches ?? [news]).Where(batch => batch is not EventBatch { IsEmpty: true }))
+            _status.Skipped(news.StreamId, batch.SequenceToken, default, misfit);
+        return true;
+    }
+
     private async Task OpenAsync(CancellationToken cancellationToken)
     {
+        if (!_knowsClasses)
+            await _classes.LoadAsync(ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(true);
+        _knowsClasses = true;
         var count = await logs.CountAsync(ReadConsistency.Stale, cancellationToken).ConfigureAwait(true);
         for (var number = (int)queue.GetNumericId(); number < count; number += logs.Options.Queues)
-            _readers[number] = createReader(logs.Open(number));
+        {
+            var pages = new EventPages(logs.Open(number), services.GetRequiredService<Serializer>(), _status);
+            var reader = new EventReader(logs.Provider, pages, logs.Options.CheckpointInterval, logs.Time, logger)
+            {
+                TakesSeveral = _agent.BatchContainerBatchSize > 1,
+            };
+            _readers[number] = (reader, new(_status));
+        }
+
         _logs = count;
     }
 
@@ -107,6 +185,10 @@ internal sealed partial class StreamQueue(
             _lastError = isExpected ? _lastError : error.GetType();
         }
     }
+
+    [LoggerMessage(Level = LogLevel.Information,
+        Message = "Queue {Queue} of stream provider '{Provider}' starts again at its checkpoint, for the grain class '{Type}'.")]
+    private partial void LogRestarting(QueueId queue, string provider, GrainType type);
 
     [LoggerMessage(Message = "Could not read the events of queue {Queue} of stream provider '{Provider}'. Retrying.")]
     private partial void LogUnreadable(LogLevel level, Exception error, QueueId queue, string provider);

@@ -113,7 +113,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
         if (StoresBinary)
             silo.Services.AddSingleton<IGrainStorageSerializer, OrleansGrainStorageSerializer>();
         if (!node.HasAllClasses)
-            silo.Services.PostConfigure<GrainTypeOptions>(options => options.Classes.Remove(typeof(RareGrain)));
+            silo.Services.PostConfigure<GrainTypeOptions>(types => types.Classes.ExceptWith([typeof(RareGrain), typeof(RareInboxGrain)]));
         silo.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
         More?.Invoke(silo);
     }

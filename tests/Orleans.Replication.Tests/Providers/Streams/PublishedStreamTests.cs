@@ -125,7 +125,7 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
 
         // The agent has taken two batches. Unless it takes several at once, it has delivered the first.
         for (var round = 0; round < 4; round++)
-            await reader.ReadAsync([], Cancelled);
+            await reader.ReadAsync([], EventCursor.None, Cancelled);
         Assert.Equal(EventPack.PositionOf(takesSeveral ? 0 : 1), cursor.Undelivered);
         Assert.InRange(await CheckpointAsync(), 0, takesSeveral ? 0 : 1);
 
@@ -136,9 +136,27 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
 
         async Task<long> CheckpointAsync()
         {
-            await reader.ReadAsync([], Cancelled);
+            await reader.ReadAsync([], EventCursor.None, Cancelled);
             return (await log.ReadAsync(0, 0, 1, ReadConsistency.Linearizable, Cancelled)).Consumed;
         }
+    }
+
+    [Fact]
+    public async Task A_subscriber_that_resumes_does_not_read_the_events_of_other_streams_again()
+    {
+        var (log, reader, stream) = await CreateReaderAsync(takesSeveral: false, events: 1);
+        var other = EventBatch.Encode<byte[]>(StreamId.Create("orders", "other"), [new byte[300_000]], null, Serializer);
+        foreach (var batch in Enumerable.Repeat(other, 20).Append(EventBatch.Encode<int>(stream, [1], null, Serializer)))
+        {
+            await log.AppendAsync([EventPack.Encode([batch])], null, Cancelled);
+            await reader.ReadAsync([], EventCursor.None, Cancelled);
+        }
+
+        // One round reads about 1 MiB.
+        using var cursor = reader.Open(stream, StreamNews.TokenAt(0));
+        await reader.ReadAsync([], EventCursor.None, Cancelled);
+        Assert.True(cursor.MoveNext() && cursor.MoveNext());
+        Assert.Equal(1, cursor.GetCurrent(out _)!.GetEvents<int>().Single().Item1);
     }
 
     [Fact]
@@ -146,6 +164,10 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
     {
         var (_, reader, stream) = await CreateReaderAsync(takesSeveral: false, events: 1);
         using var cursor = reader.Open(stream, new Orleans.Providers.Streams.Common.EventSequenceTokenV2(1_000_000));
+
+        // Orleans would skip what it finds at once.
+        Assert.False(cursor.MoveNext());
+        await reader.ReadAsync([], EventCursor.None, Cancelled);
         Assert.True(cursor.MoveNext());
         Assert.Equal(0, cursor.GetCurrent(out _)!.GetEvents<int>().Single().Item1);
     }
@@ -197,12 +219,12 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
         var second = new Orleans.Providers.Streams.Common.EventSequenceTokenV2(EventPack.PositionOf(1));
         var other = EventBatch.Encode<int>(StreamId.Create("orders", "other"), [0], null, Serializer);
         await log.AppendAsync([EventPack.Encode([other])], null, Cancelled);
-        await reader.ReadAsync([], Cancelled);
+        await reader.ReadAsync([], EventCursor.None, Cancelled);
         reader.Open(stream, second).Dispose();
 
-        var news = new List<IBatchContainer>();
-        await reader.ReadAsync(news, Cancelled);
-        Assert.Equal((stream, second), (Assert.Single(news).StreamId, news[0].SequenceToken));
+        var news = new List<StreamNews>();
+        await reader.ReadAsync(news, EventCursor.None, Cancelled);
+        Assert.Equal((stream, second.SequenceNumber), (Assert.Single(news).StreamId, news[0].SequenceToken.SequenceNumber));
     }
 
     [Fact]
@@ -247,8 +269,9 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
         for (var i = 0; i < events; i++)
             await log.AppendAsync([EventPack.Encode([EventBatch.Encode<int>(stream, [i], null, Serializer)])], null, Cancelled);
         var logger = Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance;
-        var reader = new EventReader(_key, log, TimeSpan.Zero, Serializer, TimeProvider.System, logger) { TakesSeveral = takesSeveral };
-        await reader.ReadAsync([], Cancelled);
+        var pages = new EventPages(log, Serializer, silo.Services(0).GetRequiredKeyedService<DeliveryStatus>("events"));
+        var reader = new EventReader(_key, pages, TimeSpan.Zero, TimeProvider.System, logger) { TakesSeveral = takesSeveral };
+        await reader.ReadAsync([], EventCursor.None, Cancelled);
         return (log, reader, stream);
     }
 

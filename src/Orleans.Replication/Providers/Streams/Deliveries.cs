@@ -1,0 +1,135 @@
+using System.Runtime.CompilerServices;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
+using Orleans.Providers.Streams.Common;
+using Orleans.Replication.Groups;
+using Orleans.Runtime;
+using Orleans.Runtime.Messaging;
+using Orleans.Streams;
+
+namespace Orleans.Replication.Providers.Streams;
+
+/// <summary>
+/// Runs the calls with which one pulling agent delivers batches. Orleans skips a batch whose calls have failed for
+/// <see cref="StreamPullingAgentOptions.MaxEventDeliveryTime"/>. So a call does not return while the subscriber is away, or a
+/// group is unavailable. Used only by the agent, one turn at a time.
+/// </summary>
+internal sealed class Deliveries(
+    SubscriberClasses classes, MissedClasses missed, DeliveryStatus status, TimeSpan maxTime, TimeProvider time, IServiceProvider services)
+{
+    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);
+    private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(4);
+
+    /// <summary>The last failed call of each subscription. Orleans does not tell when it forgets a subscription.</summary>
+    private readonly ConditionalWeakTable<GuidId, Failure> _failures = [];
+
+    /// <summary>Cancelled when the agent stops. It waits for its calls, and the next agent repeats them.</summary>
+    public CancellationToken Stopping { get; set; }
+
+    public async Task RunAsync(IOutgoingGrainCallContext call, GuidId subscription, IBatchContainer batch)
+    {
+        var type = call.TargetId.Type;
+        SkipResumedEvent(batch, type);
+        long? excusedAt = null;
+        for (var pause = FirstPause; ; pause = pause < MaxPause ? 2 * pause : MaxPause)
+        {
+            if (IsAway(type))
+            {
+                if (!await WaitForClassAsync(type).ConfigureAwait(true))
+                {
+                    call.Result = null;
+                    return;
+                }
+
+                excusedAt = time.GetTimestamp();
+            }
+
+            var silos = classes.Current.Version;
+            try
+            {
+                await call.Invoke().ConfigureAwait(true);
+                return;
+            }
+            catch (Exception error) when (error is not ClientNotAvailableException)
+            {
+                var hasLeft = !type.IsClient() && (silos != classes.Current.Version || Causes(error).Any(IsUnreachable));
+                if (hasLeft || Causes(error).Any(IsOutage) || RefusesWrites())
+                {
+                    excusedAt = time.GetTimestamp();
+                }
+                else if (excusedAt is not { } since || time.GetElapsedTime(since) > maxTime + pause)
+                {
+                    _failures.AddOrUpdate(subscription, new(call.TargetId, TokensOf(batch), error));
+                    throw;
+                }
+            }
+
+            await Task.Delay(pause, time, Stopping).ConfigureAwait(true);
+        }
+    }
+
+    /// <summary>Reports the events that Orleans has given up.</summary>
+    public void OnSkipped(GuidId subscription, StreamId stream, StreamSequenceToken token)
+    {
+        if (Stopping.IsCancellationRequested)
+            return;
+        if (!_failures.TryGetValue(subscription, out var failure) || failure.Tokens[0].SequenceNumber != token.SequenceNumber)
+            failure = new(default, [token], new OrleansException("The agent could not send the event. Its log has the cause."));
+        failure.Tokens.ForEach(skipped => status.Skipped(stream, skipped, failure.Subscriber, failure.Error));
+    }
+
+    /// <remarks>Orleans also rejects calls of a grain that never becomes active. Only the text tells the two apart.</remarks>
+    private static bool IsUnreachable(Exception error) => error is SiloUnavailableException or ConnectionFailedException
+        || (error is OrleansMessageRejectionException && error.Message.Contains(nameof(ConnectionFailedException), StringComparison.Ordinal));
+
+    /// <remarks>A full collection is the application's matter. It may even be the queue that waits for this delivery.</remarks>
+    private static bool IsOutage(Exception error) =>
+        error is (ReplicationUnavailableException and not CollectionFullException) or ReplicationOutcomeUnknownException;
+
+    private static IEnumerable<Exception> Causes(Exception? error) => error switch
+    {
+        null => [],
+        AggregateException several => several.InnerExceptions.SelectMany(Causes),
+        _ => Causes(error.InnerException).Prepend(error),
+    };
+
+    private static List<StreamSequenceToken> TokensOf(IBatchContainer batch) => batch is IBatchContainerBatch several
+        ? [.. several.BatchContainers.SelectMany(TokensOf)]
+        : [new EventSequenceTokenV2(batch.SequenceToken.SequenceNumber)];
+
+    /// <summary>In Orleans, an explicit subscription starts with the event of its token, and an implicit one after it.</summary>
+    private void SkipResumedEvent(IBatchContainer batch, GrainType type)
+    {
+        if ((batch is IBatchContainerBatch several ? several.BatchContainers[0] : batch) is not EventBatch { StartsAtToken: true } first)
+            return;
+        foreach (var one in classes.Current.Implicit)
+        {
+            if (one.Type == type && one.Subscribes(first.StreamId))
+                first.StartAfterToken();
+        }
+    }
+
+    /// <summary>Finds an outage that the subscriber's exception hides, as a timeout or an aborted transaction does.</summary>
+    private bool RefusesWrites() => services.GetService<IReplicationHost>() is { } host
+        ? host.Groups.Any(group => group.Started?.Engine is not { Leader: not null, IsGroupLow: false })
+        : !services.GetRequiredKeyedService<IGroupClient>(ReplicationGroups.Default).HasLeader;
+
+    /// <remarks>A missed class gets nothing from this agent. It would tell the next one that it has the earlier events too.</remarks>
+    private bool IsAway(GrainType type) => classes.Current.IsAbsent(type) || missed.Contains(type);
+
+    /// <returns>False if an operator has released the class.</returns>
+    private async Task<bool> WaitForClassAsync(GrainType type)
+    {
+        using var waiting = status.Await(ClassView.ClassOf(type));
+        while (IsAway(type))
+        {
+            if (classes.Current.Released.Contains(ClassView.ClassOf(type)))
+                return false;
+            await Task.Delay(MaxPause / 2, time, Stopping).ConfigureAwait(true);
+        }
+
+        return true;
+    }
+
+    private sealed record Failure(GrainId Subscriber, List<StreamSequenceToken> Tokens, Exception Error);
+}

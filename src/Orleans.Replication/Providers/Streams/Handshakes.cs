@@ -1,0 +1,39 @@
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.Streams;
+
+/// <summary>
+/// Runs the calls with which one pulling agent asks subscribers for their start. For a stream that is new to the agent, Orleans
+/// pauses the whole queue until all have answered. So a late or failed call counts as "no token". That loses nothing: a
+/// subscriber with a token refuses its first batch, and names the token then. Used only by the agent, one turn at a time.
+/// </summary>
+internal sealed class Handshakes(TimeSpan checkpointInterval, TimeProvider time)
+{
+    private static readonly TimeSpan MaxPause = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>When each running call has begun, the oldest first.</summary>
+    private readonly LinkedList<long> _running = [];
+
+    /// <summary>The news that the agent processes; null while it reads, or has none.</summary>
+    public object? News { get; set; }
+
+    /// <summary>True if a subscriber has had no cursor for so long that the checkpoint could pass its events.</summary>
+    public bool IsOverdue => _running.First is { } oldest && time.GetElapsedTime(oldest.Value) > checkpointInterval / 2;
+
+    public async Task RunAsync(IOutgoingGrainCallContext call)
+    {
+        const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext;
+        var (news, asking, entry) = (News, call.Invoke(), _running.AddLast(time.GetTimestamp()));
+        asking.Ignore();
+        await asking.WaitAsync(MaxPause, time).ConfigureAwait(Quietly);
+        if (news is null || news != News)
+            await asking.ConfigureAwait(Quietly);
+        _running.Remove(entry);
+
+        // Orleans ends the subscription of a client that is gone.
+        if (asking.IsCompletedSuccessfully || asking.Exception?.InnerException is ClientNotAvailableException)
+            await asking.ConfigureAwait(true);
+        else
+            call.Result = null;
+    }
+}

@@ -1,0 +1,72 @@
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.Streams;
+
+/// <summary>
+/// The classes with implicit subscriptions that one pulling agent may have missed. An agent looks for the subscribers of a
+/// stream only once, so it never serves a class that was absent then. Its checkpoints stay before the events of such a class,
+/// and it must start again when the class is there. Used only by the agent, one turn at a time.
+/// </summary>
+internal sealed class MissedClasses(SubscriberClasses classes)
+{
+    /// <summary>The classes that were bound all the time since the first news.</summary>
+    private Dictionary<GrainType, SubscriberClass> _steady = [];
+    private SubscriberClass[] _missed = [];
+    private ClassView? _view;
+
+    /// <summary>True once the agent has had a stream to look up.</summary>
+    public bool HasBegun { get; set; }
+
+    public SubscriberClass[] Find()
+    {
+        if (classes.Current is var view && !ReferenceEquals(view, _view))
+        {
+            _steady = view.Implicit
+                .Where(one => HasBegun ? _steady.TryGetValue(one.Type, out var earlier) && one.Continues(earlier) : one.IsBound)
+                .ToDictionary(one => one.Type);
+            (_view, _missed) = (view, Array.FindAll(view.Implicit, one => !_steady.ContainsKey(one.Type)));
+        }
+
+        return _missed;
+    }
+
+    public bool Contains(GrainType type)
+    {
+        foreach (var missed in Find())
+        {
+            if (missed.Type == type)
+                return true;
+        }
+
+        return false;
+    }
+}
+
+/// <summary>Keeps one checkpoint before the first event of each of the <see cref="MissedClasses"/>.</summary>
+internal sealed class CheckpointHold(DeliveryStatus status)
+{
+    private readonly Dictionary<GrainType, (long Position, IDisposable Waiting)> _first = [];
+
+    /// <summary>The news of the last round. They count in the next one, because a class may leave while they are processed.</summary>
+    public List<StreamNews> News { get; } = [];
+
+    /// <summary>Takes the news, and forgets the classes that are no longer missed.</summary>
+    /// <returns>The first position that is held; <see cref="EventCursor.None"/> if there is none.</returns>
+    public long Update(SubscriberClass[] missed)
+    {
+        foreach (var (type, hold) in _first)
+        {
+            if (!missed.Any(one => one.Type == type) && _first.Remove(type))
+                hold.Waiting.Dispose();
+        }
+
+        foreach (var one in missed)
+        {
+            if (!_first.ContainsKey(one.Type) && News.FindAll(news => one.Subscribes(news.StreamId)) is [_, ..] its)
+                _first[one.Type] = (its.Min(news => news.SequenceToken.SequenceNumber), status.Await(one.Type));
+        }
+
+        News.Clear();
+        return _first.Count == 0 ? EventCursor.None : _first.Values.Min(hold => hold.Position);
+    }
+}
