@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
+using Orleans.Providers;
 using Orleans.Streams;
 using Orleans.Streams.Core;
 
@@ -82,6 +83,7 @@ internal sealed class InboxState
 }
 
 /// <summary>Stores the token of each event, and resumes with it.</summary>
+[StorageProvider(ProviderName = "PubSubStore")]
 internal abstract class Inbox : Grain<InboxState>, IInbox, IStreamSubscriptionObserver
 {
     private Inboxes Inboxes => ServiceProvider.GetRequiredService<Inboxes>();
