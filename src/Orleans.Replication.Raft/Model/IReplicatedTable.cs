@@ -90,6 +90,9 @@ public readonly ref struct CommandContext
     /// <summary>The log index of the group's current configuration; 0 for the first configuration. It changes when the members change.</summary>
     public long ConfigurationIndex { get; init; }
 
+    /// <summary>The cluster version of the group.</summary>
+    internal int ClusterVersion { get; init; }
+
     /// <summary>The key of the record to change.</summary>
     public required ReadOnlySpan<byte> Key { get; init; }
 

@@ -208,6 +208,7 @@ internal sealed class CommandEvaluator : IOtherTables
                     Timestamp = _time,
                     Seed = Seed.Of(_commands),
                     ConfigurationIndex = _store.ConfigurationIndex,
+                    ClusterVersion = _versions.Current,
                     Key = command.Key.Span,
                     Payload = command.Payload,
                     OtherTables = this,

@@ -31,6 +31,9 @@ internal sealed class DataMap(CatalogContent catalog, string? service, IReadOnly
 
     public IReadOnlyList<DataProvider> Providers => providers;
 
+    /// <summary>The groups that issue the sequence tokens of streams.</summary>
+    public IEnumerable<string> StreamGroups { get; private init; } = [];
+
     public static DataMap Of(CatalogContent catalog)
     {
         // A name whose states have moved comes before the name of their new place, so that it labels them.
@@ -50,7 +53,12 @@ internal sealed class DataMap(CatalogContent catalog, string? service, IReadOnly
                where layout.CatalogKind == DataNames.KindOf(name)
                let place = catalog.PlaceOf(name)!
                select new DataProvider(layout.NameIn(name), layout, place, GroupsOf(catalog, place)),
-        ]);
+        ])
+        {
+            StreamGroups = catalog.Entries.Where(entry => DataNames.KindOf(entry.Name) == DataNames.Streams).Select(catalog.PlaceOf)
+                .Distinct().Where(place => catalog.Find(DataNames.Of(DataNames.Group, place)) is not null)
+                .SelectMany(place => GroupsOf(catalog, place)),
+        };
     }
 
     public static IReadOnlyList<string> GroupsOf(CatalogContent catalog, string place) =>

@@ -37,7 +37,7 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
             : await WriteValuesAsync(filter, grain, lines, cancellationToken).ConfigureAwait(false);
         if (request.Form == DataForm.Export)
         {
-            await reader.CountTokensAsync(cancellationToken).ConfigureAwait(false);
+            await reader.CountTokensAsync(isPartial: filter.Provider is not null, cancellationToken).ConfigureAwait(false);
             await lines.WriteAsync(new EndLine(entries, reader.Counter, reader.Time), cancellationToken).ConfigureAwait(false);
         }
 

@@ -137,9 +137,23 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
         }
     }
 
-    /// <summary>Raises <see cref="Counter"/> to the groups that issue the tokens of locks. Any value may hold such a token.</summary>
-    public async Task CountTokensAsync(CancellationToken cancellationToken)
+    /// <summary>Raises <see cref="Counter"/> to the groups that issue the tokens of locks and streams. Any value may hold one.</summary>
+    /// <param name="isPartial">True for the export of one provider. It must work also if a group with events is lost.</param>
+    public async Task CountTokensAsync(bool isPartial, CancellationToken cancellationToken)
     {
+        foreach (var group in map.StreamGroups)
+        {
+            try
+            {
+                await ScanAsync(group, new(Groups.Tables.ICollectionsTable.TableName, []), cancellationToken)
+                    .CountAsync(cancellationToken).ConfigureAwait(false);
+            }
+            catch (ReplicationException error) when (isPartial || error is ReplicationConfigurationException)
+            {
+                // The group is lost, or no longer in the settings.
+            }
+        }
+
         foreach (var provider in DataKinds.NamesOf(ReplicationGroups.Default).Select(map.Find).OfType<DataProvider>())
         {
             foreach (var group in provider.Groups)

@@ -51,7 +51,8 @@ internal sealed class ImportClock(DataMap map, DataRoutes routes, EntryWriter wr
     /// <summary>A loaded value may hold a token that another group issues here, for example that of a lock in another shard.</summary>
     private async Task RaiseOthersAsync(RaiseRequest request, CancellationToken cancellationToken)
     {
-        foreach (var group in map.Providers.SelectMany(provider => provider.Groups).Append(ReplicationGroups.Default).Except(request.Groups))
+        var all = map.Providers.SelectMany(provider => provider.Groups).Concat(map.StreamGroups).Append(ReplicationGroups.Default);
+        foreach (var group in all.Except(request.Groups))
         {
             try
             {

@@ -176,7 +176,10 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     {
         var table = _collections ?? throw new InvalidOperationException($"Group '{Name}' has no table of collections.");
         using var pin = group.Pin();
-        _fences?.RequireHere(ICollectionsTable.TableName, query.Header);
+
+        // A change of a stream provider's place checks the logs while it holds them.
+        _fences?.RequireHere(
+            ICollectionsTable.TableName, query.Header, mayBeStale: QueueKeys.Contains(ICollectionsTable.TableName, query.Header));
         return table.Answer(query, new(ReplacedRecords.Of(pin, ICollectionsTable.TableName), pin.Position.Commands, pin.Position.Time));
     }
 

@@ -138,7 +138,8 @@ internal sealed class DataSilo(int shards) : IAsyncDisposable
 
     public async Task RestartAsync()
     {
-        await _host.StopAsync();
+        if (Get<IHostApplicationLifetime>().ApplicationStarted.IsCancellationRequested)
+            await _host.StopAsync();
         await ((IAsyncDisposable)_host).DisposeAsync();
         await StartAsync();
     }

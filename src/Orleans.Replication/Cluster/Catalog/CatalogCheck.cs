@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
@@ -31,6 +32,7 @@ internal sealed partial class CatalogCheck(
     KnownSets sets,
     TimeProvider time,
     ILoggerFactory loggers,
+    IServiceProvider services,
     ILocalReplicas? host = null,
     ShardReplicas? shards = null) : ICatalogCheck
 {
@@ -45,6 +47,9 @@ internal sealed partial class CatalogCheck(
     private static readonly TimeSpan Precedence = TimeSpan.FromSeconds(10);
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Catalog);
+
+    /// <summary>The permits that could not be used, with the reason.</summary>
+    private readonly ConcurrentDictionary<string, string> _refused = [];
     private volatile bool _hasBegun;
     private volatile bool _hasUnwritten;
     private bool _hasAgreed;
@@ -58,8 +63,12 @@ internal sealed partial class CatalogCheck(
 
     private RaftGroup? Replica => host?.Find(ReplicationGroups.Default);
 
-    private SiloClaims Silo =>
-        new(claims.Own) { HasReplicas = host is not null, IsStarting = !_hasAgreed, Permits = [.. options.Value.CatalogChanges] };
+    private SiloClaims Silo => new(claims.Own)
+    {
+        HasReplicas = host is not null,
+        IsStarting = !_hasAgreed,
+        Permits = [.. options.Value.CatalogChanges.Except(_refused.Keys)],
+    };
 
     /// <summary>Stops a silo before it creates and waits for shard sets. Sends a request only if the local copy shows a conflict.</summary>
     /// <exception cref="ReplicationConfigurationException">The silo contradicts the catalog.</exception>
@@ -113,11 +122,11 @@ internal sealed partial class CatalogCheck(
         }
     }
 
-    private static void Refuse(IReadOnlyList<CatalogConflict> conflicts)
+    private void Refuse(IReadOnlyList<CatalogConflict> conflicts)
     {
         if (conflicts.Count == 0)
             return;
-        var lines = string.Join(Environment.NewLine, conflicts.Select((conflict, i) => conflict.Describe(i)));
+        var lines = string.Join(Environment.NewLine, conflicts.Select((conflict, i) => conflict.Describe(i)).Concat(_refused.Values));
         throw new ReplicationConfigurationException($"This silo would not find its data, so it does not start. {lines}");
     }
 
@@ -149,6 +158,8 @@ internal sealed partial class CatalogCheck(
         var change = new CatalogChange { Put = { writes.TakeWhile((entry, i) => (left -= entry.CalculateSize()) >= 0 || i == 0) } };
         try
         {
+            if (!await TryPrepareAsync(catalog, change).ConfigureAwait(false))
+                return true;
             var group = routes.ClientOf(ReplicationGroups.Default);
             var result = await group.ProposeAsync(CatalogTable.Change(catalog, change), CancellationToken.None).ConfigureAwait(false);
             foreach (var entry in change.Put.Where(entry => result.Status == CommandStatus.Ok
@@ -167,6 +178,32 @@ internal sealed partial class CatalogCheck(
             LogNotRegistered(change.Put[0].Name, error.Message);
             return false;
         }
+    }
+
+    /// <summary>A permit has the same conditions as <c>catalog set</c>.</summary>
+    /// <returns>False if a permit was refused. The next comparison reports its conflict.</returns>
+    private async Task<bool> TryPrepareAsync(CatalogContent catalog, CatalogChange change)
+    {
+        foreach (var next in change.Put)
+        {
+            if (catalog.Find(next.Name) is not { } entry || entry.Generation == next.Generation || DataKinds.Of(next.Name) is not { } kind)
+                continue;
+            try
+            {
+                // The same change may register the new place.
+                var groups = change.Put.Where(other => DataNames.KindOf(other.Name) == DataNames.Group);
+                var known = new CatalogContent(catalog.Version, catalog.Entries.UnionBy(groups, other => other.Name));
+                await kind.PrepareSetAsync(known, next, services, CancellationToken.None).ConfigureAwait(false);
+            }
+            catch (Exception error) when (error is ArgumentException or ReplicationConfigurationException or OperationRejectedException)
+            {
+                _refused[new CatalogConflict(next, entry.Places, entry.Generation).Permit] = error.Message;
+                LogConflict(error.Message);
+                return false;
+            }
+        }
+
+        return true;
     }
 
     private async Task<bool> TryCheckAsync(TimeSpan limit, CancellationToken cancellationToken)

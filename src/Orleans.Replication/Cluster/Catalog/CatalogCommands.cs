@@ -8,7 +8,8 @@ using Orleans.Replication.Raft;
 namespace Orleans.Replication.Cluster.Catalog;
 
 /// <summary>Answers <c>orleans-replication catalog</c>, <c>catalog set</c> and <c>catalog forget</c>.</summary>
-internal sealed partial class CatalogCommands(DataRoutes routes, CatalogWatch watch, IClaimSource claims, ILoggerFactory loggers)
+internal sealed partial class CatalogCommands(
+    DataRoutes routes, CatalogWatch watch, IClaimSource claims, IServiceProvider services, ILoggerFactory loggers)
 {
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Catalog);
 
@@ -24,6 +25,8 @@ internal sealed partial class CatalogCommands(DataRoutes routes, CatalogWatch wa
         var isChanged = false;
         while (!isChanged && Plan(catalog, request) is { } change)
         {
+            if (change.Put is [var next, ..] && DataKinds.Of(next.Name) is { } kind)
+                await kind.PrepareSetAsync(catalog, next, services, cancellationToken).ConfigureAwait(false);
             var result = await routes.ClientOf(ReplicationGroups.Default)
                 .ProposeAsync(CatalogTable.Change(catalog, change), cancellationToken).ConfigureAwait(false);
             isChanged = result.Status == CommandStatus.Ok;
@@ -32,7 +35,7 @@ internal sealed partial class CatalogCommands(DataRoutes routes, CatalogWatch wa
             catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
         }
 
-        return new CatalogReply { Entries = { catalog.Entries }, Problems = { Problems }, IsChanged = isChanged };
+        return new CatalogReply { Entries = { catalog.Entries.Select(catalog.Locate) }, Problems = { Problems }, IsChanged = isChanged };
     }
 
     /// <returns>Null if there is nothing to change.</returns>
@@ -42,19 +45,29 @@ internal sealed partial class CatalogCommands(DataRoutes routes, CatalogWatch wa
             return null;
         if (catalog.Version == 0)
             throw new ArgumentException("The cluster has no catalog before its version is 3. 'status' shows what the rise waits for.");
-        var entry = catalog.Find(request.Name);
+        var entry = catalog.Find(request.Name) is { } stored ? catalog.Locate(stored) : null;
         if (CatalogRules.FindObstacle(catalog, request.Name) is { } obstacle)
             throw new ArgumentException($"{obstacle} Nothing was changed.");
-        if (request.Forget && entry is { Aliases.Count: > 0 } && (DataKinds.GroupIn(entry.Name) is not null
-            || claims.Own.Any(claim => claim.Name == entry.Name) || claims.ReadAll()?.Contains(entry.Name) == true))
+        if (request.Forget && entry is { Aliases.Count: > 0 } && (DataKinds.GroupIn(entry.Name) is not null || IsClaimed(entry)))
             throw new ArgumentException(
                 $"'{entry.Name}' has been moved, and silos find its data only through the catalog. Nothing was changed.");
+
+        // Without the fence, a silo with the former setting could register that place again.
+        if (request.Forget && entry is { Left.Count: > 0 } && DataNames.KindOf(entry.Name) == DataNames.Streams && IsClaimed(entry))
+            throw new ArgumentException($"'{entry.Name}' has changed its place, and silos use it. Remove it from them first. Nothing was changed.");
         if (request.Forget)
             return entry is null ? null : new() { Remove = { entry.Name } };
         if (entry is null)
             throw new ArgumentException($"The catalog has no '{request.Name}'. 'catalog' lists the names. A new name registers itself.");
-        return CatalogRules.Set(entry, request.Places) is var next && next.Equals(entry) ? null : new() { Put = { next } };
+        if (request.Places.SequenceEqual(catalog.Find(entry.Name)!.Places) && entry.Aliases.Count > 0)
+            return null;
+        if (CatalogRules.Set(entry, request.Places) is var next && next.Equals(entry))
+            return null;
+        return new() { Put = { next, catalog.LocateFollowers(entry.Name) } };
     }
+
+    private bool IsClaimed(CatalogEntry entry) =>
+        claims.Own.Any(claim => claim.Name == entry.Name) || claims.ReadAll()?.Contains(entry.Name) == true;
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "An operator has changed '{Name}' in the catalog from {Before} to {After}.")]
     private partial void LogChanged(string name, IEnumerable<string> before, IEnumerable<string> after);

@@ -39,9 +39,11 @@ internal sealed partial class CatalogWatch(
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Catalog);
     private readonly Meter _meter = new("Orleans.Replication");
     private readonly Wakeup _updates = new(time);
+    private readonly Lock _lock = new();
 
     private (CatalogContent? Catalog, ILookup<string, Fence>? Fences) _wanted;
     private (List<Unclaimed> Places, long At) _searched = ([], 0);
+    private (long Step, long Since) _held;
     private volatile List<string> _unclaimed = [];
 
     /// <summary>Describes the names for which this silo refuses calls.</summary>
@@ -106,14 +108,34 @@ internal sealed partial class CatalogWatch(
         _updates.WaitAsync(host is null ? RemoteInterval : Interval, cancellationToken);
 
     /// <summary>Returns the closed gates that no move controls any more.</summary>
-    private static List<Gate> FindLeftGates(RaftGroup group, CatalogContent catalog) =>
-        [.. FenceTable.Of(group)?.Gates.Closed.Where(gate => catalog.Find(gate.Provider)?.Move is not { IsActive: true }) ?? []];
+    private List<Gate> FindLeftGates(RaftGroup group, CatalogContent catalog) =>
+    [
+        .. FenceTable.Of(group)?.Gates.Closed
+            .Where(gate => catalog.Find(gate.Provider)?.Move is not { IsActive: true } && !AwaitsChange(gate, catalog)) ?? [],
+    ];
+
+    /// <summary>True while <c>catalog set</c> may still make the change for which it has closed a gate.</summary>
+    private bool AwaitsChange(Gate gate, CatalogContent catalog)
+    {
+        if (gate.Step != catalog.Version + 1 || DataKinds.Of(gate.Provider) is not { CanMove: false })
+            return false;
+        lock (_lock)
+        {
+            if (_held.Step != gate.Step)
+                _held = (gate.Step, time.GetTimestamp());
+            return time.GetElapsedTime(_held.Since) < options.Value.ProposalTimeout;
+        }
+    }
+
+    /// <summary>Leaders of an earlier release would remove the fences of streams.</summary>
+    private bool IsKnownToAll(Fence fence) => DataNames.KindOf(fence.Provider) != DataNames.Streams
+        || host!.GetGroup(ReplicationGroups.Default).ClusterVersion >= QueueKeys.OwnRouteSince;
 
     private IEnumerable<Fence> Wanted(RaftGroup group, CatalogContent catalog)
     {
         if (_wanted.Catalog != catalog)
             _wanted = (catalog, CatalogRules.Fences(catalog));
-        return _wanted.Fences![sets.SetOf(group.Name) ?? group.Name];
+        return _wanted.Fences![sets.SetOf(group.Name) ?? group.Name].Where(IsKnownToAll);
     }
 
     private async Task WriteFencesAsync(RaftGroup group, CancellationToken cancellationToken)
@@ -123,7 +145,7 @@ internal sealed partial class CatalogWatch(
         var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
         if (group.ClusterVersion < CatalogTable.SinceVersion)
             return;
-        var wanted = CatalogRules.Fences(catalog)[sets.SetOf(group.Name) ?? group.Name].ToList();
+        var wanted = CatalogRules.Fences(catalog)[sets.SetOf(group.Name) ?? group.Name].Where(IsKnownToAll).ToList();
         var table = FenceTable.Of(group)!;
         foreach (var fence in wanted.Except(table.Current).ToList())
             await group.ProposeAsync(FenceTable.Add(fence), cancellationToken).ConfigureAwait(false);

@@ -56,12 +56,13 @@ internal sealed partial class MoveCommands(
         }
 
         if (request.Action is not (MoveAction.Plan or MoveAction.Start)
-            || MovePlan.Of(catalog, request, ReplicasOf, set => ShardMaps.Find(Cluster, set) is not null) is not { } plan)
+            || MovePlan.Of(catalog, request, ReplicasOf, set => ShardMaps.Find(Cluster, set) is not null, Cluster.ClusterVersion, services)
+                is not { } plan)
             return null;
         await RequirePossibleAsync(plan, cancellationToken).ConfigureAwait(false);
-        plan.Move.OwnsPlace = DataKinds.GroupIn(plan.Entry.Name) is not null && Cluster.ClusterVersion >= DataMove.OwnsPlaceSince;
         reply.Plan = new() { Move = plan.Move, Replicas = plan.Set?.Replicas ?? 0, IsNewSet = plan.IsNewSet, Warnings = { plan.Warnings } };
-        return request.Action == MoveAction.Plan ? null : new() { Put = { new[] { plan.Entry, plan.Set }.OfType<CatalogEntry>() } };
+        var staying = catalog.LocateFollowers(plan.Entry.Name);
+        return request.Action == MoveAction.Plan ? null : new() { Put = { new[] { plan.Entry, plan.Set }.OfType<CatalogEntry>(), staying } };
     }
 
     private int ReplicasOf(string set) => options.Value.Shards.TryGetValue(set, out var found) ? found.Replicas : 0;

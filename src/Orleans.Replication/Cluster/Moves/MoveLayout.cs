@@ -1,5 +1,6 @@
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft.StateMachine;
 
 namespace Orleans.Replication.Cluster.Moves;
@@ -19,7 +20,17 @@ internal sealed class MoveLayout(string name, DataMove move)
     public IReadOnlyList<string> Targets { get; } = ShardSets.GroupsOf(move.To, move.ToCount);
 
     public IReadOnlyList<MovedTable> Tables { get; } =
-        [.. DataRange.TablesOf(name).Select(table => new MovedTable(table, DataRange.Of(name)!))];
+    [
+        .. from table in DataRange.TablesOf(name)
+           from range in move.OwnsPlace && table == ICollectionsTable.TableName
+               ? [new(default, QueueKeys.Prefix), new(StateKeys.EndOfPrefix(QueueKeys.Prefix), null)]
+               : (RecordRange[])[RecordRange.Prefix(DataRange.Of(name)!.Prefix)]
+           select new MovedTable(table, range),
+    ];
+
+    /// <summary>The starts of the moved keys in the whole state of a group. The logs of streams may be among them.</summary>
+    public IEnumerable<byte[]> Prefixes =>
+        DataRange.TablesOf(name).Select(table => (byte[])[.. StateKeys.Table(table), .. DataRange.Of(name)!.Prefix.Span]);
 
     /// <summary>True if a group has any record of the data, also behind a fence.</summary>
     /// <exception cref="ReplicationException">The group has not answered.</exception>
@@ -38,17 +49,20 @@ internal sealed class MoveLayout(string name, DataMove move)
     }
 }
 
-/// <summary>The records of one table that a move copies.</summary>
-internal sealed class MovedTable(string name, DataRange range)
+/// <summary>A range of one table that a move copies.</summary>
+internal sealed class MovedTable(string name, RecordRange range)
 {
     private readonly DataKind _owners = DataKinds.OfTable(name) ?? throw new InvalidOperationException($"Table '{name}' has no owners.");
 
     public string Name => name;
 
-    public RecordRange Range { get; } = RecordRange.Prefix(range.Prefix);
+    public RecordRange Range => range;
 
     /// <summary>The start of the keys of the table in the whole state of a group.</summary>
     public byte[] Prefix { get; } = StateKeys.Table(name);
+
+    /// <summary>True if a key of the whole state of a group is in the <see cref="Range"/>.</summary>
+    public bool Contains(byte[] key) => key.AsSpan().StartsWith(Prefix) && range.Contains(RecordRange.Key(key.AsMemory(Prefix.Length)));
 
     /// <summary>Returns the position of a record's group among the groups of a place.</summary>
     public int ShardOf(ReadOnlySpan<byte> key, int groups) =>

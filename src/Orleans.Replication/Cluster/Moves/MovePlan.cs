@@ -5,7 +5,7 @@ using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Cluster.Moves;
 
-/// <summary>The change of the catalog that starts a move. Depends only on the catalog and the request.</summary>
+/// <summary>The change of the catalog that starts a move. Planning sends no request.</summary>
 /// <param name="Entry">The entry of the data, with the new move.</param>
 /// <param name="Set">The entry of the target, if that is a shard set. The cluster keeps it from now on, whatever the settings say.</param>
 /// <param name="IsNewSet">True if the move creates that set.</param>
@@ -40,9 +40,13 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
     /// <param name="request">What the operator wants.</param>
     /// <param name="replicasOf">Returns the number of replicas of a set in the settings; 0 if they lack it.</param>
     /// <param name="hasMap">True for a set that was created at any time. The folders of a removed one may be deleted.</param>
+    /// <param name="clusterVersion">The version of the cluster.</param>
+    /// <param name="services">The silo, for the settings of its providers.</param>
     /// <returns>Null if the data is in that place already, or on its way there.</returns>
     /// <exception cref="ArgumentException">The move is not possible.</exception>
-    public static MovePlan? Of(CatalogContent catalog, MoveRequest request, Func<string, int> replicasOf, Func<string, bool> hasMap)
+    public static MovePlan? Of(
+        CatalogContent catalog, MoveRequest request, Func<string, int> replicasOf, Func<string, bool> hasMap,
+        int clusterVersion = CatalogTable.SinceVersion, IServiceProvider? services = null)
     {
         var entry = FindEntry(catalog, request.Name);
         if (request.Shards is < 0 or > ShardSets.MaxCount || request.Replicas is not (0 or 1 or 3 or 5) || request is { To: "", Shards: 0 })
@@ -64,9 +68,10 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
         var step = MoveRules.StepAfter(catalog);
         var move = new DataMove { Id = step, Step = step, From = from, To = to, Floor = entry.Move?.Floor ?? 0 };
         (move.FromCount, move.ToCount) = (catalog.CountOf(from), set is null ? 0 : DataNames.CountOf(set.Places[0]));
+        move.OwnsPlace = DataKinds.GroupIn(entry.Name) is not null && clusterVersion >= DataMove.OwnsPlaceSince;
         foreach (var other in catalog.Entries)
         {
-            if (DataKinds.Of(other.Name)?.FindObstacle(other, entry.Name, move) is { } obstacle)
+            if (DataKinds.Of(other.Name)?.FindObstacle(other, entry.Name, move, services) is { } obstacle)
                 throw Refuse(obstacle);
         }
 
@@ -85,7 +90,7 @@ internal sealed record MovePlan(CatalogEntry Entry, CatalogEntry? Set, bool IsNe
             throw Refuse("The cluster has no catalog before its version is 3. 'status' shows what the rise waits for.");
         var groups = catalog.Entries.Select(entry => DataNames.Split(entry.Name)).Where(group => group.Kind == DataNames.Group)
             .SelectMany(group => DataKinds.NamesOf(group.Name), (group, own) => Create(catalog, own, group.Name));
-        var movable = catalog.Entries.Where(entry => DataRange.Of(entry.Name) is not null).UnionBy(groups, entry => entry.Name).ToList();
+        var movable = catalog.Entries.Where(entry => DataRange.TablesOf(entry.Name).Count > 0).UnionBy(groups, entry => entry.Name).ToList();
         return movable.Find(entry => entry.Name == name) ?? throw Refuse(
             $"'{name}' is not the data of a provider that can use shards. Name one of: {string.Join(", ", movable.Select(entry => entry.Name))}.");
     }

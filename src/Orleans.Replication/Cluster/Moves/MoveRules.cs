@@ -46,18 +46,18 @@ internal static class MoveRules
     /// <summary>Returns the gate of the source groups; null while the move does not control it.</summary>
     public static Gate? SourceGate(string name, DataMove move) => move.Phase switch
     {
-        MovePhase.Copying or MovePhase.Cancelling => GateOf(name, GateState.Open, move.Step),
-        MovePhase.Holding => GateOf(name, GateState.Held, move.Step),
-        MovePhase.Cleaning => GateOf(name, GateState.Left, move.Step),
+        MovePhase.Copying or MovePhase.Cancelling => GateOf(name, move, GateState.Open, move.Step),
+        MovePhase.Holding => GateOf(name, move, GateState.Held, move.Step),
+        MovePhase.Cleaning => GateOf(name, move, GateState.Left, move.Step),
         _ => null,
     };
 
     /// <summary>Returns the gate of the target groups; null after the move. It keeps its step, and so its tickets, until the copy ends.</summary>
     public static Gate? TargetGate(string name, DataMove move) => move.Phase switch
     {
-        MovePhase.Preparing or MovePhase.Copying or MovePhase.Holding => GateOf(name, GateState.Receiving, move.Id),
-        MovePhase.Cleaning => GateOf(name, GateState.Open, move.Step),
-        MovePhase.Cancelling => GateOf(name, GateState.Left, move.Step),
+        MovePhase.Preparing or MovePhase.Copying or MovePhase.Holding => GateOf(name, move, GateState.Receiving, move.Id),
+        MovePhase.Cleaning => GateOf(name, move, GateState.Open, move.Step),
+        MovePhase.Cancelling => GateOf(name, move, GateState.Left, move.Step),
         _ => null,
     };
 
@@ -109,7 +109,8 @@ internal static class MoveRules
             Math.Min(records, pace.FewestRecords), stalled, (records <= FewRecords && bytes <= FewBytes) || stalled >= MaxStalledRounds);
     }
 
-    private static Gate GateOf(string name, GateState state, long step) => new() { Provider = name, State = state, Step = step };
+    private static Gate GateOf(string name, DataMove move, GateState state, long step) =>
+        new() { Provider = name, State = state, Step = step, SparesQueues = move.OwnsPlace };
 }
 
 /// <summary>How well a worker keeps up with the writes.</summary>

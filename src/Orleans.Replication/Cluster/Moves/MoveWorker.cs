@@ -85,8 +85,7 @@ internal sealed class MoveWorker(MoveLayout layout, int source, RaftGroup replic
         var wakeup = new Wakeup(time);
         var store = (replica.Started ?? throw new GroupUnavailableException($"The replica of '{replica.Name}' is closed.")).State;
         using var following = _fences.Updated.Add(wakeup.Signal);
-        using var changes = new ChangedKeys(
-            store.Watches, [.. layout.Tables.Select(table => (byte[])[.. table.Prefix, .. table.Range.First.Span])]);
+        using var changes = new ChangedKeys(store.Watches, [.. layout.Prefixes]);
 
         // A replica that was opened again has another store.
         while (replica.Started?.State == store && replica.IsServing)
@@ -161,7 +160,7 @@ internal sealed class MoveWorker(MoveLayout layout, int source, RaftGroup replic
     private void TakeChanges(ChangedKeys changes)
     {
         if (changes.Take() is { } keys)
-            _unsent.UnionWith(keys);
+            _unsent.UnionWith(keys.Where(key => layout.Tables.Any(table => table.Contains(key))));
         else
             _differences = new(layout, source, _targets);
     }
@@ -193,7 +192,7 @@ internal sealed class MoveWorker(MoveLayout layout, int source, RaftGroup replic
         foreach (var table in layout.Tables)
         {
             var reader = pin.Table(table.Name);
-            foreach (var key in _unsent.Where(key => key.AsSpan().StartsWith(table.Prefix)).Select(key => key.AsMemory(table.Prefix.Length)))
+            foreach (var key in _unsent.Where(table.Contains).Select(key => key.AsMemory(table.Prefix.Length)))
             {
                 var record = reader.TryGet(key.Span, out var stored) ? new(key, stored.Value, stored.Version) : LoadedRecord.Delete(key);
                 await loads[table.ShardOf(key.Span, loads.Length)].AddAsync(table.Name, record, 0, cancellationToken).ConfigureAwait(false);

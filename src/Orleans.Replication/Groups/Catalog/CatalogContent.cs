@@ -21,7 +21,23 @@ internal sealed class CatalogContent(long version, IEnumerable<CatalogEntry> ent
     public CatalogEntry? Find(string name) => _entries.GetValueOrDefault(name);
 
     /// <summary>Returns the group or shard set with the data of a provider; null for an unknown provider.</summary>
-    public string? PlaceOf(string provider) => Find(provider)?.Places[0] ?? DataKinds.GroupIn(provider);
+    public string? PlaceOf(string provider) => Find(provider) is { } entry ? PlaceOf(entry) : DataKinds.GroupIn(provider);
+
+    /// <summary>Like <see cref="PlaceOf(string)"/>, also for an entry that is not stored yet.</summary>
+    public string PlaceOf(CatalogEntry entry) => HomeOf(entry.Name, entry.Places[0]);
+
+    /// <summary>Returns an entry with the place where its data really is. That differs only for streams (<see cref="HomeOf"/>).</summary>
+    public CatalogEntry Locate(CatalogEntry entry) => PlaceOf(entry) is var place && place != entry.Places[0]
+        ? new(CatalogRules.Move(entry, place)) { Generation = entry.Generation }
+        : entry;
+
+    /// <summary>Returns the entries that keep streams where they are, when the states that they have followed change their place.</summary>
+    public IEnumerable<CatalogEntry> LocateFollowers(string states) =>
+        Entries.Where(entry => entry.Places[0] == DataKinds.GroupIn(states)).Select(Locate).Except(Entries);
+
+    /// <summary>Returns replicated states whose running move began before cluster version 4, and so includes the logs of streams.</summary>
+    public CatalogEntry? FindMoveWithQueues() =>
+        Entries.FirstOrDefault(entry => entry.Move is { IsActive: true, OwnsPlace: false } && DataKinds.GroupIn(entry.Name) is not null);
 
     /// <summary>
     /// For a name with <see cref="DataScope.Group"/> that has no entry: returns another name whose records are in that group, or are
@@ -37,7 +53,7 @@ internal sealed class CatalogContent(long version, IEnumerable<CatalogEntry> ent
 
     /// <summary>Returns where the data is that settings or attributes expect in <paramref name="named"/>.</summary>
     public string Route(string provider, string named) =>
-        Find(provider) is { } entry && entry.Aliases.Contains(named) ? entry.Places[0] : named;
+        Find(provider) is { } entry && entry.Aliases.Contains(named) ? entry.Places[0] : HomeOf(provider, named);
 
     /// <summary>Like <see cref="Route"/>, for the data of a grain type. Replicated states come before other providers.</summary>
     public string RouteGrain(GrainType type, string named)
@@ -49,4 +65,11 @@ internal sealed class CatalogContent(long version, IEnumerable<CatalogEntry> ent
             ? Route(states, named)
             : providers.Select(provider => Route(provider, named)).FirstOrDefault(place => place != named, named);
     }
+
+    /// <summary>
+    /// The logs of streams are where the moves before cluster version 4 have brought the states of their group. The first later move
+    /// of these states writes that place into the entries of the streams.
+    /// </summary>
+    private string HomeOf(string provider, string named) => DataNames.KindOf(provider) == DataNames.Streams
+        && Find(DataNames.Of(DataNames.States, named)) is { Move.OwnsPlace: false } states ? Route(states.Name, named) : named;
 }

@@ -49,7 +49,8 @@ internal static class CatalogRules
                 continue;
             }
 
-            var next = entry is null ? Create(claim, catalog.Version) : conflict is null ? entry.Clone() : Set(entry, claim.Places);
+            var next = entry is null ? Create(claim, catalog.Version) : conflict is null ? entry.Clone()
+                : Set(catalog.Locate(entry), claim.Places);
             foreach (var place in claim.Places.Except(next.Places).Except(next.Aliases).Where(place => Exists(claim.Name, place)).ToList())
             {
                 next.Places.Add(place);
@@ -109,6 +110,9 @@ internal static class CatalogRules
     {
         if (catalog.Find(name)?.Move is { IsActive: true })
             return $"'{name}' is being moved. Wait for the end of that, or cancel it.";
+        if (DataNames.Split(name) is (DataNames.Group, var set) && catalog.Entries.FirstOrDefault(entry => entry.Aliases.Count > 0
+            && DataNames.KindOf(entry.Name) == DataNames.Streams && entry.Places[0] == set) is { } streams)
+            return $"'{set}' has the events of '{streams.Name}'. Give that another place first, with 'catalog set'.";
         return DataNames.Split(name) is (DataNames.Group, var place) && catalog.Entries.FirstOrDefault(entry => entry.Move is { } move
             && (entry.Places[0] == place || (move.IsActive && (move.From == place || move.To == place)))) is { } moved
             ? $"'{place}' has the data of '{moved.Name}'. Move that elsewhere first."
@@ -125,12 +129,14 @@ internal static class CatalogRules
         where entry.Move is not { IsCopying: true } || left != entry.Move.To
         let provider = isGrain ? left : entry.Name
         let place = isGrain ? catalog.PlaceOf(left) : left
-        where place is not null && DataRange.Of(provider) is not null
+        where place is not null && DataRange.Of(provider) is not null && (isGrain || left != catalog.PlaceOf(provider))
         select (Place: place, Fence: new Fence
         {
             Provider = provider,
             GrainType = entry.GrainType,
             StateName = entry.StateName,
+            SparesQueues = entry.Move is { OwnsPlace: true } || (DataKinds.GroupIn(entry.Name) is not null && catalog.Entries.Any(
+                other => DataNames.KindOf(other.Name) == DataNames.Streams && other.Aliases.Count > 0 && other.Places[0] == left)),
             Reason = $"The data of '{entry.Name}' has left '{left}': the catalog has it in {CatalogConflict.Quote(entry.Places)}. "
                 + "Update the settings or the program of the caller.",
         })).ToLookup(fence => fence.Place, fence => fence.Fence, StringComparer.Ordinal);

@@ -27,7 +27,7 @@ internal abstract class DataKind(string kind, string table) : IGrainTable
 
     public virtual DataScope Scope => DataScope.Provider;
 
-    /// <summary>False if the records stay in the group of the settings. Then no fence or gate covers them.</summary>
+    /// <summary>False if <c>move</c> refuses this kind. Then no fence or gate covers its <see cref="Table"/>.</summary>
     public virtual bool CanMove => true;
 
     /// <summary>True if the grain follows <see cref="PrefixOf"/> in the keys.</summary>
@@ -68,7 +68,14 @@ internal abstract class DataKind(string kind, string table) : IGrainTable
     /// <param name="own">The provider.</param>
     /// <param name="moved">The name of the data that would move.</param>
     /// <param name="move">The planned move.</param>
-    public virtual string? FindObstacle(CatalogEntry own, string moved, DataMove move) => null;
+    /// <param name="services">The silo that plans it; null without one.</param>
+    public virtual string? FindObstacle(CatalogEntry own, string moved, DataMove move, IServiceProvider? services) => null;
+
+    /// <summary>Runs before a provider gets another place without its data. That change must expect the version of this catalog.</summary>
+    /// <exception cref="ArgumentException">The provider must keep its place.</exception>
+    /// <exception cref="ReplicationException">A group has not answered.</exception>
+    public virtual Task PrepareSetAsync(
+        CatalogContent catalog, CatalogEntry next, IServiceProvider services, CancellationToken cancellationToken) => Task.CompletedTask;
 
     /// <summary>Notifies this kind's own holders of data after entries of any kind were replaced. The grains are deactivated.</summary>
     public virtual Task NotifyAsync(IReadOnlySet<GrainId> grains, IServiceProvider services) => Task.CompletedTask;

@@ -19,6 +19,11 @@ internal sealed class DataRange
     private DataRange(IReadOnlyList<string> tables, byte[] prefix, string grainType, string stateName) =>
         (_tables, _prefix, _grainType, _stateName) = (tables, prefix, Encoding.UTF8.GetBytes(grainType), Encoding.UTF8.GetBytes(stateName));
 
+    /// <summary>For a stream provider: the starts of its keys. They are among those of the collections.</summary>
+    private byte[][]? Queues { get; init; }
+
+    private bool SparesQueues { get; init; }
+
     public string Table => _tables[0];
 
     /// <inheritdoc cref="TablesOf"/>
@@ -31,10 +36,17 @@ internal sealed class DataRange
     /// <param name="provider">The provider's name in the catalog.</param>
     /// <param name="grainType">Empty for all grains.</param>
     /// <param name="stateName">Empty for all states of the grain.</param>
-    public static DataRange? Of(string provider, string grainType = "", string stateName = "") =>
-        TablesOf(provider) is [_, ..] tables ? new(tables, DataKinds.Of(provider)!.PrefixOf(provider), grainType, stateName) : null;
+    /// <param name="sparesQueues">True for replicated states without the logs of streams.</param>
+    public static DataRange? Of(string provider, string grainType = "", string stateName = "", bool sparesQueues = false)
+    {
+        if (DataNames.Split(provider) is (DataNames.Streams, var streams))
+            return new([ICollectionsTable.TableName], [], "", "") { Queues = QueueKeys.PrefixesOf(streams) };
+        return TablesOf(provider) is [_, ..] tables
+            ? new(tables, DataKinds.Of(provider)!.PrefixOf(provider), grainType, stateName) { SparesQueues = sparesQueues }
+            : null;
+    }
 
-    /// <summary>All tables of a provider. Fences and moves cover each of them.</summary>
+    /// <summary>All tables of a provider that can move. Fences and moves cover each of them.</summary>
     public static IReadOnlyList<string> TablesOf(string provider) =>
     [
         .. DataKinds.All.Where(kind => kind.CanMove && kind.CatalogKind == DataNames.KindOf(provider))
@@ -53,12 +65,20 @@ internal sealed class DataRange
         select DataNames.Of(kind.CatalogKind, Encoding.UTF8.GetString(name));
 
     /// <summary>True if a key of any table is in this range.</summary>
-    public bool Contains(string table, ReadOnlySpan<byte> key) => _tables.Contains(table) && Contains(key);
+    /// <param name="isScan">True for the first key of a scan. It counts as one of the collections, also if it is in a log of streams.</param>
+    public bool Contains(string table, ReadOnlySpan<byte> key, bool isScan = false) => _tables.Contains(table) && Contains(key)
+        && (isScan ? Queues is null : !(SparesQueues && QueueKeys.Contains(table, key)));
 
     /// <summary>True if a key of the table is in this range. A key that ends too early is not.</summary>
     public bool Contains(ReadOnlySpan<byte> key)
     {
-        if (!key.StartsWith(_prefix))
+        foreach (var prefix in Queues ?? [])
+        {
+            if (key.StartsWith(prefix))
+                return true;
+        }
+
+        if (Queues is not null || !key.StartsWith(_prefix))
             return false;
         if (_grainType.Length == 0)
             return true;
@@ -81,7 +101,7 @@ internal sealed class DataRange
     public bool? HasRecords(IStateReader table)
     {
         bool? answer = false;
-        foreach (var prefix in _grainType.Length == 0 ? [_prefix] : PrefixesOfType(table))
+        foreach (var prefix in _grainType.Length == 0 ? Queues ?? [_prefix] : PrefixesOfType(table))
         {
             var seen = 0;
             if (table.Scan(prefix).Take(MaxSampled).Any(row => ++seen > 0 && Contains(row.Key.Span)))

@@ -116,11 +116,11 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
     public CommandRefusal? FindReason(string table, ReadOnlySpan<byte> key, bool mayBeStale = false, bool ofGrains = true)
     {
         // A gate comes first, because its caller waits for the catalog.
-        if (Gates.FindReason(table, key, mayBeStale) is { } moving)
+        if (Gates.FindReason(table, key, mayBeStale, isScan: !ofGrains) is { } moving)
             return moving;
         foreach (var (fence, range) in _fences)
         {
-            if ((ofGrains || fence.GrainType.Length == 0) && range?.Contains(table, key) == true)
+            if ((ofGrains || fence.GrainType.Length == 0) && range?.Contains(table, key, isScan: !ofGrains) == true)
                 return new(fence.Reason, (int)RefusalCode.Left);
         }
 
@@ -132,7 +132,7 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
     private static (Fence Fence, DataRange? Range) Decode(ReadOnlyMemory<byte> record)
     {
         var fence = Fence.Parser.ParseFrom(FieldReader.Record(record).Rest().Span);
-        return (fence, DataRange.Of(fence.Provider, fence.GrainType, fence.StateName));
+        return (fence, DataRange.Of(fence.Provider, fence.GrainType, fence.StateName, fence.SparesQueues));
     }
 }
 

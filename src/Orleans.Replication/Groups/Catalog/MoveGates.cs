@@ -47,11 +47,11 @@ internal sealed class MoveGates
     /// <param name="table">The table.</param>
     /// <param name="key">The key of the record, or the first key of a range.</param>
     /// <param name="mayBeStale">True if the caller accepts data that another group may have changed since.</param>
-    public CommandRefusal? FindReason(string table, ReadOnlySpan<byte> key, bool mayBeStale)
+    public CommandRefusal? FindReason(string table, ReadOnlySpan<byte> key, bool mayBeStale, bool isScan = false)
     {
         foreach (var (gate, range) in _closed)
         {
-            if (range?.Contains(table, key) == true && !(mayBeStale && gate.State == GateState.Held))
+            if (range?.Contains(table, key, isScan) == true && !(mayBeStale && gate.State == GateState.Held))
                 return new($"The data of '{gate.Provider}' {RefusalCodes.MovingText}. Retry in a moment.", (int)RefusalCode.Moving);
         }
 
@@ -66,7 +66,7 @@ internal sealed class MoveGates
             return false;
         var gate = Gate.Parser.ParseFrom(Body(record));
         var others = _closed.RemoveAll(known => known.Gate.Provider == gate.Provider);
-        _closed = gate.State == GateState.Open ? others : others.Add((gate, DataRange.Of(gate.Provider)));
+        _closed = gate.State == GateState.Open ? others : others.Add((gate, RangeOf(gate)));
         return true;
     }
 
@@ -74,7 +74,7 @@ internal sealed class MoveGates
     public void Load(IStateReader state) => _closed =
     [
         .. state.Scan(new byte[] { 0 }).Where(row => IsGate(row.Key.Span)).Select(row => Gate.Parser.ParseFrom(Body(row.Value.Value)))
-            .Where(gate => gate.State != GateState.Open).Select(gate => (gate, DataRange.Of(gate.Provider))),
+            .Where(gate => gate.State != GateState.Open).Select(gate => (gate, RangeOf(gate))),
     ];
 
     private static CommandOutcome Apply(Gate gate, in CommandContext context, IStateTransaction state)
@@ -99,6 +99,8 @@ internal sealed class MoveGates
         state.Put(context.Key, context.Payload.Span);
         return CommandOutcome.Ok(new[] { (byte)(isFirst ? 1 : 0) });
     }
+
+    private static DataRange? RangeOf(Gate gate) => DataRange.Of(gate.Provider, sparesQueues: gate.SparesQueues);
 
     private static Gate? FindGate(string provider, IStateTransaction state) =>
         state.TryGet(KeyOf(provider), out var record) ? Gate.Parser.ParseFrom(Body(record.Value)) : null;

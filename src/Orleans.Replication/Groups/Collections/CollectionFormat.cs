@@ -102,6 +102,7 @@ internal enum CollectionRequest : byte
     /// <summary>
     /// A query: <c>offset | items | bytes | stamp, if the offset is checked</c>. Answers
     /// <c>extent | consumed | first offset | time, value…</c>. The first offset is missing if the check fails.
+    /// For a log with gaps it is <see cref="OffsetLog.OwnOffsets"/>.
     /// </summary>
     Read = 36,
 }

@@ -13,9 +13,12 @@ internal sealed class OffsetLog(CollectionClient client)
     /// <summary>The size at which a read ends, unless the caller sets another.</summary>
     public const int PageBytes = 1 << 20;
 
+    /// <summary>In an answer, instead of the first offset: each item starts with its own.</summary>
+    public const long OwnOffsets = -2;
+
     private const long Missing = -1;
 
-    /// <param name="group">The group; from the route <c>states/GROUP</c>, so that it follows a move.</param>
+    /// <param name="group">The group; from a route, so that it follows a move.</param>
     /// <param name="owner">Decides the shard. The grain need not exist.</param>
     /// <param name="name">The name of the log; not empty.</param>
     /// <param name="time">The clock of this process.</param>
@@ -161,8 +164,8 @@ internal sealed class OffsetLog(CollectionClient client)
         var reader = FieldReader.Body(answer.Body);
         var (extent, consumed) = (new LogExtent(reader.Int64(), reader.Int64(), reader.Int64()), reader.Int64());
         var items = new List<LogItem<ReadOnlyMemory<byte>>>();
-        for (var offset = reader.Int64(); !reader.IsEnd; offset++)
-            items.Add(new(offset, Timestamp: reader.Time(), Value: reader.Bytes()));
+        for (var first = reader.Int64(); !reader.IsEnd;)
+            items.Add(new(first == OwnOffsets ? reader.Int64() : first + items.Count, Timestamp: reader.Time(), Value: reader.Bytes()));
         return new(extent, consumed, items);
     }
 
@@ -203,6 +206,9 @@ internal enum LogOverflow : byte
 
     DropOldest = 1,
 
-    /// <summary>Drops the oldest consumed items, and refuses if that is not enough. The age removes only consumed items too.</summary>
+    /// <summary>
+    /// For the events of streams. Drops the oldest consumed items, and refuses if that is not enough. The age removes only consumed
+    /// items too. From cluster version 4, the offsets of such a log have gaps, so their differences are not numbers of items.
+    /// </summary>
     DropConsumed = 2,
 }

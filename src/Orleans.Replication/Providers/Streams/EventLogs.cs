@@ -18,9 +18,10 @@ namespace Orleans.Replication.Providers.Streams;
 /// </remarks>
 internal sealed class EventLogs(string provider, IServiceProvider services)
 {
-    private const int SinceClusterVersion = 3;
+    public const string LayoutName = "layout";
+    public const string SubscribersName = "subscribers";
 
-    private static readonly GrainType Owner = GrainType.Create("sys.stream");
+    private const int SinceClusterVersion = 3;
 
     private readonly ConcurrentDictionary<int, EventWriter> _writers = [];
     private volatile int _count;
@@ -34,7 +35,10 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
     /// <summary>True if the provider also has streams of state changes.</summary>
     public bool HasStates { get; } = HasStateChanges(provider, services);
 
-    private OffsetLog Layout => field ??= Open("layout");
+    /// <summary>The limits of each log of events.</summary>
+    public LogRules Rules => new(0, Options.MaxQueueBytes, Options.Retention, LogOverflow.DropConsumed);
+
+    private OffsetLog Layout => field ??= Open(LayoutName);
 
     private SubscriberClasses Classes => field ??= services.GetRequiredKeyedService<SubscriberClasses>(provider);
 
@@ -49,20 +53,42 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
     /// <summary>Returns the number of a stream's log. Stored events depend on it: do not change it.</summary>
     public static int NumberOf(StreamId stream, int count) => (int)(XxHash64.HashToUInt64(stream.FullKey.Span) % (uint)count);
 
-    /// <summary>True if the logs of this grain are the queues of a stream provider.</summary>
-    public static bool IsOwner(GrainId grain) => grain.Type == Owner;
+    public static string NameOf(int number) => FormattableString.Invariant($"{number}");
 
-    public OffsetLog Open(int number) => Open(FormattableString.Invariant($"{number}"));
+    /// <summary>Opens a log of any provider, in the group that the caller chooses for its owner.</summary>
+    public static OffsetLog Open(string provider, string name, Func<GrainId, IGroupClient> groupOf, TimeProvider time)
+    {
+        var owner = QueueKeys.OwnerOf(provider, name);
+        return new(groupOf(owner), owner, "events", time);
+    }
+
+    /// <inheritdoc cref="CountAsync"/>
+    public static async ValueTask<int> ReadCountAsync(OffsetLog layout, ReadConsistency consistency, CancellationToken cancellationToken) =>
+        await layout.ReadAsync(0, 1, OffsetLog.PageBytes, consistency, cancellationToken).ConfigureAwait(false) is { Items: [var item] }
+            ? (int)FieldReader.Record(item.Value).UInt32()
+            : 0;
+
+    /// <summary>Stores the number of logs, unless one is stored.</summary>
+    public static async Task FixCountAsync(OffsetLog layout, int count, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var onlyOne = new LogRules(1, 0, TimeSpan.Zero, LogOverflow.Refuse);
+            await layout.AppendAsync([FieldWriter.Record().UInt32((uint)count).ToArray()], onlyOne, cancellationToken).ConfigureAwait(false);
+        }
+        catch (CollectionFullException)
+        {
+            // Another producer was first.
+        }
+    }
+
+    public OffsetLog Open(int number) => Open(NameOf(number));
 
     /// <summary>Returns the number of logs; 0 if no event is known yet.</summary>
     public async ValueTask<int> CountAsync(ReadConsistency consistency, CancellationToken cancellationToken)
     {
-        if (_count == 0
-            && await Layout.ReadAsync(0, 1, OffsetLog.PageBytes, consistency, cancellationToken).ConfigureAwait(false) is { Items: [var item] })
-        {
-            _count = (int)FieldReader.Record(item.Value).UInt32();
-        }
-
+        if (_count == 0 && await ReadCountAsync(Layout, consistency, cancellationToken).ConfigureAwait(false) is > 0 and var count)
+            _count = count;
         return _count;
     }
 
@@ -84,15 +110,9 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
             .AppendAsync(item).ConfigureAwait(false);
     }
 
-    private EventWriter CreateWriter(int number) =>
-        new(Open(number), new LogRules(0, Options.MaxQueueBytes, Options.Retention, LogOverflow.DropConsumed));
+    private EventWriter CreateWriter(int number) => new(Open(number), Rules);
 
-    public OffsetLog Open(string name)
-    {
-        // In braces, only the name would decide the shard. So they are escaped.
-        var owner = GrainId.Create(Owner, $"{Uri.EscapeDataString(provider)}/{name}");
-        return new(services.GetRoute(DataNames.States, Options.Group, Options.Group).For(owner), owner, "events", Time);
-    }
+    public OffsetLog Open(string name) => Open(provider, name, services.GetRoute(DataNames.Streams, provider, Options.Group).For, Time);
 
     private async Task CreateAsync()
     {
@@ -100,13 +120,7 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
             return;
         try
         {
-            var onlyOne = new LogRules(1, 0, TimeSpan.Zero, LogOverflow.Refuse);
-            await Layout.AppendAsync([FieldWriter.Record().UInt32((uint)Options.Queues).ToArray()], onlyOne, CancellationToken.None)
-                .ConfigureAwait(false);
-        }
-        catch (CollectionFullException)
-        {
-            // Another producer was first.
+            await FixCountAsync(Layout, Options.Queues, CancellationToken.None).ConfigureAwait(false);
         }
         catch (ReplicationException error) when (error is not ReplicationUnavailableException
             && services.GetService<IReplicationHost>()?.GetGroup(ReplicationGroups.Default).ClusterVersion < SinceClusterVersion)

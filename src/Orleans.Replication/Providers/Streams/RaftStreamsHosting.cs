@@ -40,6 +40,7 @@ public static partial class RaftReplicationExtensions
         ArgumentException.ThrowIfNullOrEmpty(name);
 
         RaftStreamAdapterFactory.AddOptions(builder.Services, name, configureOptions);
+        builder.Services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(services => new QueueLimits(name, services));
         ProviderClaim.Add<RaftStreamOptions>(builder.Services, DataNames.Streams, name, options => options.Group);
         builder.Services.AddKeyedSingleton<EventLogs>(name, (services, _) => new EventLogs(name, services));
         builder.Services.AddKeyedSingleton<DeliveryStatus>(name, (services, _) => new DeliveryStatus(

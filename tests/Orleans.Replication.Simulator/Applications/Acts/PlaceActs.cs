@@ -3,6 +3,9 @@ namespace Orleans.Replication.Simulator.Applications;
 /// <summary>Moves between groups and shard sets, and changes of the catalog.</summary>
 internal sealed class PlaceActs(ApplicationWorld world)
 {
+    /// <summary>Until then, streams keep their place, and so do the states of their group.</summary>
+    private const string BeforeVersion4 = "cluster version 4";
+
     private static readonly string[] Movable =
     [
         "states/default", "storage/Default", "storage/PubSubStore", "journals/Default", "durable-journals/Default",
@@ -20,7 +23,7 @@ internal sealed class PlaceActs(ApplicationWorld world)
         new("move", 6, MoveAsync),
         new("remove a set", _moved.Count > 0 ? 4 : 0, RemoveSetAsync),
         new("wrong place", 1, SetAndUndoAsync),
-        new("new place for streams", world.Settings is { HasShards: true, HasStateChanges: false } ? 2 : 0, SetStreamsAsync),
+        new("new place for streams", world.Settings is { HasStateChanges: false } ? 3 : 0, SetStreamsAsync),
     ];
 
     private string HomeOf(string name) => name == "states/default" ? ReplicationGroups.Default : world.Settings.Place;
@@ -32,7 +35,7 @@ internal sealed class PlaceActs(ApplicationWorld world)
         {
             var target = _moved.Contains(name) ? _sim.Pick($"--to {HomeOf(name)}", "--shards 1", "--shards 2") : "--shards 2";
             _moved.Add(name);
-            await _terminal.RequireAsync($"move {name} {target} --yes --no-wait");
+            await _terminal.RequireAsync($"move {name} {target} --yes --no-wait", BeforeVersion4);
             if (_sim.Chance(0.15))
                 await _terminal.RunAsync($"move {name} --cancel --no-wait");
         }
@@ -74,9 +77,11 @@ internal sealed class PlaceActs(ApplicationWorld world)
     {
         await world.Healed;
         await world.Users.CheckAsync();
-        var place = world.Settings.StreamPlace == Settings.Set ? Settings.Group : Settings.Set;
-        await _terminal.RequireAsync($"catalog set streams/{Settings.Streams} {place}");
+        string[] places = [ReplicationGroups.Default, Settings.Group, world.Settings.Place];
+        var place = _sim.Pick(places.Except([world.Settings.StreamPlace]).ToList());
+        var reply = await _terminal.RequireAsync($"catalog set streams/{Settings.Streams} {place}", BeforeVersion4);
         world.Users.Start();
-        await world.Deployment.RollOutAsync(world.Settings with { StreamPlace = place });
+        if (reply.IsDone)
+            await world.Deployment.RollOutAsync(world.Settings with { StreamPlace = place });
     }
 }

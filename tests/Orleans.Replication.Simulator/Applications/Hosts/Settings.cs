@@ -68,7 +68,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     public static Settings Draw(Simulation sim)
     {
         var (hasWorker, hasShards) = (sim.Chance(0.35), sim.Chance(0.3));
-        var streamPlace = hasShards && sim.Chance(0.5) ? Set : Group;
+        var streamPlace = hasShards && sim.Chance(0.5) ? Set : hasWorker ? ReplicationGroups.Default : Group;
         return new(new(sim, sim.Pick(OldKeys.Redis, OldKeys.AdoNet)), new(sim, OldKeys.Redis))
         {
             Silos = sim.Pick(1, 3, 3, 3, 4),

@@ -10,9 +10,6 @@ internal static class KnownFailures
     /// <returns>Null for a finding that is not known.</returns>
     public static string? Find(Finding finding, List<string> events) => finding switch
     {
-        { Rule: ApplicationRules.Kept, Kind.Type: "till" } when events.Contains("new cluster") => "tokens repeat after an import",
-        { Rule: ApplicationRules.Kept or ApplicationRules.Once, Kind: { } kind }
-            when kind.Is(Traits.Streamed) && events.Contains("new place for streams") => "streams escape the catalog",
         _ => null,
     };
 }

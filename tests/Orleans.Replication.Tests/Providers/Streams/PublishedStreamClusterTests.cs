@@ -90,7 +90,8 @@ public sealed class PublishedStreamClusterTests
         {
             var (provider, log) = (ProviderOf(original.Services), original.Services.GetRequiredKeyedService<EventLogs>(Provider).Open(0));
             await PublishAsync(provider, keys, 0);
-            await Wait.UntilAsync("the checkpoint is saved", async () => (await log.ReadAsync(0, 0, 1, null, Cancelled)).Consumed == 1);
+            await Wait.UntilAsync("the checkpoint is saved", async () =>
+                await log.ReadAsync(0, 0, 1, null, Cancelled) is var page && page.Consumed == page.Extent.NextOffset);
             await ((Orleans.Providers.IControllable)provider).ExecuteCommand((int)PersistentStreamProviderCommand.StopAgents, null);
             await PublishAsync(provider, keys, 1);
             await original.Services.GetRequiredService<IClusterBackup>().WriteAsync(folder.Sub("backup"), Cancelled);

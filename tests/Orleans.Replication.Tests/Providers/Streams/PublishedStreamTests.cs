@@ -203,10 +203,11 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
         var expiry = DateTimeOffset.UtcNow + Brief;
         await Wait.UntilAsync("both are old, and the first is gone", async () => DateTimeOffset.UtcNow > expiry && await FirstAsync() > 0);
         await stream.OnNextAsync(2);
-        Assert.Equal(1, await FirstAsync());
+        var kept = await log.ReadAsync(0, 3, 1 << 20, ReadConsistency.Linearizable, Cancelled);
+        Assert.Equal(2, kept.Items.Count);
 
         open.SetResult();
-        await Wait.UntilAsync("all are gone", async () => await FirstAsync() == 3);
+        await Wait.UntilAsync("all are gone", async () => await FirstAsync() == kept.Extent.NextOffset);
         Assert.Equal([0, 1, 2], seen);
 
         async Task<long> FirstAsync() => (await log.ReadAsync(0, 0, 1, ReadConsistency.Linearizable, Cancelled)).Extent.FirstOffset;
@@ -231,10 +232,10 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
     public async Task A_queue_cannot_be_moved_or_imported_and_is_not_exported()
     {
         await Stream<int>("sharded").OnNextAsync(1);
-        var (services, move) = (silo.Services(0), new MoveRequest { Action = MoveAction.Start, Name = "states/orders", Shards = 3 });
+        var (services, move) = (silo.Services(0), new MoveRequest { Action = MoveAction.Start, Name = "streams/sharded", Shards = 3 });
         var unmoved = await Assert.ThrowsAsync<ArgumentException>(
             () => services.GetRequiredService<MoveCommands>().AnswerAsync(move, Cancelled));
-        Assert.Contains("'streams/sharded' has its events", unmoved.Message, StringComparison.Ordinal);
+        Assert.Contains("'streams/sharded' is not the data of a provider", unmoved.Message, StringComparison.Ordinal);
 
         var reader = await services.GetRequiredService<StateListing>().OpenAsync(Cancelled);
         using MemoryStream all = new(), one = new();

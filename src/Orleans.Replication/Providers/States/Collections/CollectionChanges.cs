@@ -36,13 +36,15 @@ internal sealed class CollectionChanges(OperationRunner runner)
     };
 
     /// <summary>Runs a change. The caller must discard the changed records if it is rejected.</summary>
-    public CommandOutcome Run(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> change, in OperationContext context, IStateTransaction records)
+    public CommandOutcome Run(
+        ReadOnlySpan<byte> header, ReadOnlyMemory<byte> change, in OperationContext context, IStateTransaction records, int clusterVersion = 0)
     {
         try
         {
             var reader = FieldReader.Body(change);
             return !CollectionKeys.IsHeader(header) ? throw Malformed()
-                : header[^1] == CollectionKeys.LogHeader ? ChangeLog(new(records, header.ToArray(), context.Timestamp), ref reader, context)
+                : header[^1] == CollectionKeys.LogHeader
+                    ? ChangeLog(new(records, header.ToArray(), context.Timestamp), ref reader, context, clusterVersion)
                 : ChangeDictionary(header.ToArray(), ref reader, context, records);
         }
         catch (Exception error) when (error is not (IOException or RaftException))
@@ -51,7 +53,7 @@ internal sealed class CollectionChanges(OperationRunner runner)
         }
     }
 
-    private static CommandOutcome ChangeLog(StoredLog log, ref FieldReader change, in OperationContext context)
+    private static CommandOutcome ChangeLog(StoredLog log, ref FieldReader change, in OperationContext context, int clusterVersion)
     {
         var (kind, answer) = ((CollectionRequest)change.Byte(), new FieldWriter());
         switch (kind)
@@ -62,7 +64,7 @@ internal sealed class CollectionChanges(OperationRunner runner)
                 var values = new ReadOnlyMemory<byte>[change.Count()];
                 for (var i = 0; i < values.Length; i++)
                     values[i] = change.Bytes();
-                answer.Int64(log.Append(values));
+                answer.Int64(log.Append(values, clusterVersion >= StoredLog.GapsSince ? context.Index : null));
                 break;
             case CollectionRequest.Take:
                 answer.Int64(log.Take(change.Int64(), change.Int64(), change.Int64(), change.Int64()));

@@ -42,9 +42,11 @@ internal static class CollectionQueries
             .Int64(extent.FirstOffset).Int64(extent.NextOffset).Int64(extent.Bytes).Int64(log.Consumed);
         if (!asked.IsEnd && !log.Continues(new(first, asked.Int64()), isRestored: history.Gaps.Gaps.Count > 0))
             return answer.Int64(-1);
-        var start = answer.Int64(first).WrittenMemory.Length;
-        foreach (var (time, _, value) in log.Read(first, maxBytes > 0 ? Math.Max(maxItems, 0) : 0))
+        var start = answer.Int64(log.HasGaps ? OffsetLog.OwnOffsets : first).WrittenMemory.Length;
+        foreach (var (offset, time, _, value) in log.Read(first, maxBytes > 0 ? Math.Max(maxItems, 0) : 0))
         {
+            if (log.HasGaps)
+                answer.Int64(offset);
             if (answer.Int64(time).Bytes(value.Span).WrittenMemory.Length - start >= maxBytes)
                 break;
         }

@@ -13,14 +13,25 @@ namespace Orleans.Replication.Providers.States.Collections;
 /// <remarks>
 /// <code>
 /// header  format | due | swept | head | tail | consumed | bytes before head | bytes before tail | time of head | rules | is deleted
-///         | 1, only if it was imported; earlier releases ignore this byte
+///         | 1, only if it was imported; earlier releases ignore this byte. Or 2, if it has gaps
 /// item    format | time | bytes of all earlier items | value
 /// </code>
+/// A log of events has gaps: the offset of an item follows from the version of its command. So sequence tokens rise wherever versions
+/// do, also after a restore and an import. An offset in a gap stands for the next item. No gap comes directly before the tail.
 /// </remarks>
 internal sealed class StoredLog
 {
     /// <summary>The size of the header of a log that was not imported.</summary>
     public const int HeaderBytes = 3 + (11 * sizeof(long));
+
+    /// <summary>The cluster version from which a log of events has gaps.</summary>
+    public const int GapsSince = 4;
+
+    /// <summary>Added to a version. It puts new events above the tokens of providers that count from 0. Do not lower it.</summary>
+    private const long FirstEventOffset = 1L << 32;
+
+    private const byte ImportedMark = 1;
+    private const byte GapsMark = 2;
 
     /// <summary>The size of the keys that a write deletes, besides those of as many items as it has appended.</summary>
     private const int KeyBytesInWrite = 256;
@@ -45,6 +56,9 @@ internal sealed class StoredLog
     private bool _isChanged;
     private int _appended;
 
+    /// <summary>The last item that was found after a gap, and where its search began.</summary>
+    private (long From, LogRecord Item) _found = (long.MaxValue, default);
+
     /// <param name="records">The table. Changes need an <see cref="IStateTransaction"/>.</param>
     /// <param name="header">The key of the header.</param>
     /// <param name="now">The group's time.</param>
@@ -57,11 +71,14 @@ internal sealed class StoredLog
         ((_swept, _head, _tail), Consumed) = (LogOffsets.Read(ref reader), reader.Int64());
         (_headBytes, _tailBytes, _headTime) = (reader.Int64(), reader.Int64(), reader.Int64());
         (_rules, _isDeleted) = (LogRules.Read(ref reader), reader.Byte() != 0);
-        _isImported = !reader.IsEnd && reader.Byte() != 0;
+        var mark = reader.IsEnd ? 0 : reader.Byte();
+        (_isImported, HasGaps) = (mark == ImportedMark, mark == GapsMark);
         Expire();
     }
 
     public long Consumed { get; private set; }
+
+    public bool HasGaps { get; private set; }
 
     public LogExtent Extent => new(_head, _tail, _tailBytes - _headBytes);
 
@@ -77,14 +94,17 @@ internal sealed class StoredLog
 
     /// <summary>Reads consecutive items. One scan is much cheaper than a search for each item in the files.</summary>
     /// <param name="first">An offset from the head on.</param>
-    public IEnumerable<(long Time, long BytesBefore, ReadOnlyMemory<byte> Value)> Read(long first, long maxItems)
+    public IEnumerable<LogRecord> Read(long first, long maxItems) =>
+        HasGaps ? Scan(first, _tail).Take((int)Math.Min(maxItems, int.MaxValue)) : ReadWithoutGaps(first, maxItems);
+
+    private IEnumerable<LogRecord> ReadWithoutGaps(long first, long maxItems)
     {
         var (offset, end) = (first, first + Math.Min(maxItems, _tail - first));
         foreach (var (key, record) in end - first > 1 ? _records.ScanRange(KeyOf(first), KeyOf(end)) : [])
         {
             if (key.Length != _items.Length + sizeof(long) || FieldReader.Body(key[_items.Length..]).Int64() != offset)
                 break;
-            yield return Parse(record);
+            yield return Parse(offset, record);
             offset++;
         }
 
@@ -100,17 +120,20 @@ internal sealed class StoredLog
         ? cursor.Stamp == 0 && !isRestored && !_isImported
         : cursor.Stamp == 0 || cursor.Offset <= _head || Get(cursor.Offset - 1).Time == cursor.Stamp;
 
+    /// <param name="version">The version of the command; null before <see cref="GapsSince"/>.</param>
     /// <returns>The offset of the first value.</returns>
     /// <exception cref="CollectionFullException">The values do not fit now.</exception>
     /// <exception cref="ArgumentException">The values can never fit.</exception>
-    public long Append(IReadOnlyList<ReadOnlyMemory<byte>> values)
+    public long Append(IReadOnlyList<ReadOnlyMemory<byte>> values, long? version = null)
     {
-        var first = _tail;
         if (values.Count == 0)
-            return first;
+            return _tail;
         MakeRoom(values.Count, values.Sum(value => (long)value.Length));
         if (_head == _tail)
             _headTime = _now;
+        if (version is { } number && _rules.Overflow == LogOverflow.DropConsumed)
+            (_tail, HasGaps) = (Math.Max(_tail, FirstEventOffset + number), true);
+        var first = _tail;
         foreach (var value in values)
         {
             using var record = FieldWriter.Record(value.Length + 32).Int64(_now).Int64(_tailBytes).Rest(value.Span);
@@ -147,17 +170,16 @@ internal sealed class StoredLog
 
     public void SetRules(LogRules rules)
     {
-        if (rules == _rules)
-            return;
-        (_rules, _isDeleted, _isChanged) = (rules, false, true);
-        Expire();
+        if (rules != _rules)
+            (_rules, _isDeleted, _isChanged) = (rules, false, true);
+        ApplyLimits();
     }
 
     public void Consume(long beforeOffset)
     {
         if (Math.Min(beforeOffset, _tail) is var consumed && consumed > Consumed)
             (Consumed, _isChanged) = (consumed, true);
-        Expire();
+        ApplyLimits();
     }
 
     public void Delete()
@@ -169,6 +191,12 @@ internal sealed class StoredLog
     /// <summary>Deletes trimmed records.</summary>
     public void Sweep(SweepBudget budget)
     {
+        if (HasGaps)
+        {
+            SweepWithGaps(budget);
+            return;
+        }
+
         for (; _swept < _head && budget.HasRoom; _swept++)
         {
             var key = KeyOf(_swept);
@@ -192,19 +220,60 @@ internal sealed class StoredLog
 
         var header = FieldWriter.Record().Int64(Due).Int64(_swept).Int64(_head).Int64(_tail).Int64(Consumed)
             .Int64(_headBytes).Int64(_tailBytes).Int64(_headTime);
-        Changes.Put(_header, _rules.Write(header).Byte(_isDeleted ? (byte)1 : (byte)0).Rest(_isImported ? [1] : []).ToArray());
+        ReadOnlySpan<byte> mark = HasGaps ? [GapsMark] : _isImported ? [ImportedMark] : [];
+        Changes.Put(_header, _rules.Write(header).Byte(_isDeleted ? (byte)1 : (byte)0).Rest(mark).ToArray());
     }
 
-    private static (long Time, long BytesBefore, ReadOnlyMemory<byte> Value) Parse(StateRecord record)
+    private static LogRecord Parse(long offset, StateRecord record)
     {
         var reader = FieldReader.Record(record.Value);
-        return (reader.Int64(), reader.Int64(), reader.Rest());
+        return new(offset, reader.Int64(), reader.Int64(), reader.Rest());
     }
 
     /// <summary>Reads an item between the head and the tail.</summary>
-    private (long Time, long BytesBefore, ReadOnlyMemory<byte> Value) Get(long offset) => _records.TryGet(KeyOf(offset), out var record)
-        ? Parse(record)
-        : throw new UnreadableStateException($"Item {offset} of {StateKey.Describe(_header)} is missing. Import the whole log, or delete it.");
+    private LogRecord Get(long offset)
+    {
+        if (!HasGaps)
+            return _records.TryGet(KeyOf(offset), out var record) ? Parse(offset, record) : throw Missing();
+        if (offset < _found.From || offset > _found.Item.Offset)
+            _found = (offset, Scan(offset, _tail).Select(item => (LogRecord?)item).FirstOrDefault() ?? throw Missing());
+        return _found.Item;
+
+        UnreadableStateException Missing() =>
+            new($"Item {offset} of {StateKey.Describe(_header)} is missing. Import the whole log, or delete it.");
+    }
+
+    private IEnumerable<LogRecord> Scan(long first, long end) => first >= end ? [] : _records.ScanRange(KeyOf(first), KeyOf(end))
+        .Select(row => Parse(FieldReader.Body(row.Key[_items.Length..]).Int64(), row.Value));
+
+    private void SweepWithGaps(SweepBudget budget)
+    {
+        if (_swept == _head)
+            return;
+        var (keys, end) = (new List<byte[]>(), _head);
+        foreach (var item in Scan(_swept, _head))
+        {
+            if (!budget.HasRoom)
+            {
+                end = item.Offset;
+                break;
+            }
+
+            keys.Add(KeyOf(item.Offset));
+            budget.Spend(keys[^1].Length, item.Value.Length);
+        }
+
+        keys.ForEach(key => Changes.Delete(key));
+        (_swept, _isChanged) = (end, true);
+    }
+
+    /// <summary>Removes what has expired, and the consumed items beyond a size that was lowered.</summary>
+    private void ApplyLimits()
+    {
+        Expire();
+        if (_rules is { Overflow: LogOverflow.DropConsumed, MaxBytes: > 0 } && _head < Consumed)
+            MoveHead(Math.Min(Consumed, FirstWithin(_rules.MaxBytes)));
+    }
 
     private byte[] KeyOf(long offset) => FieldWriter.Key().Rest(_items).Int64(offset).ToArray();
 
@@ -253,7 +322,11 @@ internal sealed class StoredLog
     {
         var (low, high) = (_head, _head);
         for (var step = 1L; high < end && !isKept(high); step *= 2)
-            (low, high) = (high + 1, Math.Min(high + step, end));
+        {
+            var passed = HasGaps ? Get(high).Offset : high;
+            (low, high) = (Math.Min(passed + 1, end), Math.Min(passed + step, end));
+        }
+
         while (low < high)
         {
             var middle = low + ((high - low) / 2);
@@ -269,9 +342,12 @@ internal sealed class StoredLog
         if (offset <= _head)
             return;
         (_head, _isChanged) = (offset, true);
-        (_headTime, _headBytes, _) = offset < _tail ? Get(offset) : (0, _tailBytes, default);
+        (_, _headTime, _headBytes, _) = offset < _tail ? Get(offset) : new(offset, 0, _tailBytes, default);
     }
 }
+
+/// <summary>A stored item of a log.</summary>
+internal readonly record struct LogRecord(long Offset, long Time, long BytesBefore, ReadOnlyMemory<byte> Value);
 
 /// <summary>Limits what one command deletes. The keys go into the log, and the values must be read.</summary>
 /// <param name="keyBytes">The size of the keys.</param>
