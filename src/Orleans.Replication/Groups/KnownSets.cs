@@ -10,9 +10,13 @@ internal sealed class KnownSets(IOptions<RaftReplicationOptions> options)
 {
     private readonly Lock _lock = new();
     private volatile Dictionary<string, RaftShardSetOptions>? _learned;
+    private volatile string[] _removed = [];
 
     /// <summary>The sets by their names. A set is never removed.</summary>
     public IReadOnlyDictionary<string, RaftShardSetOptions> All => _learned ?? Configured;
+
+    /// <summary>All sets but those that have left the catalog. Silos that have started since then do not know these.</summary>
+    public IEnumerable<string> Kept => All.Keys.Except(_removed);
 
     private IReadOnlyDictionary<string, RaftShardSetOptions> Configured => field ??= options.Value.Shards.AsReadOnly();
 
@@ -30,8 +34,13 @@ internal sealed class KnownSets(IOptions<RaftReplicationOptions> options)
                     _learned = new(All) { [name] = new() { Count = catalog.CountOf(name), Replicas = entry.Replicas } };
                 }
             }
+
+            _removed = [.. All.Keys.Where(name => !Configured.ContainsKey(name) && catalog.Find(DataNames.Of(DataNames.Group, name)) is null)];
         }
     }
+
+    /// <summary>True for a shard of a set that is not <see cref="Kept"/>. It has no data, and may lose its majority.</summary>
+    public bool WasRemoved(string group) => _removed.Contains(SetOf(group));
 
     public bool IsShard(string group) => SetOf(group) is not null;
 

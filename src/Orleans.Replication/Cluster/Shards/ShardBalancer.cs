@@ -111,7 +111,7 @@ internal sealed partial class ShardBalancer(
         var (answered, leaders, _) = await CollectAsync(silos, isPatient, cancellationToken).ConfigureAwait(false);
         var (led, _) = await ChooseAsync(leaders, prepared: null, cancellationToken).ConfigureAwait(false);
         var reply = new ShardsReply { Silos = { answered } };
-        foreach (var set in sets.All.Keys.Order(StringComparer.Ordinal))
+        foreach (var set in sets.Kept.Order(StringComparer.Ordinal))
         {
             if (ShardMaps.Find(group, set) is not var (map, _))
                 continue;
@@ -235,7 +235,7 @@ internal sealed partial class ShardBalancer(
         }
 
         // A map that has changed since is not written: the reports may be about the incarnation that it has replaced.
-        var maps = sets.All.Keys.ToDictionary(name => name, name => ShardMaps.Find(group, name));
+        var maps = sets.Kept.ToDictionary(name => name, name => ShardMaps.Find(group, name));
         var (answered, leaders, reports) = await CollectAsync(members, isPatient: true, cancellationToken).ConfigureAwait(false);
         var (led, prepared) = await ChooseAsync(leaders, reports, cancellationToken).ConfigureAwait(false);
         foreach (var silo in answered)

@@ -50,7 +50,7 @@ internal sealed class ReplicasReadyCheck(
             return $"Group '{group.Name}' is out of service on this silo: {fault}";
 
         // A shard has other replicas while this one begins or ends.
-        if (sets.IsShard(group.Name) && (group.WaitsFor is not null || group.Role is RaftRole.Removed))
+        if (sets.IsShard(group.Name) && (group.WaitsFor is not null || group.Role is RaftRole.Removed || sets.WasRemoved(group.Name)))
             return null;
         if (group.WaitsFor is { } reason && group.Quarantine is null)
             return reason;

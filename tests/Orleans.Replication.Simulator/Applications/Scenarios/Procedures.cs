@@ -19,4 +19,20 @@ internal static class Procedures
 
         await world.Users.CheckAsync(wakesAll: true);
     }
+
+    [Scenario]
+    public static async Task The_set_of_a_move_that_was_cancelled_at_once_does_not_stop_a_rollout(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim), [Kind.Named("stored")]);
+        await world.StartAsync();
+        await world.Terminal.RequireAsync("move storage/Default --shards 2 --yes --no-wait");
+        await world.Terminal.RequireAsync("move storage/Default --cancel --no-wait");
+        await sim.Delay(Seconds(15));
+        foreach (var silo in world.Deployment.Silos)
+        {
+            await silo.StopAsync();
+            await silo.StartAsync();
+            await world.Deployment.WaitForAsync(world.Deployment.Silos, "ready", "shards");
+        }
+    }
 }
