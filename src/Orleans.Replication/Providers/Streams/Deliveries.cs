@@ -1,10 +1,7 @@
 using System.Runtime.CompilerServices;
-using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Providers.Streams.Common;
-using Orleans.Replication.Groups;
 using Orleans.Runtime;
-using Orleans.Runtime.Messaging;
 using Orleans.Streams;
 
 namespace Orleans.Replication.Providers.Streams;
@@ -15,7 +12,7 @@ namespace Orleans.Replication.Providers.Streams;
 /// group is unavailable. Used only by the agent, one turn at a time.
 /// </summary>
 internal sealed class Deliveries(
-    SubscriberClasses classes, MissedClasses missed, DeliveryStatus status, TimeSpan maxTime, TimeProvider time, IServiceProvider services)
+    SubscriberClasses classes, MissedClasses missed, DeliveryStatus status, Outages outages, TimeSpan maxTime, TimeProvider time)
 {
     private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(4);
@@ -28,7 +25,7 @@ internal sealed class Deliveries(
 
     public async Task RunAsync(IOutgoingGrainCallContext call, GuidId subscription, IBatchContainer batch)
     {
-        var type = call.TargetId.Type;
+        var (type, repeatable) = (call.TargetId.Type, new RepeatableCall(call));
         SkipResumedEvent(batch, type);
         long? excusedAt = null;
         for (var pause = FirstPause; ; pause = pause < MaxPause ? 2 * pause : MaxPause)
@@ -47,13 +44,12 @@ internal sealed class Deliveries(
             var silos = classes.Current.Version;
             try
             {
-                await call.Invoke().ConfigureAwait(true);
+                await repeatable.InvokeAsync().ConfigureAwait(true);
                 return;
             }
             catch (Exception error) when (error is not ClientNotAvailableException)
             {
-                var hasLeft = !type.IsClient() && (silos != classes.Current.Version || Causes(error).Any(IsUnreachable));
-                if (hasLeft || Causes(error).Any(IsOutage) || RefusesWrites())
+                if (await outages.ExplainAsync(error).ConfigureAwait(true) || silos != classes.Current.Version)
                 {
                     excusedAt = time.GetTimestamp();
                 }
@@ -78,21 +74,6 @@ internal sealed class Deliveries(
         failure.Tokens.ForEach(skipped => status.Skipped(stream, skipped, failure.Subscriber, failure.Error));
     }
 
-    /// <remarks>Orleans also rejects calls of a grain that never becomes active. Only the text tells the two apart.</remarks>
-    private static bool IsUnreachable(Exception error) => error is SiloUnavailableException or ConnectionFailedException
-        || (error is OrleansMessageRejectionException && error.Message.Contains(nameof(ConnectionFailedException), StringComparison.Ordinal));
-
-    /// <remarks>A full collection is the application's matter. It may even be the queue that waits for this delivery.</remarks>
-    private static bool IsOutage(Exception error) =>
-        error is (ReplicationUnavailableException and not CollectionFullException) or ReplicationOutcomeUnknownException;
-
-    private static IEnumerable<Exception> Causes(Exception? error) => error switch
-    {
-        null => [],
-        AggregateException several => several.InnerExceptions.SelectMany(Causes),
-        _ => Causes(error.InnerException).Prepend(error),
-    };
-
     private static List<StreamSequenceToken> TokensOf(IBatchContainer batch) => batch is IBatchContainerBatch several
         ? [.. several.BatchContainers.SelectMany(TokensOf)]
         : [new EventSequenceTokenV2(batch.SequenceToken.SequenceNumber)];
@@ -108,11 +89,6 @@ internal sealed class Deliveries(
                 first.StartAfterToken();
         }
     }
-
-    /// <summary>Finds an outage that the subscriber's exception hides, as a timeout or an aborted transaction does.</summary>
-    private bool RefusesWrites() => services.GetService<IReplicationHost>() is { } host
-        ? host.Groups.Any(group => group.Started?.Engine is not { Leader: not null, IsGroupLow: false })
-        : !services.GetRequiredKeyedService<IGroupClient>(ReplicationGroups.Default).HasLeader;
 
     /// <remarks>A missed class gets nothing from this agent. It would tell the next one that it has the earlier events too.</remarks>
     private bool IsAway(GrainType type) => classes.Current.IsAbsent(type) || missed.Contains(type);

@@ -19,6 +19,7 @@ internal sealed class DeliveryFilter(IServiceProvider services) : IOutgoingGrain
     /// <summary>Adds the filter before those of the application, which may leave the agent's turn.</summary>
     public static void AddTo(IServiceCollection services)
     {
+        Outages.AddTo(services);
         if (!services.Any(service => !service.IsKeyedService && service.ImplementationType == typeof(DeliveryFilter)))
             services.Insert(0, ServiceDescriptor.Singleton<IOutgoingGrainCallFilter, DeliveryFilter>());
     }
@@ -30,7 +31,7 @@ internal sealed class DeliveryFilter(IServiceProvider services) : IOutgoingGrain
             context, (GuidId)context.Request.GetArgument(0)!, (IBatchContainer)context.Request.GetArgument(2)!),
         ("GetSequenceToken", { } queue) => queue.Handshakes.RunAsync(context),
         ("ErrorInStream", { Deliveries.Stopping: { IsCancellationRequested: true } stopped }) => Task.FromCanceled(stopped),
-        ("AddSubscriber" or "RemoveSubscriber", _) when FindAgent(context) is { } silo => NotifyAsync(context, silo),
+        ("AddSubscriber" or "RemoveSubscriber", _) when FindAgent(context) is { } silo => NotifyAsync(new(context), silo),
         _ => context.Invoke(),
     };
 
@@ -63,14 +64,14 @@ internal sealed class DeliveryFilter(IServiceProvider services) : IOutgoingGrain
     /// Tells an agent about a subscription, for as long as its silo lives. Orleans tries once. After a broken connection it
     /// even reports success, and never tells this agent about a subscriber of the stream again.
     /// </summary>
-    private async Task NotifyAsync(IOutgoingGrainCallContext call, SiloAddress silo)
+    private async Task NotifyAsync(RepeatableCall call, SiloAddress silo)
     {
         var silos = services.GetRequiredService<ISiloStatusOracle>();
         while (true)
         {
             try
             {
-                await call.Invoke().ConfigureAwait(true);
+                await call.InvokeAsync().ConfigureAwait(true);
                 return;
             }
             catch (Exception error) when (error is TimeoutException or OrleansMessageRejectionException

@@ -33,7 +33,8 @@ internal sealed partial class StreamQueue(
 
     public Handshakes Handshakes { get; } = new(logs.Options.CheckpointInterval, logs.Time);
 
-    public Deliveries Deliveries => field ??= new(_classes, Missed, _status, _agent.MaxEventDeliveryTime, logs.Time, services);
+    public Deliveries Deliveries =>
+        field ??= new(_classes, Missed, _status, services.GetRequiredService<Outages>(), _agent.MaxEventDeliveryTime, logs.Time);
 
     private MissedClasses Missed => field ??= new(_classes);
 

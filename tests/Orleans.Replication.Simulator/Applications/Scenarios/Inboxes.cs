@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
 using Orleans.Providers;
 using Orleans.Streams;
@@ -63,9 +64,10 @@ internal sealed class Inboxes
             _received.Where(one => one.Type == type && one.Key == key).Select(one => one.Number).Distinct();
     }
 
+    /// <remarks>Orleans treats requests differently if there is an incoming filter. The random worlds have one.</remarks>
     private void AddTo(ISiloBuilder silo) => silo
         .AddOutgoingGrainCallFilter(call => call.MethodName == Refuses ? throw new SiloUnavailableException() : call.Invoke())
-        .Services.AddSingleton(this)
+        .Services.RemoveAll<IIncomingGrainCallFilter>().AddSingleton(this)
         .Configure<RaftStreamOptions>(Settings.Streams, options => (options.Queues, options.CheckpointInterval) = (4, Seconds(1)))
         .Configure<StreamPullingAgentOptions>(Settings.Streams, options => options.MaxEventDeliveryTime = Seconds(10));
 }

@@ -47,6 +47,22 @@ internal static class Streams
     }
 
     [Scenario]
+    public static async Task A_cut_between_two_living_silos_skips_no_event(Simulation sim)
+    {
+        var app = await StartAsync(new(sim, Settings.Default(sim)));
+        await app.SubscribeAsync("rareinbox", "users");
+        await app.PublishAsync("users", 1);
+        await app.RequireAsync("rareinbox", [1]);
+        var link = sim.Network[app.Cluster.Silos[1].Machine, app.Cluster.Silos[0].Machine];
+        link.Fault = LinkFault.Cut;
+        await sim.Delay(Seconds(10));
+        await app.PublishAsync("users", 2);
+        await sim.Delay(Seconds(70));
+        link.Fault = LinkFault.None;
+        await app.RequireAsync("rareinbox", [1, 2]);
+    }
+
+    [Scenario]
     public static async Task A_silo_stops_while_events_wait(Simulation sim)
     {
         var app = await StartAsync(new(sim, Settings.Default(sim) with { Silos = 1 }));
@@ -170,7 +186,7 @@ internal static class Streams
 
     private static async Task FullDiskAsync(Simulation sim, bool hidesCauses)
     {
-        var app = await StartAsync(new(sim, Settings.Default(sim) with { Silos = 1 }) { HidesCauses = hidesCauses });
+        var app = await StartAsync(new(sim, Settings.Default(sim) with { Silos = 1, HasWorker = true }) { HidesCauses = hidesCauses });
         app.Before = _ => Task.Delay(Seconds(4));
         for (var number = 1; number <= 5; number++)
             await app.PublishAsync("inbox", number);
