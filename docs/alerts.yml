@@ -121,6 +121,29 @@ groups:
           summary: "Writes of {{ $labels.instance }} are refused because of overload."
           description: "Write less at once. The dashboard shows which stage of a write is slow."
 
+      # Without a stream provider, the next three metrics do not exist. The limit is 5 minutes and three CheckpointIntervals.
+      - alert: ReplicationEventsAreOld
+        expr: max by (job, provider) (orleans_replication_streams_undelivered_age_seconds) > 315
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "An event of {{ $labels.provider }} is undelivered for {{ $value | humanizeDuration }}."
+          description: "Run 'orleans-replication streams'. Look for a slow, failing or absent subscriber."
+
+      - alert: ReplicationEventsSkipped
+        expr: increase(orleans_replication_streams_skipped_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has skipped events of {{ $labels.provider }}."
+          description: "The silo's log has their streams and tokens. Correct the subscriber, and rewind it."
+
+      - alert: ReplicationSubscriberAbsent
+        expr: max by (job, provider) (orleans_replication_streams_absent_classes) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Events of {{ $labels.provider }} wait for a grain class that no silo has."
+          description: "'orleans-replication streams' names the class. Start a silo with it, or release it."
+
       # For a daily schedule. Without scheduled backups, the metric does not exist.
       - alert: ReplicationBackupIsOld
         expr: min by (job) (orleans_replication_backup_age_seconds) > 26 * 3600

@@ -32,7 +32,7 @@ internal sealed class Tool : InvocationConfiguration
         Manages the replication groups of Orleans.Replication.
 
         Commands for a running silo, over the network (--at): status, catalog, move, members, shards, incarnations, settings,
-        stores, raise-version, transfer, snapshot, compact, backup.
+        stores, streams, raise-version, transfer, snapshot, compact, backup.
         Commands for the data of grains: state list, state get, state put, state delete, usage, export, import.
         Commands for local files, while the silo is stopped: keygen, verify, restore, migrate, log dump, recover, quarantine undo.
 
@@ -52,6 +52,7 @@ internal sealed class Tool : InvocationConfiguration
         new IncarnationsCommand(),
         new SettingsCommand(),
         new StoresCommand(),
+        new StreamsCommand(),
         new RaiseVersionCommand(),
         new TransferCommand(),
         new SnapshotCommand(),

@@ -39,6 +39,8 @@ internal sealed record Alarm(bool IsFailure, string Title, string Text, IReadOnl
             "alarms.md#a-silo-contradicts-the-catalog"),
         "stores" => ("A move from or to another store is not complete", "Keep its settings. 'orleans-replication stores' shows the progress.",
             "other-stores.md"),
+        "streams" => ("Events are not delivered", "Follow the message. Publishing fails when a queue is full of undelivered events.",
+            "alarms.md#events-are-not-delivered"),
         "clocks" => ("A clock is wrong", "Check the time service of the machine.", "alarms.md#wrong-clocks"),
         "settings" => ("Settings need attention", "Correct the named settings, and restart the silos one at a time.",
             "alarms.md#settings-and-clocks"),

@@ -14,7 +14,7 @@ namespace Orleans.Replication.Dashboard;
 /// <summary>Asks all silos at once, with a short time limit, and joins their answers. Needs no majority. Calls must not overlap.</summary>
 internal sealed class ClusterSurvey(
     IReplicationHost host, ISiloOverview local, ISiloTransport transport, ShardBalancer balancer, BackupStatusReader backups,
-    UsageCache usage, IOptions<ClusterOptions> cluster, TimeProvider time)
+    UsageCache usage, IOptions<ClusterOptions> cluster, TimeProvider time, IStreamAdministration? streams = null)
 {
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);
 
@@ -43,9 +43,12 @@ internal sealed class ClusterSurvey(
         var status = main.GetStatus();
         using var limit = new CancellationTokenSource(MaxWait, time);
         var placing = DescribeShardsAsync(limit.Token);
+        var delivering = streams?.DescribeAsync(CancellationToken.None) ?? Task.FromResult(new StreamsReply());
         var ids = status.Members.Select(member => member.Id).Union([host.PeerId]);
         var answers = await Task.WhenAll(ids.Select(id => AskAsync(id, limit.Token))).ConfigureAwait(false);
         var (shards, shardsProblem) = await placing.ConfigureAwait(false);
+        var providers = (await delivering.ConfigureAwait(false)).Providers;
+        var streamAlarms = providers.SelectMany(provider => provider.Alarms).Select(text => Alarm.Of("streams", false, text, []));
         _names = answers.ToDictionary(
             answer => answer.Id,
             answer => answer.Overview?.Name is { Length: > 0 } name ? name : _names.GetValueOrDefault(answer.Id, $"…{answer.Id[^6..]}"));
@@ -61,7 +64,8 @@ internal sealed class ClusterSurvey(
             Groups = groups,
             Shards = [.. findings.Shards()],
             Writes = [.. findings.Writes()],
-            Alarms = [.. findings.Alarms(groups, shardsProblem).OrderByDescending(alarm => alarm.IsFailure)],
+            Alarms = [.. findings.Alarms(groups, shardsProblem).Concat(streamAlarms).OrderByDescending(alarm => alarm.IsFailure)],
+            Streams = [.. providers.Select(one => new StreamView(one.Name, one.OldestSeconds, one.Skipped, one.AwaitedClasses))],
             Moves = [.. ReadMoves(main)],
             Usage = usage.Read(canMeasure: status.Leader is not null),
             Backup = ReadBackup(),

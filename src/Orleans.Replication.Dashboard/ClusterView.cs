@@ -16,6 +16,8 @@ internal sealed record ClusterView(string Cluster, DateTimeOffset Time)
 
     public IReadOnlyList<MoveView> Moves { get; init; } = [];
 
+    public IReadOnlyList<StreamView> Streams { get; init; } = [];
+
     public IReadOnlyList<WriteView> Writes { get; init; } = [];
 
     public IReadOnlyList<Alarm> Alarms { get; init; } = [];
@@ -36,6 +38,8 @@ internal sealed record GroupView(string Name, string? Leader, long Term, long Co
 internal sealed record ShardView(string Name, string State, Dictionary<string, string> Replicas);
 
 internal sealed record MoveView(string Name, string From, string To, string Phase);
+
+internal sealed record StreamView(string Name, double OldestSeconds, long Skipped, IReadOnlyList<string> AwaitedClasses);
 
 /// <summary>The average seconds of each stage of a write, for a group or a shard set.</summary>
 internal sealed record WriteView(string Name, IReadOnlyList<double> Seconds);

@@ -13,6 +13,7 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
     {
         var reply = (await client.AskAsync(new AdminRequest { Status = new StatusRequest() }, cancellationToken).ConfigureAwait(false)).Status;
         var (shards, shardsError) = client.Group.Length == 0 ? await AskForShardsAsync(client, cancellationToken).ConfigureAwait(false) : ([], null);
+        var streamAlarms = client.Group.Length == 0 ? await AskForStreamAlarmsAsync(client, cancellationToken).ConfigureAwait(false) : [];
         report.Write(
             new
             {
@@ -41,6 +42,7 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                 ShardsError = shardsError,
                 Backups = BackupScheduleText.ToJson(reply.Backups),
                 reply.CatalogProblems,
+                StreamAlarms = streamAlarms,
                 IdentityAlarms = reply.IdentityAlarms.ToArray(),
                 RelayedPeers = reply.RelayedPeers.ToArray(),
             },
@@ -71,7 +73,7 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                     people.Line(failed);
                 foreach (var wrong in reply.Groups.Where(group => group.Clock.Length > 0))
                     people.Line($"Group '{wrong.Name}': {wrong.Clock}");
-                foreach (var problem in reply.CatalogProblems)
+                foreach (var problem in reply.CatalogProblems.Concat(streamAlarms))
                     people.Line(problem);
                 if (shardsError is not null)
                     people.Line($"The states of the shards are unknown: {shardsError}");
@@ -93,6 +95,20 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
         catch (AdminException error)
         {
             return ([], error.Message);
+        }
+    }
+
+    private static async Task<string[]> AskForStreamAlarmsAsync(AdminClient client, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var reply = await client.AskAsync(new AdminRequest { Streams = new() }, cancellationToken).ConfigureAwait(false);
+            return [.. reply.Streams.Providers.SelectMany(provider => provider.Alarms)];
+        }
+        catch (AdminException error)
+        {
+            // A silo of an earlier release does not know the request.
+            return error.ExitCode == ExitCodes.WrongArguments ? [] : [$"The alarms of streams are unknown: {error.Message}"];
         }
     }
 

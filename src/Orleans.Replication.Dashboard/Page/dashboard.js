@@ -90,6 +90,12 @@ const sections = {
     heading("Data that moves"),
     table(["Provider", "From", "To", "Phase"], 4, view.moves.map(move => [move.name, move.from, move.to, badge(move.phase, "warn")]))],
 
+  streams: view => view.streams?.length > 0 && [
+    heading("Streams", "An event counts as delivered after about two checkpoints."),
+    table(["Provider", "Waits for", "Oldest undelivered event", "Skipped"], 2, view.streams.map(stream => [
+      stream.name, stream.awaitedClasses.length > 0 ? stream.awaitedClasses.map(name => badge(name, "warn")) : "–",
+      stream.oldestSeconds > 0 ? age(stream.oldestSeconds) : "none", count(stream.skipped)]))],
+
   writes: view => view.self && [
     heading("Time of a write", "On the leader, over about 100 log entries"),
     view.writes.length === 0 && quiet("No leader has written in the last 5 minutes."),

@@ -37,12 +37,12 @@ internal sealed class LocalOverview(IReplicationHost host, IServiceProvider serv
         return overview;
     }
 
-    /// <summary>The check of the shards is left out. It asks all silos, and the dashboard does that once for the cluster.</summary>
+    /// <summary>The checks of shards and streams are left out. They ask all silos, and the dashboard does that once for the cluster.</summary>
     private static List<HealthCheckRegistration> ListChecks()
     {
         using var provider = new ServiceCollection().AddHealthChecks().AddRaftReplicationHealthChecks().Services.BuildServiceProvider();
         return [.. provider.GetRequiredService<IOptions<HealthCheckServiceOptions>>().Value.Registrations
-            .Where(check => !check.Tags.Contains("shards"))];
+            .Where(check => !check.Tags.Overlaps(["shards", "streams"]))];
     }
 
     private static ReplicaOverview Describe(RaftGroup group)

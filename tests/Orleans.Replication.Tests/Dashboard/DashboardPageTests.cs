@@ -1,6 +1,9 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Playwright;
+using Orleans.Hosting;
+using Orleans.Providers.Streams.Common;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Providers.Streams;
 using Orleans.Runtime;
 using Orleans.Storage;
 
@@ -19,6 +22,7 @@ public sealed class DashboardPageTests
     {
         await using var browser = await Browser.StartAsync();
         await using var silos = new WebSilos(1);
+        silos.Configure = silo => silo.AddRaftStreams("events").AddRaftGrainStorage("PubSubStore");
         await silos.StartAsync(Markup);
         await WriteAsync(silos, Markup, count: 3, bytes: 10);
         await browser.Page.SetViewportSizeAsync(360, 700);
@@ -31,6 +35,12 @@ public sealed class DashboardPageTests
         Assert.Equal(0, await browser.Page.Locator("img").CountAsync());
         Assert.Equal(360, await browser.Page.EvaluateAsync<int>("document.documentElement.scrollWidth"));
         await browser.PictureAsync("narrow");
+
+        var delivery = silos[0].Services.GetRequiredKeyedService<DeliveryStatus>("events");
+        using var waiting = delivery.Await(GrainType.Create(Markup));
+        delivery.Skipped(default, new EventSequenceTokenV2(7), default, new FormatException());
+        await browser.WaitForAsync("#streams", Markup);
+        await browser.WaitForAsync("#alarms", "'events' has skipped events");
 
         await silos.LoseAsync(silos[0]);
         await browser.WaitForAsync("#verdict", "No connection");

@@ -38,6 +38,7 @@ public sealed partial class PrometheusAlertTests
             (variables["LD_PRELOAD"], variables["SLOW_FILE"], variables["KEYVALUE_METRICS"]) = ($"{root}/slow.so", $"{root}/slow{silo}", "true");
             variables["Orleans__Replication__Backups__Folder"] = folder.Sub("backups");
             variables["Orleans__GrainDirectory__leased__ProviderType"] = "Raft";
+            variables["Orleans__Streaming__events__ProviderType"] = variables["Orleans__GrainStorage__PubSubStore__ProviderType"] = "Raft";
         });
         var rules = await File.ReadAllTextAsync(Path.Combine(PackageLayers.FindRepository(), "docs", "alerts.yml"));
         var address = $"127.0.0.1:{FreePorts.Take(1)[0]}";

@@ -20,6 +20,8 @@ internal sealed class WebSilos(int voters, string environment = "Development") :
     private readonly List<WebApplication> _running = [];
     private int _built;
 
+    public Func<ISiloBuilder, ISiloBuilder> Configure { get; set; } = silo => silo;
+
     public WebApplication this[int silo] => _running[silo];
 
     public static Uri PageOf(WebApplication app, string path = "/replication") => new(app.Urls.Single() + path);
@@ -44,7 +46,7 @@ internal sealed class WebSilos(int voters, string environment = "Development") :
             });
         }
 
-        builder.UseOrleans(silo => silo.UseSmallCaches()
+        builder.UseOrleans(silo => Configure(silo).UseSmallCaches()
             .Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("shop", "shop"))
             .Configure<SiloOptions>(options => options.SiloName = name)
             .ConfigureEndpoints(IPAddress.Loopback, ports[0], ports[1])

@@ -29,7 +29,7 @@ internal sealed partial class AdminService(
     ISiloTransport? transport = null,
     CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
     ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null, StoreMoves? stores = null,
-    MoveCommands? moves = null, BackupStatusReader? schedule = null, ISiloOverview? overview = null)
+    MoveCommands? moves = null, BackupStatusReader? schedule = null, ISiloOverview? overview = null, IStreamAdministration? streams = null)
     : RpcService<AdminRequest, AdminResponse>
 {
     private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
@@ -68,6 +68,8 @@ internal sealed partial class AdminService(
             return new AdminResponse { Folders = incarnations.DescribeFolders() };
         if (request.Overview is not null && overview is not null)
             return new AdminResponse { Overview = await overview.DescribeAsync(cancellationToken).ConfigureAwait(false) };
+        if (request.Streams is not null)
+            return new AdminResponse { Streams = streams is null ? new() : await streams.DescribeAsync(cancellationToken).ConfigureAwait(false) };
         if (request.Data is not null && data is not null)
             return new AdminResponse { Data = await data.AnswerAsync(call, request.Data, cancellationToken).ConfigureAwait(false) };
         if (request.Move is not { Action: MoveAction.Show })
@@ -107,6 +109,10 @@ internal sealed partial class AdminService(
                 return new AdminResponse { Settings = await ChangeSettingsAsync(group, request.Settings, cancellationToken).ConfigureAwait(false) };
             case AdminRequest.KindOneofCase.Stores when stores is not null:
                 return new AdminResponse { Stores = await stores.AnswerAsync(request.Stores, cancellationToken).ConfigureAwait(false) };
+            case AdminRequest.KindOneofCase.ReleaseClass:
+                await (streams ?? throw new ArgumentException("This silo has no stream provider."))
+                    .ReleaseAsync(request.ReleaseClass.Provider, request.ReleaseClass.GrainClass, cancellationToken).ConfigureAwait(false);
+                return Done();
             case AdminRequest.KindOneofCase.Time:
                 var time = request.Time.Ticks == 0 ? DateTimeOffset.UtcNow : new DateTimeOffset(request.Time.Ticks, TimeSpan.Zero);
                 await manager.SetTimeAsync(group, time, cancellationToken).ConfigureAwait(false);

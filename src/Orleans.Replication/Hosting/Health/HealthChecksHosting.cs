@@ -10,7 +10,7 @@ namespace Orleans.Hosting;
 public static partial class RaftReplicationExtensions
 {
     /// <summary>
-    /// Adds health checks. They also work in silos and clients without replicas. Only the last one sends requests.
+    /// Adds health checks. They also work in silos and clients without replicas.
     /// <c>raft-replication-live</c>, tagged <c>live</c>, fails when a replica is out of service and only a restart or a repair can help.
     /// <c>raft-replication-disk</c>, tagged <c>live</c> and <c>ready</c>, fails while a flush on this silo's own disk has hung for
     /// <see cref="Configuration.RaftReplicationOptions.DiskStallTimeout"/>.
@@ -23,6 +23,8 @@ public static partial class RaftReplicationExtensions
     /// degraded while it has data that no silo claims.
     /// <c>raft-replication-stores</c>, tagged <c>stores</c>, is degraded until each move from or to another store is complete.
     /// It sends requests only if there is such a move.
+    /// <c>raft-replication-streams</c>, tagged <c>streams</c>, is degraded while events are old or wait for an absent grain class,
+    /// and after events were skipped. It asks all silos with a stream provider.
     /// <c>raft-replication-backups</c>, tagged <c>backups</c>, fails while the last good scheduled backup is too old, and is degraded
     /// after a failed one.
     /// <c>raft-replication-clocks</c>, tagged <c>clocks</c>, is degraded while the clock of this silo, or the time of a group, differs much from the clocks of a majority.
@@ -47,6 +49,7 @@ public static partial class RaftReplicationExtensions
             .AddCheck<BackupsCheck>("raft-replication-backups", failureStatus, ["backups"])
             .AddCheck<CatalogHealthCheck>("raft-replication-catalog", failureStatus, ["catalog"])
             .AddCheck<StoreMovesCheck>("raft-replication-stores", failureStatus, ["stores"])
+            .AddCheck<StreamsCheck>("raft-replication-streams", HealthStatus.Degraded, ["streams"])
             .AddReplicaCheck("raft-replication-live", failureStatus, "live", (manager, _) => new ReplicaProblemsCheck(manager, ReplicaProblemsCheck.Fault))
             .AddStallCheck("raft-replication-disk", failureStatus, ["live", "ready"], watch => watch.Disk?.Problem)
             .AddStallCheck("raft-replication-progress", failureStatus, ["progress"], watch => watch.Progress.Problem)

@@ -1,11 +1,9 @@
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Model;
 using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Runtime;
@@ -43,10 +41,9 @@ public static partial class RaftReplicationExtensions
         builder.Services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(services => new QueueLimits(name, services));
         ProviderClaim.Add<RaftStreamOptions>(builder.Services, DataNames.Streams, name, options => options.Group);
         builder.Services.AddKeyedSingleton<EventLogs>(name, (services, _) => new EventLogs(name, services));
-        builder.Services.AddKeyedSingleton<DeliveryStatus>(name, (services, _) => new DeliveryStatus(
-            name,
-            services.GetRequiredKeyedService<EventLogs>(name).Time,
-            services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RaftStreamAdapter)));
+        StreamAdministration.AddTo(builder.Services, name);
+        StreamSilos.AddTo(builder.Services);
+        SubscriptionFilter.AddTo(builder.Services);
         builder.Services.AddTransient<IConfigurationValidator>(services =>
         {
             var group = services.GetRequiredService<IOptionsMonitor<RaftStreamOptions>>().Get(name).Group;

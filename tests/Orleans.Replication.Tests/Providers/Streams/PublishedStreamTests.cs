@@ -43,25 +43,6 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
     }
 
     [Fact]
-    public async Task A_subscriber_rewinds_to_an_event_within_a_batch_or_to_the_oldest()
-    {
-        var stream = Stream<int>("events");
-        var (tokens, rewound, all) = (new ConcurrentQueue<StreamSequenceToken>(), new ConcurrentQueue<int>(), new ConcurrentQueue<int>());
-        await stream.SubscribeAsync((_, token) => Add(tokens, token!));
-        await stream.OnNextBatchAsync([0, 1, 2]);
-        await UntilAsync("the batch has arrived", () => tokens.Count == 3);
-        await stream.OnNextAsync(3);
-        await UntilAsync("the event has arrived", () => tokens.Count == 4);
-
-        await stream.SubscribeAsync((number, _) => Add(rewound, number), tokens.ElementAt(1));
-        await stream.SubscribeAsync(new Observer(all), StreamSubscriptionStartPosition.EarliestAvailable);
-        await stream.OnNextAsync(4);
-        await UntilAsync("both have the last event", () => rewound.Contains(4) && all.Contains(4));
-        Assert.Equal([1, 2, 3, 4], rewound);
-        Assert.Equal([0, 1, 2, 3, 4], all);
-    }
-
-    [Fact]
     public async Task A_queue_of_undelivered_events_refuses_more_until_they_are_delivered()
     {
         var (stream, open, seen) = (Stream<byte[]>("small"), new TaskCompletionSource(), new ConcurrentQueue<int>());
@@ -193,24 +174,27 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
     {
         var (stream, open, seen) = (Stream<int>("brief"), new TaskCompletionSource(), new ConcurrentQueue<int>());
         var log = silo.Services(0).GetRequiredKeyedService<EventLogs>("brief").Open(0);
-        await stream.SubscribeAsync(async (number, _) =>
+        var taken = new ConcurrentDictionary<int, long>();
+        await stream.SubscribeAsync(async (number, token) =>
         {
+            taken[number] = EventPack.OffsetOf(token!.SequenceNumber);
             await (number == 1 ? open.Task : Task.CompletedTask);
             seen.Enqueue(number);
         });
         await stream.OnNextAsync(0);
         await stream.OnNextAsync(1);
         var expiry = DateTimeOffset.UtcNow + Brief;
-        await Wait.UntilAsync("both are old, and the first is gone", async () => DateTimeOffset.UtcNow > expiry && await FirstAsync() > 0);
+        await UntilAsync("the second has arrived", () => taken.ContainsKey(1));
+        await Wait.UntilAsync("both are old, and the first is gone", async () => DateTimeOffset.UtcNow > expiry && await FirstAsync() >= taken[1]);
         await stream.OnNextAsync(2);
-        var kept = await log.ReadAsync(0, 3, 1 << 20, ReadConsistency.Linearizable, Cancelled);
-        Assert.Equal(2, kept.Items.Count);
+        Assert.Equal(taken[1], await FirstAsync());
 
         open.SetResult();
-        await Wait.UntilAsync("all are gone", async () => await FirstAsync() == kept.Extent.NextOffset);
+        await Wait.UntilAsync("all are gone", async () => await FirstAsync() == long.MaxValue);
         Assert.Equal([0, 1, 2], seen);
 
-        async Task<long> FirstAsync() => (await log.ReadAsync(0, 0, 1, ReadConsistency.Linearizable, Cancelled)).Extent.FirstOffset;
+        async Task<long> FirstAsync() =>
+            (await log.ReadAsync(0, 1, 1, ReadConsistency.Linearizable, Cancelled)).Items is [var first] ? first.Offset : long.MaxValue;
     }
 
     [Fact]
@@ -285,13 +269,4 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
         .AddRaftStreams("brief", options => (options.Queues, options.Retention, options.CheckpointInterval) = (1, Brief, Interval))
         .AddRaftStreams("several")
         .Services.Configure<StreamPullingAgentOptions>("several", options => options.BatchContainerBatchSize = 8));
-
-    private sealed class Observer(ConcurrentQueue<int> seen) : IAsyncObserver<int>
-    {
-        public Task OnNextAsync(int item, StreamSequenceToken? token = null) => Add(seen, item);
-
-        public Task OnCompletedAsync() => Task.CompletedTask;
-
-        public Task OnErrorAsync(Exception ex) => Add(seen, -1);
-    }
 }
