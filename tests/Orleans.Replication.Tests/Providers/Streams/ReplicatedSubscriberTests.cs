@@ -1,0 +1,128 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Hosting;
+using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Tests.Silos;
+using Orleans.Streams;
+
+namespace Orleans.Replication.Tests.Providers.Streams;
+
+/// <summary>
+/// Replicated grains as subscribers. Each provider has one agent, and each test subscribes once on each silo: so with and
+/// without the agent.
+/// </summary>
+[Trait("Takes", "long")]
+public sealed class ReplicatedSubscriberTests(ReplicatedSubscriberTests.Cluster cluster) : IClassFixture<ReplicatedSubscriberTests.Cluster>
+{
+    private const string Raft = "raft";
+    private const string Memory = "memory";
+
+    [Theory]
+    [InlineData(Raft, true)]
+    [InlineData(Raft, false)]
+    [InlineData(Memory, true)]
+    public Task Events_arrive_until_any_activation_unsubscribes(string provider, bool resumes) => OnEachSiloAsync(async silo =>
+    {
+        var (script, witness) = (new SubscriberScript(provider) { Resumes = resumes }, new SubscriberScript(provider));
+        var activations = await cluster.ActivateAsync(script);
+        await cluster.StreamOf(script).SubscribeAsync(witness, null, null);
+        await cluster.GrainOf(script, silo).SubscribeAsync();
+        await cluster.StreamOf(script).OnNextBatchAsync([0, 1]);
+        await script.WaitForAsync(1);
+        await cluster.GrainOf(script, (silo + 1) % 3).UnsubscribeAsync();
+        await cluster.StreamOf(script).OnNextAsync(2);
+        await witness.WaitForAsync(2);
+        Assert.Equal(activations, await cluster.ActivateAsync(script));
+        await script.ExpectAsync(0, 1);
+    });
+
+    [Fact]
+    public Task A_subscription_rewinds_and_gets_the_request_context() => OnEachSiloAsync(async silo =>
+    {
+        var (script, witness, tenant) = (new SubscriberScript(Raft) { Resumes = false }, new SubscriberScript(Raft), (object?)null);
+        script.Handle = (_, _, _) => Task.FromResult(tenant = Runtime.RequestContext.Get("tenant"));
+        await cluster.StreamOf(script).SubscribeAsync(witness, null, null);
+        Runtime.RequestContext.Set("tenant", 7);
+        await cluster.StreamOf(script).OnNextBatchAsync([0, 1, 2]);
+        Runtime.RequestContext.Clear();
+        script.Stored = await witness.WaitForAsync(1);
+        await cluster.GrainOf(script, silo).SubscribeAsync();
+        await script.ExpectAsync(1, 2);
+        Assert.Equal(7, tenant);
+    });
+
+    [Theory]
+    [InlineData(Raft)]
+    [InlineData(Memory)]
+    public Task Another_activation_resumes_when_the_first_has_ended(string provider) => OnEachSiloAsync(async silo =>
+    {
+        var script = new SubscriberScript(provider);
+        await cluster.ActivateAsync(script);
+        await cluster.GrainOf(script, silo).SubscribeAsync();
+        await cluster.StreamOf(script).OnNextAsync(0);
+        await script.WaitForAsync(0);
+        await cluster.GrainOf(script, silo).DeactivateAsync();
+        await cluster.StreamOf(script).OnNextAsync(1);
+        await script.ExpectAsync(0, 1);
+    });
+
+    [Fact]
+    public Task An_activation_with_its_own_subscription_resumes_that_of_another() => OnEachSiloAsync(async silo =>
+    {
+        var script = new SubscriberScript(Raft);
+        await cluster.ActivateAsync(script);
+        await OnEachSiloAsync(each => cluster.GrainOf(script, each).SubscribeAsync());
+        await cluster.GrainOf(script, silo).DeactivateAsync();
+        await cluster.StreamOf(script).OnNextAsync(0);
+        await Wait.UntilAsync("each subscription has the event", () => Task.FromResult(script.Received.Length == 3));
+    });
+
+    [Fact]
+    public async Task A_subscription_that_nothing_resumes_counts_as_skipped_and_ends_no_other()
+    {
+        var script = new SubscriberScript(Raft) { Resumes = false };
+        Assert.Equal(0, CountSkipped());
+        await cluster.GrainOf(script, 0).SubscribeAsync();
+        await cluster.GrainOf(script, 0).DeactivateAsync();
+        await OnEachSiloAsync(silo => cluster.GrainOf(script, silo).SubscribeAsync());
+        await cluster.StreamOf(script).OnNextAsync(0);
+        await Wait.UntilAsync("the event is counted", () => Task.FromResult(CountSkipped() == 1 && script.Received.Length == 3));
+
+        long CountSkipped() => cluster.All.Sum(silo => silo.Services.GetRequiredKeyedService<DeliveryStatus>(Raft).ReadSkipped().Count);
+    }
+
+    [Fact]
+    public async Task Explicit_and_implicit_subscriptions_continue_while_each_silo_restarts()
+    {
+        await using var own = new Cluster();
+        await own.InitializeAsync();
+        SubscriberScript[] scripts = [new(Raft), new(Raft), new(Raft), new(Raft, nameof(ImplicitReplicatedGrain))];
+        await OnEachSiloAsync(silo => own.ActivateAsync(scripts[silo]));
+        await OnEachSiloAsync(silo => own.GrainOf(scripts[silo], silo).SubscribeAsync());
+        for (var number = 0; number <= 3; number++)
+        {
+            if (number > 0)
+                await own.RestartAsync(number - 1);
+            await Task.WhenAll(scripts.Select(script => own.StreamOf(script).OnNextAsync(number)));
+            await Task.WhenAll(scripts.Select(script => script.WaitForAsync(number)));
+        }
+
+        Assert.All(scripts, script => Assert.Equal([0, 1, 2, 3], script.Received.Distinct()));
+    }
+
+    private static Task OnEachSiloAsync(Func<int, Task> test) => Task.WhenAll(Enumerable.Range(0, 3).Select(test));
+
+    public sealed class Cluster() : TestSilos(3, silo => silo
+        .AddRaftGrainStorage("PubSubStore")
+        .AddRaftStreams(Raft, options => options.Queues = 1)
+        .AddMemoryStreams(Memory, streams => streams.ConfigurePartitioning(1)))
+    {
+        internal IScriptedGrain GrainOf(SubscriberScript script, int silo) =>
+            Grains(silo).GetGrain<IScriptedGrain>(script.Key, typeof(ReplicatedScriptedGrain).FullName);
+
+        internal IAsyncStream<int> StreamOf(SubscriberScript script) =>
+            Services(0).GetRequiredKeyedService<IStreamProvider>(script.Provider).GetStream<int>(script.Space, script.Key);
+
+        internal Task<string[]> ActivateAsync(SubscriberScript script) =>
+            Task.WhenAll(Enumerable.Range(0, 3).Select(silo => GrainOf(script, silo).GetActivationAsync()));
+    }
+}
