@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Lifecycle;
 using Orleans.Runtime;
 
@@ -22,9 +23,13 @@ internal sealed partial class DeliveryWatch(EventLogs logs, DeliveryStatus statu
     /// <summary>How long the alarm stays after an event was skipped.</summary>
     public static readonly TimeSpan SkipAlarmTime = TimeSpan.FromMinutes(15);
 
+    private const int PageItems = 4096;
+
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(5);
 
     private volatile Backlog[] _backlogs = [];
+
+    private long AlarmBytes => logs.Options.MaxQueueBytes / 4;
 
     private TimeSpan Age => _backlogs.Min(backlog => backlog.Oldest) is { } oldest
         ? TimeSpan.FromTicks(Math.Max(0, (time.GetUtcNow() - oldest).Ticks))
@@ -85,9 +90,21 @@ internal sealed partial class DeliveryWatch(EventLogs logs, DeliveryStatus statu
         if (page is not { Items: [var first], Extent: var extent })
             return default;
 
-        // The average alone would be too low if the offsets have gaps.
-        var itemBytes = Math.Max(first.Value.Length, (double)extent.Bytes / extent.Count);
-        return new(first.Timestamp, Math.Min(extent.Bytes, itemBytes * (extent.NextOffset - first.Offset)));
+        var last = _backlogs.ElementAtOrDefault(number);
+        var backlog = last.Oldest == first.Timestamp ? last : new(first.Timestamp, first.Offset, 0);
+
+        // Offsets have gaps, so only reading tells the size. It matters only until an absent class has its alarm anyway.
+        var needsSize = extent.Bytes > AlarmBytes && status.ReadAwaited().Values.Any(absence => absence < MaxAbsence);
+        while (needsSize && backlog.Bytes <= AlarmBytes && backlog.CountedTo < extent.NextOffset)
+        {
+            page = await log.ReadAsync(backlog.CountedTo, PageItems, OffsetLog.PageBytes, ReadConsistency.Stale, cancellationToken)
+                .ConfigureAwait(false);
+            if (page.Items.Count == 0)
+                break;
+            backlog = new(backlog.Oldest, page.Items[^1].Offset + 1, backlog.Bytes + page.Items.Sum(item => item.Value.Length));
+        }
+
+        return backlog;
     }
 
     private async Task<T> TryAsync<T>(Task<T> reading, T last)
@@ -106,7 +123,7 @@ internal sealed partial class DeliveryWatch(EventLogs logs, DeliveryStatus statu
     /// <summary>Returns the classes that are absent for too long; all absent ones if a quarter of a queue is undelivered.</summary>
     private IEnumerable<GrainType> FindOverdue()
     {
-        var isFilling = _backlogs.Any(backlog => backlog.Bytes > logs.Options.MaxQueueBytes / 4);
+        var isFilling = _backlogs.Any(backlog => backlog.Bytes > AlarmBytes);
         return status.ReadAwaited().Where(awaited => isFilling || awaited.Value >= MaxAbsence).Select(awaited => awaited.Key);
     }
 
@@ -142,6 +159,6 @@ internal sealed partial class DeliveryWatch(EventLogs logs, DeliveryStatus statu
     [LoggerMessage(Level = LogLevel.Debug, Message = "Could not measure a queue of stream provider '{Provider}'. Retrying.")]
     private partial void LogNotMeasured(Exception error, string provider);
 
-    /// <summary>The undelivered events of one log: the time of the first, and an estimate of their size.</summary>
-    private readonly record struct Backlog(DateTimeOffset? Oldest, double Bytes);
+    /// <summary>The undelivered events of one log: the time of the first, and the size of those before an offset.</summary>
+    private readonly record struct Backlog(DateTimeOffset? Oldest, long CountedTo, long Bytes);
 }

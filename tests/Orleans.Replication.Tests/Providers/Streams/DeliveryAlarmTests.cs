@@ -22,6 +22,7 @@ namespace Orleans.Replication.Tests.Providers.Streams;
 /// <summary>What operators see of the delivery. The providers of the shared silo have no agents.</summary>
 public sealed class DeliveryAlarmTests(DeliveryAlarmTests.Silo silo) : IClassFixture<DeliveryAlarmTests.Silo>
 {
+    private static readonly string[] Providers = ["aging", "filling", "measured", "unused"];
     private static readonly GrainType Absent = GrainType.Create("sales");
 
     private readonly FakeTimeProvider _time = new(DateTimeOffset.UtcNow);
@@ -62,6 +63,29 @@ public sealed class DeliveryAlarmTests(DeliveryAlarmTests.Silo silo) : IClassFix
         }
 
         Assert.Empty(watch.Describe().Alarms);
+    }
+
+    [Fact]
+    public async Task Only_undelivered_bytes_bring_the_alarm_of_a_class_forward()
+    {
+        var ((watch, status), stream) = (Watch("filling"), StreamOf(silo.Services(0), "filling"));
+        var logs = silo.Services(0).GetRequiredKeyedService<EventLogs>("filling");
+        await stream.OnNextBatchAsync(Enumerable.Range(0, 400));
+        var delivered = (await logs.Open(0).ReadAsync(0, 0, 1, null, Cancelled)).Extent.NextOffset;
+        await stream.OnNextBatchAsync(Enumerable.Range(0, 100));
+
+        // Other writes of the group leave a gap in the offsets.
+        for (var i = 0; i < 10; i++)
+            await logs.Open(0).ConsumeAsync(delivered, Cancelled);
+        await stream.OnNextAsync(0);
+        using var waiting = status.Await(Absent);
+        await watch.MeasureAsync(Cancelled);
+        await watch.MeasureAsync(Cancelled);
+        Assert.Empty(watch.Describe().Alarms);
+
+        await stream.OnNextBatchAsync(Enumerable.Range(0, 300));
+        await watch.MeasureAsync(Cancelled);
+        Assert.Single(watch.Describe().Alarms);
     }
 
     [Fact]
@@ -151,6 +175,6 @@ public sealed class DeliveryAlarmTests(DeliveryAlarmTests.Silo silo) : IClassFix
         return (new(logs, status, services.GetRequiredService<LifecycleLoops>(), _time, NullLogger.Instance), status);
     }
 
-    public sealed class Silo() : TestSilos(1, silo => WithProvider(WithProvider(WithProvider(silo, "aging"), "unused"), "measured")
+    public sealed class Silo() : TestSilos(1, silo => Providers.Aggregate(silo, WithProvider)
         .Services.ConfigureAll<StreamLifecycleOptions>(options => options.StartupState = StreamLifecycleOptions.RunState.AgentsStopped));
 }
