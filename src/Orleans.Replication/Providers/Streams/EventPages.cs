@@ -35,7 +35,7 @@ internal sealed class EventPages(OffsetLog log, Serializer serializer, DeliveryS
     /// <summary>Reads the next page, with the batches of all streams.</summary>
     /// <returns>Null if the replica has nothing from this position on.</returns>
     public Task<EventPage?> ReadAsync(long from, CancellationToken cancellationToken) =>
-        ReadAsync(EventPack.OffsetOf(from), PageItems, null, cancellationToken);
+        ReadAsync(EventPack.OffsetOf(from), OffsetLog.PageBytes, null, cancellationToken);
 
     /// <summary>Reads the next part of the log that a cursor misses.</summary>
     /// <param name="behind">The page has only the batches for those of these cursors that miss a part of it.</param>
@@ -43,13 +43,12 @@ internal sealed class EventPages(OffsetLog log, Serializer serializer, DeliveryS
     public Task<EventPage?> ReadAgainAsync(EventCursor cursor, List<EventCursor> behind, CancellationToken cancellationToken)
     {
         var first = EventPack.OffsetOf(cursor.Missing);
-        var items = _index.FindEnd(cursor.Hash, first, first + PageItems) - first;
-        return ReadAsync(first, (int)Math.Max(1, items), behind, cancellationToken);
+        return ReadAsync(first, Math.Max(1, _index.FindBytes(cursor.Hash, first, OffsetLog.PageBytes)), behind, cancellationToken);
     }
 
-    private async Task<EventPage?> ReadAsync(long first, int items, List<EventCursor>? behind, CancellationToken cancellationToken)
+    private async Task<EventPage?> ReadAsync(long first, int maxBytes, List<EventCursor>? behind, CancellationToken cancellationToken)
     {
-        var read = await log.ReadAsync(first, items, OffsetLog.PageBytes, ReadConsistency.Stale, cancellationToken)
+        var read = await log.ReadAsync(first, PageItems, maxBytes, ReadConsistency.Stale, cancellationToken)
             .ConfigureAwait(true);
         End = Math.Max(End, EventPack.PositionOf(read.Extent.NextOffset));
         _index.Trim(read.Extent.FirstOffset);

@@ -49,13 +49,15 @@ internal sealed class StreamIndex
         return from;
     }
 
-    /// <summary>Returns the first offset, from the given one on, that has no event of a stream; at most the limit.</summary>
-    public long FindEnd(int hash, long from, long limit)
+    /// <summary>Returns the size of the parts from an offset on, up to the first one without a stream; at most the limit.</summary>
+    public int FindBytes(int hash, long from, int limit)
     {
-        for (var at = IndexOf(from); at < _parts.Count && _parts[at].From < limit; at++)
+        var bytes = 0;
+        for (var at = IndexOf(from); at < _parts.Count && _parts[at].From <= from && bytes < limit; from = _parts[at++].To)
         {
             if (!_parts[at].Has(hash))
-                return Math.Max(from, _parts[at].From);
+                return bytes;
+            bytes += _parts[at].Bytes;
         }
 
         return limit;

@@ -11,10 +11,10 @@ public sealed class StreamIndexTests
         for (var offset = 100; offset < 1000; offset++)
             index.Add(offset, offset + 1, offset == 501 ? [1, 2] : [2], 16 << 10);
 
-        Assert.Equal((0, 100), (index.FindStart(1, 0), index.FindEnd(1, 0, 2000)));
-        Assert.Equal((500, 504), (index.FindStart(1, 100), index.FindEnd(1, 500, 2000)));
+        Assert.Equal((0, 1 << 20), (index.FindStart(1, 0), index.FindBytes(1, 0, 1 << 20)));
+        Assert.Equal((500, 64 << 10), (index.FindStart(1, 100), index.FindBytes(1, 500, 1 << 20)));
         Assert.Equal(1000, index.FindStart(1, 504));
-        Assert.Equal((100, 700), (index.FindStart(2, 100), index.FindEnd(2, 100, 700)));
+        Assert.Equal((100, 1 << 20), (index.FindStart(2, 100), index.FindBytes(2, 100, 1 << 20)));
     }
 
     [Fact]
