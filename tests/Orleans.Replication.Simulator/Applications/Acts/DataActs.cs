@@ -152,7 +152,9 @@ internal sealed class DataActs(ApplicationWorld world)
     private async Task MigrateAsync()
     {
         var (file, _) = await ExportAllAsync();
-        await world.Deployment.ReplaceAllAsync(world.Settings with { RestoreFrom = null });
+
+        // This release founds a cluster at the newest version, whichever release has written the export.
+        await world.Deployment.ReplaceAllAsync(world.Settings with { RestoreFrom = null, Version = ClusterVersions.Newest });
         _users.Version = world.Settings.Version;
         await ImportAllAsync($"import {file} --keep-existing");
     }
