@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Runtime;
 using Orleans.Streams;
 
@@ -19,7 +20,7 @@ internal sealed class DeliveryFilter(IServiceProvider services) : IOutgoingGrain
     /// <summary>Adds the filter before those of the application, which may leave the agent's turn.</summary>
     public static void AddTo(IServiceCollection services)
     {
-        Outages.AddTo(services);
+        services.TryAddSingleton<Outages>();
         if (!services.Any(service => !service.IsKeyedService && service.ImplementationType == typeof(DeliveryFilter)))
             services.Insert(0, ServiceDescriptor.Singleton<IOutgoingGrainCallFilter, DeliveryFilter>());
     }

@@ -1,6 +1,6 @@
 namespace Orleans.Replication.Providers.Streams;
 
-/// <summary>Lets a filter send its call several times. A target on the same silo shares the request, and clears its arguments.</summary>
+/// <summary>Lets a filter send its call several times. A target on the same silo shares the request, and may clear its arguments.</summary>
 internal readonly struct RepeatableCall
 {
     private readonly IOutgoingGrainCallContext _call;

@@ -68,6 +68,10 @@ internal interface IStreamSilo : IGrainService
     [Alias("Report")]
     Task<byte[]> Report();
 
+    /// <inheritdoc cref="Outages.RefusesWrites"/>
+    [Alias("RefusesWrites")]
+    Task<bool> RefusesWrites();
+
     /// <inheritdoc cref="ReplicatedSubscribers.Owns"/>
     [Alias("Owns")]
     Task<bool> Owns(GrainId grain, GuidId subscription);
@@ -83,6 +87,8 @@ internal sealed class StreamSilo(GrainId id, Silo silo, ILoggerFactory loggers, 
     : GrainService(id, silo, loggers), IStreamSilo
 {
     public Task<byte[]> Report() => Task.FromResult(services.GetRequiredService<StreamAdministration>().DescribeLocal().ToByteArray());
+
+    public Task<bool> RefusesWrites() => Task.FromResult(services.GetRequiredService<Outages>().RefusesWrites());
 
     public Task<bool> Owns(GrainId grain, GuidId subscription) => Task.FromResult(subscribers.Owns(grain, subscription));
 

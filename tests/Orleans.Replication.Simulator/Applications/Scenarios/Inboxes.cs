@@ -1,5 +1,4 @@
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Configuration;
 using Orleans.Providers;
 using Orleans.Streams;
@@ -14,7 +13,7 @@ internal sealed class Inboxes
 
     private readonly List<(string Type, string Key, int Number)> _received = [];
 
-    public Inboxes(Simulation sim, Settings settings) => Cluster = new(sim, settings with { More = AddTo });
+    public Inboxes(Simulation sim, Settings settings) => Cluster = new(sim, settings with { More = settings.More + AddTo });
 
     public Deployment Cluster { get; }
 
@@ -64,10 +63,9 @@ internal sealed class Inboxes
             _received.Where(one => one.Type == type && one.Key == key).Select(one => one.Number).Distinct();
     }
 
-    /// <remarks>Orleans treats requests differently if there is an incoming filter. The random worlds have one.</remarks>
     private void AddTo(ISiloBuilder silo) => silo
         .AddOutgoingGrainCallFilter(call => call.MethodName == Refuses ? throw new SiloUnavailableException() : call.Invoke())
-        .Services.RemoveAll<IIncomingGrainCallFilter>().AddSingleton(this)
+        .Services.AddSingleton(this)
         .Configure<RaftStreamOptions>(Settings.Streams, options => (options.Queues, options.CheckpointInterval) = (4, Seconds(1)))
         .Configure<StreamPullingAgentOptions>(Settings.Streams, options => options.MaxEventDeliveryTime = Seconds(10));
 }

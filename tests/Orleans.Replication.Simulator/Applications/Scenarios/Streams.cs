@@ -1,3 +1,4 @@
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Streams;
 
 namespace Orleans.Replication.Simulator.Applications;
@@ -35,7 +36,9 @@ internal static class Streams
     [Scenario]
     public static async Task A_subscribers_own_failure_ends_after_the_delivery_time(Simulation sim)
     {
-        var app = await StartAsync(new(sim, Settings.Default(sim) with { Silos = 1 }));
+        // Without an incoming filter, Orleans clears a local request that has failed.
+        var settings = Settings.Default(sim) with { Silos = 1, More = silo => silo.Services.RemoveAll<IIncomingGrainCallFilter>() };
+        var app = await StartAsync(new(sim, settings));
         var outageEnd = sim.Now + Seconds(30);
         app.Before = number => sim.Now < outageEnd ? throw new ReplicationUnavailableException("No majority.")
             : number == 2 || sim.Now < outageEnd + Seconds(6) ? throw new CollectionFullException("The cart is full.")
