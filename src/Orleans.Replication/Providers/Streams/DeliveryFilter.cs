@@ -6,8 +6,8 @@ using Orleans.Streams;
 namespace Orleans.Replication.Providers.Streams;
 
 /// <summary>
-/// Passes the calls and failures of our pulling agents to their <see cref="StreamQueue"/>. All other calls are unchanged, also
-/// those of other stream providers.
+/// Passes the calls and failures of our pulling agents to their <see cref="StreamQueue"/>. The agents of other stream
+/// providers are unchanged.
 /// </summary>
 /// <remarks>Orleans' interfaces for these calls are internal, so the names of their methods identify them.</remarks>
 internal sealed class DeliveryFilter(IServiceProvider services) : IOutgoingGrainCallFilter, IStreamFailureHandler
@@ -16,6 +16,8 @@ internal sealed class DeliveryFilter(IServiceProvider services) : IOutgoingGrain
 
     /// <inheritdoc/>
     public bool ShouldFaultSubsriptionOnError => false;
+
+    private SubscriptionFilter Subscriptions => field ??= services.GetRequiredService<SubscriptionFilter>();
 
     /// <summary>Adds the filter before those of the application, which may leave the agent's turn.</summary>
     public static void AddTo(IServiceCollection services)
@@ -33,7 +35,7 @@ internal sealed class DeliveryFilter(IServiceProvider services) : IOutgoingGrain
         ("GetSequenceToken", { } queue) => queue.Handshakes.RunAsync(context),
         ("ErrorInStream", { Deliveries.Stopping: { IsCancellationRequested: true } stopped }) => Task.FromCanceled(stopped),
         ("AddSubscriber" or "RemoveSubscriber", _) when FindAgent(context) is { } silo => NotifyAsync(new(context), silo),
-        _ => context.Invoke(),
+        _ => Subscriptions.Invoke(context),
     };
 
     /// <inheritdoc/>

@@ -9,8 +9,7 @@ namespace Orleans.Replication.Providers.Streams;
 /// All other calls cost a comparison of names.
 /// </summary>
 /// <remarks>Orleans' interfaces for these calls are internal, so their names identify them.</remarks>
-internal sealed class SubscriptionFilter(SubscriptionStarter starter, ReplicatedSubscribers replicated)
-    : IIncomingGrainCallFilter, IOutgoingGrainCallFilter
+internal sealed class SubscriptionFilter(SubscriptionStarter starter, ReplicatedSubscribers replicated) : IIncomingGrainCallFilter
 {
     private const string Registry = "Orleans.Streams.IPubSubRendezvousGrain";
     private const string Subscriber = "Orleans.Streams.IStreamConsumerExtension";
@@ -20,7 +19,7 @@ internal sealed class SubscriptionFilter(SubscriptionStarter starter, Replicated
         services.TryAddSingleton<SubscriptionStarter>();
         services.TryAddSingleton<ReplicatedSubscribers>();
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IIncomingGrainCallFilter, SubscriptionFilter>());
-        services.TryAddEnumerable(ServiceDescriptor.Singleton<IOutgoingGrainCallFilter, SubscriptionFilter>());
+        services.TryAddSingleton<SubscriptionFilter>();
     }
 
     /// <inheritdoc/>
@@ -31,7 +30,7 @@ internal sealed class SubscriptionFilter(SubscriptionStarter starter, Replicated
         _ => context.Invoke(),
     };
 
-    /// <inheritdoc/>
+    /// <summary>Runs within the <see cref="DeliveryFilter"/>, because each further filter slows all calls.</summary>
     public Task Invoke(IOutgoingGrainCallContext context)
     {
         if (context is { InterfaceName: Registry, SourceContext: { } source, Request: var request } && replicated.IsReplicated(source))
