@@ -23,8 +23,7 @@ internal static class IdleStreams
         var ratios = new List<Cost>();
         for (var round = 1; round <= Math.Max(1, rounds); round++)
         {
-            var hosts = BenchSilo.Plan(newFolder(), 3)
-                .Select(plan => plan.Build(silo => silo.AddRaftGrainStorage("PubSubStore").AddRaftStreams(Provider))).ToList();
+            var hosts = BenchSilo.Plan(newFolder(), 3).Select(plan => plan.Build(AddProvider)).ToList();
             try
             {
                 await Task.WhenAll(hosts.Select(host => host.StartAsync()));
@@ -44,6 +43,10 @@ internal static class IdleStreams
         await Console.Out.WriteLineAsync(JsonSerializer.Serialize(median, JsonSerializerOptions.Web));
         return 0;
     }
+
+    /// <remarks>A <c>PubSubStore</c> costs a write when an agent finds or leaves a stream, and nothing in between.</remarks>
+    private static void AddProvider(ISiloBuilder silo) =>
+        silo.AddRaftStreams(Provider, configureStream: streams => streams.ConfigureStreamPubSub(StreamPubSubType.ImplicitOnly));
 
     private static async Task<Cost> MeasureAsync(List<IHost> hosts, int streams)
     {

@@ -17,8 +17,6 @@ internal static class ApplicationRules
 /// <param name="Subject">A grain id, or a command.</param>
 internal sealed record Finding(string Rule, string Subject, string Text)
 {
-    public Kind? Kind { get; init; }
-
     public override string ToString() => $"{Subject}: {Text}";
 }
 
@@ -28,25 +26,12 @@ internal sealed class FindingException(Finding finding) : Exception(finding.ToSt
     public Finding Finding => finding;
 }
 
-/// <summary>Fails the run for each finding that is not one of the <see cref="KnownFailures"/>.</summary>
+/// <summary>Fails the run for a finding, and names the acts before it.</summary>
 internal sealed class Findings(Simulation sim)
 {
-    private readonly List<string> _events = [];
+    private readonly List<string> _acts = [];
 
-    /// <summary>Records an act, or another event that a known failure needs.</summary>
-    public void Record(string name) => _events.Add(name);
+    public void Record(string act) => _acts.Add(act);
 
-    public bool IsKnown(Finding finding) => KnownFailures.Find(finding, _events) is not null;
-
-    public void Report(Finding finding)
-    {
-        if (KnownFailures.Find(finding, _events) is not { } known)
-        {
-            sim.Fail(finding.Rule, $"after [{string.Join(", ", _events)}] {finding}");
-            return;
-        }
-
-        sim.Note($"known failure, {known}: {finding}");
-        sim.Count($"known failures ({known})");
-    }
+    public void Report(Finding finding) => sim.Fail(finding.Rule, $"after [{string.Join(", ", _acts)}] {finding}");
 }

@@ -14,9 +14,6 @@ internal sealed record Content(ImmutableSortedSet<int> Required, ImmutableSorted
 /// <summary>One grain with its model. It is sent the numbers 1, 2, 3 and so on, one call at a time.</summary>
 internal sealed class Row(Deployment deployment, Findings findings, Kind kind, string key)
 {
-    /// <summary>More waiting for a known failure would only cost time.</summary>
-    private static readonly TimeSpan KnownPatience = Seconds(15);
-
     private readonly Caller _caller = kind.Open(GrainId.Create(kind.Type, key));
 
     /// <summary>The numbers without an answer. Their writes may take effect at any later time.</summary>
@@ -38,9 +35,6 @@ internal sealed class Row(Deployment deployment, Findings findings, Kind kind, s
 
     /// <summary>True for a grain that is used only at the start and at the end, so that no call repairs its data.</summary>
     public bool IsDormant { get; init; }
-
-    /// <summary>False after a known failure.</summary>
-    public bool IsChecked { get; private set; } = true;
 
     public TimeSpan WrittenAt { get; private set; }
 
@@ -106,14 +100,11 @@ internal sealed class Row(Deployment deployment, Findings findings, Kind kind, s
     /// <summary>Requires that the grain accepts a write, and then has all its numbers.</summary>
     public async Task CheckAsync()
     {
-        var (hasWritten, began) = (false, Sim.Now);
+        var hasWritten = false;
         var finding = await Patience.RetryAsync(Sim, async () =>
         {
             hasWritten = hasWritten || await AddAsync();
-            var found = hasWritten ? await ReadAsync() : Found(ApplicationRules.Answers, LastError!);
-            if (found is not null && Sim.Now - began > KnownPatience && findings.IsKnown(found))
-                Report(found);
-            return IsChecked ? found : null;
+            return hasWritten ? await ReadAsync() : Found(ApplicationRules.Answers, LastError!);
         });
         if (finding is not null)
             Report(finding);
@@ -148,14 +139,9 @@ internal sealed class Row(Deployment deployment, Findings findings, Kind kind, s
                 : null;
     }
 
-    public Finding Found(string rule, string text) => new(rule, ToString(), text) { Kind = kind };
+    public Finding Found(string rule, string text) => new(rule, ToString(), text);
 
-    public void Report(Finding finding)
-    {
-        if (IsChecked)
-            findings.Report(finding);
-        IsChecked = false;
-    }
+    public void Report(Finding finding) => findings.Report(finding);
 
     public override string ToString() => $"{kind.Type}/{key}";
 

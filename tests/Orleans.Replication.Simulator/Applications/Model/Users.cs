@@ -10,7 +10,7 @@ internal sealed class Users(Deployment deployment, IReadOnlyList<Row> rows)
     public int Version { get; set; } = deployment.Settings.Version;
 
     public IReadOnlyList<Row> Rows =>
-        [.. rows.Where(row => row.IsChecked && (Version >= 3 || !row.Kind.Is(Traits.NeedsVersion3)))];
+        [.. rows.Where(row => Version >= 3 || !row.Kind.Is(Traits.NeedsVersion3))];
 
     private Simulation Sim => deployment.Sim;
 
@@ -48,7 +48,7 @@ internal sealed class Users(Deployment deployment, IReadOnlyList<Row> rows)
     /// <summary>The calls are frequent at first, when the operator's act begins.</summary>
     private async Task CallAsync(Row row)
     {
-        for (var began = Sim.Now; !_paused.Task.IsCompleted && row.IsChecked;)
+        for (var began = Sim.Now; !_paused.Task.IsCompleted;)
         {
             await (Sim.Chance(0.6) ? row.AddAsync() : (Task)row.ReadAsync());
             await Task.WhenAny(_paused.Task, Sim.Delay(Sim.Between(0.03, 1) * (Ms(400) + (Sim.Now - began))));
