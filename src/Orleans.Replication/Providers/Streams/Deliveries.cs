@@ -23,10 +23,14 @@ internal sealed class Deliveries(
     /// <summary>Cancelled when the agent stops. It waits for its calls, and the next agent repeats them.</summary>
     public CancellationToken Stopping { get; set; }
 
-    public async Task RunAsync(IOutgoingGrainCallContext call, GuidId subscription, IBatchContainer batch)
+    /// <param name="reader">Null for the changes of a state.</param>
+    public async Task RunAsync(IOutgoingGrainCallContext call, GuidId subscription, IBatchContainer batch, EventReader? reader)
     {
         var (type, repeatable) = (call.TargetId.Type, new RepeatableCall(call));
-        SkipResumedEvent(batch, type);
+        var first = (batch is IBatchContainerBatch several ? several.BatchContainers[0] : batch) as EventBatch;
+        var interrupted = first is null ? null : reader?.BeginDelivery(subscription.Guid, first);
+        if (first is { StartsAtToken: true })
+            SkipResumedEvent(first, type);
         long? excusedAt = null;
         for (var pause = FirstPause; ; pause = pause < MaxPause ? 2 * pause : MaxPause)
         {
@@ -44,7 +48,10 @@ internal sealed class Deliveries(
             var silos = classes.Current.Version;
             try
             {
-                await repeatable.InvokeAsync().ConfigureAwait(true);
+                if (interrupted is null || !await TryRewindAsync(call, repeatable, interrupted).ConfigureAwait(true))
+                    await repeatable.InvokeAsync().ConfigureAwait(true);
+                if (interrupted is not null)
+                    reader!.TakeUp(subscription.Guid, interrupted);
                 return;
             }
             catch (Exception error) when (error is not ClientNotAvailableException)
@@ -74,15 +81,35 @@ internal sealed class Deliveries(
         failure.Tokens.ForEach(skipped => status.Skipped(stream, skipped, failure.Subscriber, failure.Error));
     }
 
+    /// <summary>
+    /// Sends an empty batch without a handshake, until the subscriber refuses it. One without a token accepts it once. So its refusal
+    /// names this batch or its own token, and the agent continues there.
+    /// </summary>
+    /// <returns>False if the subscriber has no observer.</returns>
+    private static async Task<bool> TryRewindAsync(IOutgoingGrainCallContext call, RepeatableCall repeatable, EventBatch empty)
+    {
+        const int MaxAttempts = 5;
+        for (var attempt = 0; attempt < MaxAttempts; attempt++)
+        {
+            await repeatable.InvokeAsync(request =>
+            {
+                request.SetArgument(2, empty);
+                request.SetArgument(3, null!);
+            }).ConfigureAwait(true);
+            if (call.Result is not null)
+                return true;
+        }
+
+        return false;
+    }
+
     private static List<StreamSequenceToken> TokensOf(IBatchContainer batch) => batch is IBatchContainerBatch several
         ? [.. several.BatchContainers.SelectMany(TokensOf)]
         : [new EventSequenceTokenV2(batch.SequenceToken.SequenceNumber)];
 
     /// <summary>In Orleans, an explicit subscription starts with the event of its token, and an implicit one after it.</summary>
-    private void SkipResumedEvent(IBatchContainer batch, GrainType type)
+    private void SkipResumedEvent(EventBatch first, GrainType type)
     {
-        if ((batch is IBatchContainerBatch several ? several.BatchContainers[0] : batch) is not EventBatch { StartsAtToken: true } first)
-            return;
         foreach (var one in classes.Current.Implicit)
         {
             if (one.Type == type && one.Subscribes(first.StreamId))

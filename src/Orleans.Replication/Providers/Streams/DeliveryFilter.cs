@@ -30,9 +30,10 @@ internal sealed class DeliveryFilter(IServiceProvider services) : IOutgoingGrain
     /// <inheritdoc/>
     public Task Invoke(IOutgoingGrainCallContext context) => (context.MethodName, QueueOf(context.SourceContext)) switch
     {
-        ("DeliverBatch", { } queue) => queue.Deliveries.RunAsync(
+        ("DeliverBatch", { } queue) => queue.DeliverAsync(
             context, (GuidId)context.Request.GetArgument(0)!, (IBatchContainer)context.Request.GetArgument(2)!),
         ("GetSequenceToken", { } queue) => queue.Handshakes.RunAsync(context),
+        ("UnregisterProducer", { } queue) => queue.Departures.RunAsync(context),
         ("ErrorInStream", { Deliveries.Stopping: { IsCancellationRequested: true } stopped }) => Task.FromCanceled(stopped),
         ("AddSubscriber" or "RemoveSubscriber", _) when FindAgent(context) is { } silo => NotifyAsync(new(context), silo),
         _ => Subscriptions.Invoke(context),

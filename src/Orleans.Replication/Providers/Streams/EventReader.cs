@@ -12,7 +12,7 @@ namespace Orleans.Replication.Providers.Streams;
 /// every subscriber has received every event. Another agent starts there. Used only by the agent, one turn at a time.
 /// </summary>
 internal sealed partial class EventReader(
-    string provider, EventPages pages, TimeSpan checkpointInterval, TimeProvider time, ILogger logger)
+    string provider, EventPages pages, Rewinds rewinds, TimeSpan checkpointInterval, TimeProvider time, ILogger logger)
 {
     private const int MaxBufferedBytes = 16 << 20;
 
@@ -36,6 +36,7 @@ internal sealed partial class EventReader(
     private long _delivered;
     private long _savedAt = time.GetTimestamp();
     private Task _saving = Task.CompletedTask;
+    private Task _savingRewinds = Task.CompletedTask;
 
     /// <summary>True if the agent delivers several batches in one call.</summary>
     public bool TakesSeveral { get; init; }
@@ -59,12 +60,15 @@ internal sealed partial class EventReader(
         Round++;
         if (_recent.To < 0)
         {
+            await rewinds.LoadAsync(cancellationToken).ConfigureAwait(true);
             _saved = await pages.ReadCheckpointAsync(cancellationToken).ConfigureAwait(true);
             _recent = _recent with { From = _saved, To = _saved };
         }
 
         _given = _recent.To;
         var pending = SaveWhenDue(held);
+        if (rewinds.IsDue && _savingRewinds.IsCompleted)
+            _savingRewinds = TryAsync(rewinds.SaveAsync());
 
         // Orleans drops the subscribers of a stream without news, even if they have not received all events. If it has done so
         // while it did not read, the news make it open their cursors again.
@@ -90,7 +94,7 @@ internal sealed partial class EventReader(
         if (!_cursors.TryGetValue(stream, out var cursors))
             _cursors[stream] = cursors = [];
         token ??= StreamNews.TokenAt(_given);
-        var (position, isAfter) = (Math.Max(0, token.SequenceNumber), token.EventIndex == EventBatch.End);
+        var (position, isAfter) = (Math.Max(-1, token.SequenceNumber), token.EventIndex == EventBatch.End);
         var isForeign = position > (isAfter ? pages.End - 1 : pages.End)
             || (token.GetType() != typeof(EventSequenceTokenV2) && token.GetType() != typeof(EventSequenceToken));
         EventCursor cursor;
@@ -112,12 +116,30 @@ internal sealed partial class EventReader(
         }
         else
         {
-            Seek(cursor = new(this, stream, position, token.EventIndex), position);
+            Seek(cursor = new(this, stream, position, token.EventIndex), Math.Max(0, position));
         }
 
         cursors.Add(cursor);
         return cursor;
     }
+
+    /// <summary>Notes the position of a subscription that rewinds.</summary>
+    /// <returns>An empty batch before the position at which an earlier agent has left this subscription; mostly null.</returns>
+    public EventBatch? BeginDelivery(Guid subscription, EventBatch batch)
+    {
+        if (rewinds.FindInterrupted(subscription) is { } left && left < batch.Position)
+            return EventBatch.Empty(batch.StreamId, left - 1, pages.Serializer);
+
+        // The batch of a stored token is no rewind yet. Otherwise each subscriber that resumes would cost a write.
+        if (batch.Position >= _saved)
+            rewinds.End(subscription);
+        else if (!batch.StartsAtToken)
+            rewinds.Move(subscription, batch.StreamId, batch.Position);
+        return null;
+    }
+
+    /// <summary>Notes that a subscriber has answered to the result of <see cref="BeginDelivery"/>.</summary>
+    public void TakeUp(Guid subscription, EventBatch empty) => rewinds.Move(subscription, empty.StreamId, empty.Position + 1);
 
     public void Remove(EventCursor cursor)
     {
@@ -196,21 +218,28 @@ internal sealed partial class EventReader(
             .Concat(_dropped.Values).Append(_given).Append(held).Min();
         (var delivered, _delivered) = (Math.Min(_delivered, now), now);
         if (delivered > _saved)
-            _saving = SaveAsync(delivered);
-        return pending.ConvertAll(cursor => cursor.Stream);
+            _saving = TryAsync(SaveAsync(delivered));
+        var streams = pending.ConvertAll(cursor => cursor.Stream);
+        rewinds.OnInterval(streams);
+        return streams;
+    }
+
+    private async Task SaveAsync(long delivered)
+    {
+        await pages.SaveCheckpointAsync(delivered).ConfigureAwait(false);
+        _saved = delivered;
     }
 
     [SuppressMessage("Design", "CA1031", Justification = "The save is retried. Without it, some events are delivered again.")]
-    private async Task SaveAsync(long delivered)
+    private async Task TryAsync(Task saving)
     {
         try
         {
-            await pages.SaveCheckpointAsync(delivered).ConfigureAwait(false);
-            _saved = delivered;
+            await saving.ConfigureAwait(false);
         }
         catch (Exception error)
         {
-            LogNotSaved(error, provider);
+            LogNotSaved(error is ReplicationException ? LogLevel.Debug : LogLevel.Warning, error, provider);
         }
     }
 
@@ -219,6 +248,6 @@ internal sealed partial class EventReader(
             + "undelivered events. If it compares tokens to skip repeats, clear the token that it has stored.")]
     private partial void LogForeignToken(StreamId stream, string provider, StreamSequenceToken token);
 
-    [LoggerMessage(Level = LogLevel.Debug, Message = "Could not save a checkpoint of stream provider '{Provider}'. Retrying.")]
-    private partial void LogNotSaved(Exception error, string provider);
+    [LoggerMessage(Message = "Could not save a checkpoint of stream provider '{Provider}'. Retrying.")]
+    private partial void LogNotSaved(LogLevel level, Exception error, string provider);
 }

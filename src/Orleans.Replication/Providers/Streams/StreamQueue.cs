@@ -33,12 +33,17 @@ internal sealed partial class StreamQueue(
 
     public Handshakes Handshakes { get; } = new(logs.Options.CheckpointInterval, logs.Time);
 
+    public Departures Departures { get; } = new(logs.Time);
+
     public Deliveries Deliveries =>
         field ??= new(_classes, Missed, _status, services.GetRequiredService<Outages>(), _agent.MaxEventDeliveryTime, logs.Time);
 
     private MissedClasses Missed => field ??= new(_classes);
 
     private CheckpointHold StatesHold => field ??= new(_status);
+
+    public Task DeliverAsync(IOutgoingGrainCallContext call, GuidId subscription, IBatchContainer batch) =>
+        Deliveries.RunAsync(call, subscription, batch, IsOfState(batch.StreamId) ? null : ReaderOf(batch.StreamId));
 
     /// <inheritdoc/>
     /// <remarks>Does nothing. Orleans calls this method only once, so the reads open the queue.</remarks>
@@ -98,7 +103,7 @@ internal sealed partial class StreamQueue(
     /// <inheritdoc/>
     public IQueueCacheCursor GetCacheCursor(StreamId streamId, StreamSequenceToken? token) => IsOfState(streamId)
         ? states!.Value.Cache.GetCacheCursor(streamId, token)
-        : _readers[EventLogs.NumberOf(streamId, _logs)].Reader.Open(streamId, token);
+        : ReaderOf(streamId).Open(streamId, token);
 
     /// <inheritdoc/>
     public QueueCacheCursorResult<IQueueCacheCursor> TryGetCacheCursorAtPosition(StreamId streamId, StreamSubscriptionStartPosition startPosition) =>
@@ -125,6 +130,8 @@ internal sealed partial class StreamQueue(
 
     /// <inheritdoc/>
     public bool IsUnderPressure() => false;
+
+    private EventReader ReaderOf(StreamId stream) => _readers[EventLogs.NumberOf(stream, _logs)].Reader;
 
     private bool IsOfState(StreamId stream) =>
         states is not null && StateStreams.TryGetState(stream, out _, out _) && !_published.Contains(stream);
@@ -162,7 +169,8 @@ internal sealed partial class StreamQueue(
         for (var number = (int)queue.GetNumericId(); number < count; number += logs.Options.Queues)
         {
             var pages = new EventPages(logs.Open(number), services.GetRequiredService<Serializer>(), _status);
-            var reader = new EventReader(logs.Provider, pages, logs.Options.CheckpointInterval, logs.Time, logger)
+            var rewinds = new Rewinds(logs.Open($"rewinds-{EventLogs.NameOf(number)}"));
+            var reader = new EventReader(logs.Provider, pages, rewinds, logs.Options.CheckpointInterval, logs.Time, logger)
             {
                 TakesSeveral = _agent.BatchContainerBatchSize > 1,
             };

@@ -38,7 +38,7 @@ internal sealed partial class SubscriberClasses(EventLogs logs, IServiceProvider
 
     private IClusterManifestProvider Manifests => field ??= services.GetRequiredService<IClusterManifestProvider>();
 
-    private OffsetLog Log => field ??= logs.Open("subscribers");
+    private OffsetLog Log => field ??= logs.Open(EventLogs.SubscribersName);
 
     public static void AddTo(IServiceCollection services, string name) => services
         .AddKeyedSingleton(name, (all, _) => new SubscriberClasses(all.GetRequiredKeyedService<EventLogs>(name), all))

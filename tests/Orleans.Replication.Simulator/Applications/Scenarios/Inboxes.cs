@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Providers;
+using Orleans.Providers.Streams.Common;
 using Orleans.Streams;
 using Orleans.Streams.Core;
 
@@ -24,6 +25,9 @@ internal sealed class Inboxes
 
     /// <summary>True if subscribers replace a failure of their storage by an exception of their own.</summary>
     public bool HidesCauses { get; init; }
+
+    /// <summary>True if explicit subscribers start with the oldest event, and then resume without a token.</summary>
+    public bool Rewinds { get; init; }
 
     public bool SleepsAfterEachEvent { get; init; }
 
@@ -90,13 +94,13 @@ internal abstract class Inbox : Grain<InboxState>, IInbox, IStreamSubscriptionOb
 
     public Task Subscribe(string space) => this.GetStreamProvider(Settings.Streams)
         .GetStream<int>(space, this.GetPrimaryKeyString())
-        .SubscribeAsync((number, token) => ReceiveAsync(space, number, token), FailAsync);
+        .SubscribeAsync((number, token) => ReceiveAsync(space, number, token), FailAsync, Inboxes.Rewinds ? new EventSequenceTokenV2(0) : null!);
 
     public Task OnSubscribed(IStreamSubscriptionHandleFactory handleFactory)
     {
         var space = handleFactory.StreamId.GetNamespace()!;
-        return handleFactory.Create<int>()
-            .ResumeAsync((number, token) => ReceiveAsync(space, number, token), FailAsync, State.Tokens.GetValueOrDefault(space));
+        var last = Inboxes.Rewinds ? null : State.Tokens.GetValueOrDefault(space);
+        return handleFactory.Create<int>().ResumeAsync((number, token) => ReceiveAsync(space, number, token), FailAsync, last);
     }
 
     private async Task ReceiveAsync(string space, int number, StreamSequenceToken? token)

@@ -161,6 +161,52 @@ internal static class Streams
             (services, key) => Inboxes.StreamOf(services, "users", key).SubscribeAsync(new Collector(received), start));
     }
 
+    [Scenario]
+    public static async Task A_rewind_goes_on_after_the_loss_of_its_agent_and_its_subscriber(Simulation sim)
+    {
+        var app = await StartAsync(new(sim, Settings.Default(sim) with { Silos = 1 }) { Rewinds = true });
+        var (all, calls) = (Enumerable.Range(1, 20).ToArray(), 0);
+        foreach (var number in all)
+            await app.PublishAsync("users", number);
+        await sim.Delay(Seconds(5));
+        app.Before = _ => Task.Delay(Seconds(1));
+        await app.SubscribeAsync("inbox", "users");
+        for (var kills = 0; kills < 2; kills++)
+        {
+            await sim.Delay(Seconds(6));
+            await app.Cluster.StartAsync();
+        }
+
+        await app.RequireAsync("inbox", all);
+        await sim.Delay(Seconds(6));
+        app.Before = _ => Task.FromResult(++calls);
+        await app.Cluster.StartAsync();
+        await app.PublishAsync("users", 21);
+        await app.RequireAsync("inbox", [.. all, 21]);
+        sim.Require(calls == Inboxes.Streams, $"A finished rewind has delivered {calls - Inboxes.Streams} events again.");
+    }
+
+    [Scenario]
+    public static async Task A_silo_with_many_streams_and_a_slow_disk_stops_without_a_flood_of_writes(Simulation sim)
+    {
+        var (running, most) = (0, 0);
+        var settings = Settings.Default(sim) with { Silos = 1, More = silo => silo.AddOutgoingGrainCallFilter(CountAsync) };
+        var app = await StartAsync(new(sim, settings));
+        await Task.WhenAll(Enumerable.Range(0, 100).Select(i => app.PublishAsync($"space{i}", 1)));
+        await sim.Delay(Seconds(3));
+        app.Cluster.Silos[0].Machine.Disk.FlushTime = Ms(200);
+        await app.Cluster.Silos[0].StopAsync();
+        sim.Require(most is > 0 and <= 128, $"{most} streams were left at once.");
+
+        async Task CountAsync(IOutgoingGrainCallContext call)
+        {
+            var weight = call.MethodName == "UnregisterProducer" ? 1 : 0;
+            most = Math.Max(most, running += weight);
+            await call.Invoke();
+            running -= weight;
+        }
+    }
+
     private static async Task<Inboxes> StartAsync(Inboxes app)
     {
         await app.Cluster.StartAsync();
