@@ -14,5 +14,8 @@ internal sealed class SteppedClock : TimeProvider
 
     public void Stop() => Volatile.Write(ref _stoppedAt, base.GetTimestamp());
 
+    /// <summary>Lets a stopped clock run again. It catches up at once.</summary>
+    public void Resume() => Volatile.Write(ref _stoppedAt, long.MinValue);
+
     public void Step(TimeSpan by) => Interlocked.Add(ref _ahead, (long)(by.TotalSeconds * TimestampFrequency));
 }

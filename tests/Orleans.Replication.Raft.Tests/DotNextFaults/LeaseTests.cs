@@ -216,12 +216,11 @@ public sealed class LeaseTests
         var leader = cluster.Leader;
         var (bound, free) = (cluster.Followers.First(), cluster.Followers.Last());
         ((SteppedClock)bound.Time).Stop();
-        ((SteppedClock)free.Time).Stop();
         await HeardFromLeaderAsync(bound, leader);
         await HeardFromLeaderAsync(free, leader);
-        ((SteppedClock)free.Time).Step(Election);
         var term = Engine(leader).Term;
         cluster.Network.Silence(leader.Id, cluster.Ids);
+        ((SteppedClock)free.Time).Step(Election);
 
         // The member needs only its own vote. The engine requests it within the maximum election timeout.
         for (var looked = 0; looked < 150; looked++)
@@ -230,7 +229,7 @@ public sealed class LeaseTests
             await Task.Delay(10, TestContext.Current.CancellationToken);
         }
 
-        ((SteppedClock)bound.Time).Step(Election);
+        ((SteppedClock)bound.Time).Resume();
         await cluster.WaitForLeaderAsync(member => member != leader);
     }
 
@@ -254,8 +253,8 @@ public sealed class LeaseTests
         // The members have lost their leader, and request votes without success.
         await Eventually.TrueAsync("them to miss their leader", () => followers.All(follower => follower.Group.GetStatus().Leader is null));
         Assert.All(followers, follower => Assert.Equal(term, Engine(follower).Term));
-        ((SteppedClock)followers[0].Time).Step(Election);
-        ((SteppedClock)followers[1].Time).Step(Election);
+        ((SteppedClock)followers[0].Time).Resume();
+        ((SteppedClock)followers[1].Time).Resume();
         await cluster.WaitForLeaderAsync(member => member != leader);
     }
 
