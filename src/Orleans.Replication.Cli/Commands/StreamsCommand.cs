@@ -42,7 +42,7 @@ internal sealed class StreamsReleaseCommand : RemoteCommand
     private const string Text = """
         Stops waiting for a subscribing grain class that no silo has.
 
-        The class misses the waiting events, and all later ones until a silo has it again. Other subscribers miss nothing.
+        The class can miss the waiting events, and all later ones until a silo has it again. Other subscribers miss nothing.
         """;
 
     private readonly Argument<string> _provider = new("PROVIDER") { Description = "The name of the stream provider." };

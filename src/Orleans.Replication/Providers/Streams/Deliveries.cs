@@ -29,8 +29,10 @@ internal sealed class Deliveries(
         var (type, repeatable) = (call.TargetId.Type, new RepeatableCall(call));
         var first = (batch is IBatchContainerBatch several ? several.BatchContainers[0] : batch) as EventBatch;
         var interrupted = first is null ? null : reader?.BeginDelivery(subscription.Guid, first);
-        if (first is { StartsAtToken: true })
-            SkipResumedEvent(first, type);
+
+        // In Orleans, an explicit subscription starts with the event of its token, and an implicit one after it.
+        if (first is { StartsAtToken: true } && SubscriptionFilter.IsImplicit(subscription))
+            first.StartAfterToken();
         long? excusedAt = null;
         for (var pause = FirstPause; ; pause = pause < MaxPause ? 2 * pause : MaxPause)
         {
@@ -106,16 +108,6 @@ internal sealed class Deliveries(
     private static List<StreamSequenceToken> TokensOf(IBatchContainer batch) => batch is IBatchContainerBatch several
         ? [.. several.BatchContainers.SelectMany(TokensOf)]
         : [new EventSequenceTokenV2(batch.SequenceToken.SequenceNumber)];
-
-    /// <summary>In Orleans, an explicit subscription starts with the event of its token, and an implicit one after it.</summary>
-    private void SkipResumedEvent(EventBatch first, GrainType type)
-    {
-        foreach (var one in classes.Current.Implicit)
-        {
-            if (one.Type == type && one.Subscribes(first.StreamId))
-                first.StartAfterToken();
-        }
-    }
 
     /// <remarks>A missed class gets nothing from this agent. It would tell the next one that it has the earlier events too.</remarks>
     private bool IsAway(GrainType type) => classes.Current.IsAbsent(type) || missed.Contains(type);

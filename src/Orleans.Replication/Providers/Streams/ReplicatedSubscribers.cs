@@ -44,8 +44,9 @@ internal sealed class ReplicatedSubscribers(IServiceProvider services)
     public async Task ReceiveAsync(IIncomingGrainCallContext call)
     {
         var subscription = (GuidId)call.Request.GetArgument(0)!;
-        if (IsImplicit(subscription))
+        if (SubscriptionFilter.IsImplicit(subscription))
         {
+            // Every activation has these.
             await call.Invoke().ConfigureAwait(true);
             return;
         }
@@ -63,9 +64,6 @@ internal sealed class ReplicatedSubscribers(IServiceProvider services)
         if (!route.IsObserved)
             await OnDroppedAsync(activation, subscription, stream, (IBatchContainer)call.Request.GetArgument(2)!).ConfigureAwait(true);
     }
-
-    /// <summary>Every activation has the implicit subscriptions. Orleans marks their ids with the highest bit of the last byte.</summary>
-    private static bool IsImplicit(GuidId subscription) => subscription.Guid.ToByteArray()[^1] >= 0x80;
 
     private static ConcurrentDictionary<GuidId, T> Limit<T>(ConcurrentDictionary<GuidId, T> cache)
     {

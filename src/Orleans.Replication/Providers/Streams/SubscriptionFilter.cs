@@ -22,6 +22,9 @@ internal sealed class SubscriptionFilter(SubscriptionStarter starter, Replicated
         services.TryAddSingleton<SubscriptionFilter>();
     }
 
+    /// <remarks>Orleans marks the ids of implicit subscriptions with the highest bit of the last byte.</remarks>
+    public static bool IsImplicit(GuidId subscription) => subscription.Guid.ToByteArray()[^1] >= 0x80;
+
     /// <inheritdoc/>
     public Task Invoke(IIncomingGrainCallContext context) => context.InterfaceName switch
     {
