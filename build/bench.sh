@@ -7,6 +7,8 @@
 #                                                         apt-get install redis-server postgresql etcd-server linux-perf (which counts synchronous writes)
 #   build/bench.sh storage --settings NAME=VALUE ...      the same grain storage write on silos with one environment variable each, beside silos with the defaults
 #   build/bench.sh against COMMIT [--quick]               the same calls of grain storage on silos of this checkout beside silos of a commit
+#     ... --round-trip-ms 1 --flush-ms 1.5                storage or against: with the links and disks of a real cluster, for all systems (needs a C compiler)
+#     ... --states 300000 [--read-ms 5]                   storage or against: writes of more states than the caches hold, also with slow disk reads
 #   build/bench.sh shards [--quick] [--json FILE]         the same grain storage write on a set of 16 shards beside one group, on the same three silos
 #   build/bench.sh kommander [--quick] [--json FILE]      16 Raft groups without Orleans beside 16 partitions of Kommander (NuGet): proposals of 256 bytes, and the start
 #   build/bench.sh clustering [--rounds N] [--json FILE]  three silos with the membership table in their Raft group beside the same in PostgreSQL: cold start, rolling

@@ -17,6 +17,8 @@ internal sealed class PostgresServer : IAsyncDisposable
 
     public string ConnectionString { get; }
 
+    public int Port => new NpgsqlConnectionStringBuilder(ConnectionString).Port;
+
     /// <summary>The server and its workers: one for each connection, and some of its own.</summary>
     public IEnumerable<int> ProcessIds =>
         [_process.Id, .. File.ReadAllText($"/proc/{_process.Id}/task/{_process.Id}/children").Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(int.Parse)];

@@ -8,9 +8,11 @@ internal sealed class RedisServer : IAsyncDisposable
 {
     private readonly ChildProcess _process;
 
-    private RedisServer(ChildProcess process, string connectionString) => (_process, ConnectionString) = (process, connectionString);
+    private RedisServer(ChildProcess process, int port) => (_process, Port) = (process, port);
 
-    public string ConnectionString { get; }
+    public int Port { get; }
+
+    public string ConnectionString => $"127.0.0.1:{Port}";
 
     public int ProcessId => _process.Id;
 
@@ -23,7 +25,7 @@ internal sealed class RedisServer : IAsyncDisposable
         string[] own = ["--bind", "127.0.0.1", "--port", $"{port}", "--dir", folder, "--appendonly", "yes", "--appendfsync", "always"];
         var process = ChildProcess.Start(
             program, primary is null ? own : [.. own, "--replicaof", .. primary.ConnectionString.Split(':')], $"{folder}.log");
-        var server = new RedisServer(process, $"127.0.0.1:{port}");
+        var server = new RedisServer(process, port);
         try
         {
             await Eventually.HoldsAsync(_ => server.IsReadyAsync(), "Redis to answer", cancellationToken);

@@ -23,17 +23,19 @@ internal sealed class EtcdCluster : IAsyncDisposable
     public IReadOnlyList<int> ProcessIds => [.. _members.Select(member => member.Id)];
 
     /// <summary>Starts the members, with their data below a folder, and waits until each of them knows a leader.</summary>
-    public static async Task<EtcdCluster> StartAsync(string program, string folder, CancellationToken cancellationToken)
+    /// <param name="advertise">Returns the port through which the other members reach a member's port.</param>
+    public static async Task<EtcdCluster> StartAsync(
+        string program, string folder, Func<int, int> advertise, CancellationToken cancellationToken)
     {
         Directory.CreateDirectory(folder);
         var ports = FreePorts.Take(6);
         var clients = ports[..3].Select(port => new Uri($"http://127.0.0.1:{port}")).ToArray();
-        var peers = ports[3..].Select(port => $"http://127.0.0.1:{port}").ToArray();
+        var peers = ports[3..].Select(port => $"http://127.0.0.1:{advertise(port)}").ToArray();
         var cluster = new EtcdCluster(clients);
         try
         {
             for (var i = 0; i < 3; i++)
-                cluster._members.Add(ChildProcess.Start(program, Arguments(i, folder, clients, peers), Path.Combine(folder, $"member{i}.log")));
+                cluster._members.Add(ChildProcess.Start(program, Arguments(i, folder, clients, peers, ports[3 + i]), Path.Combine(folder, $"member{i}.log")));
             for (var i = 0; i < 3; i++)
                 await cluster.WaitForLeaderAsync(i, cancellationToken);
             return cluster;
@@ -51,7 +53,7 @@ internal sealed class EtcdCluster : IAsyncDisposable
             await member.DisposeAsync();
     }
 
-    private static string[] Arguments(int index, string folder, Uri[] clients, string[] peers)
+    private static string[] Arguments(int index, string folder, Uri[] clients, string[] peers, int peerPort)
     {
         var client = clients[index].GetLeftPart(UriPartial.Authority);
         return
@@ -60,7 +62,7 @@ internal sealed class EtcdCluster : IAsyncDisposable
             "--data-dir", Path.Combine(folder, $"member{index}"),
             "--listen-client-urls", client,
             "--advertise-client-urls", client,
-            "--listen-peer-urls", peers[index],
+            "--listen-peer-urls", $"http://127.0.0.1:{peerPort}",
             "--initial-advertise-peer-urls", peers[index],
             "--initial-cluster", string.Join(',', peers.Select((peer, i) => $"member{i}={peer}")),
             "--initial-cluster-state", "new",

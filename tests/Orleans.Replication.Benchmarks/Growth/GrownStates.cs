@@ -17,13 +17,13 @@ internal sealed class GrownStates : IAsyncDisposable
     /// <summary>Null while a write of the state runs.</summary>
     private readonly string?[] _etags;
 
-    private GrownStates(SiloCluster cluster, int count)
+    public GrownStates(string name, SiloCluster cluster, int count)
     {
         (_cluster, _etags) = (cluster, [.. Enumerable.Repeat(StatesGrain.FirstETag, count)]);
         _grains = [.. Enumerable.Range(0, Callers).Select(key => cluster.Grains.GetGrain<IStatesGrain>(key))];
         var settings = new LoadSettings { ValueBytes = StatesGrain.ValueBytes };
-        Writes = new(new Target(cluster, count, WriteAsync, _grains), settings);
-        Reads = new(new Target(cluster, count, (grain, key, _) => grain.Read(key), _grains), settings);
+        Writes = new(new Target(name, cluster, count, WriteAsync, _grains), settings);
+        Reads = new(new Target(name, cluster, count, (grain, key, _) => grain.Read(key), _grains), settings);
     }
 
     public ClosedLoop Writes { get; }
@@ -31,6 +31,7 @@ internal sealed class GrownStates : IAsyncDisposable
     public ClosedLoop Reads { get; }
 
     public static async Task<GrownStates> StartAsync(string folder, int count, CancellationToken cancellationToken) => new(
+        $"{count} states",
         await SiloCluster.StartAsync(BenchSilo.Plan(folder, 3), new Dictionary<string, string>(), () => [], cancellationToken),
         count);
 
@@ -69,10 +70,11 @@ internal sealed class GrownStates : IAsyncDisposable
     }
 
     /// <summary>Ignores the keys and values of the loop. They repeat, so caches and compression would profit.</summary>
-    private sealed class Target(SiloCluster cluster, int count, Func<IStatesGrain, int, byte[], Task> call, IStatesGrain[] grains)
+    private sealed class Target(
+        string name, SiloCluster cluster, int count, Func<IStatesGrain, int, byte[], Task> call, IStatesGrain[] grains)
         : ILoadTarget
     {
-        public string Name => $"{count} states";
+        public string Name => name;
 
         public IReadOnlyList<int> ProcessIds => cluster.ProcessIds;
 

@@ -65,6 +65,9 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
     /// <summary>Another build of this program that runs the silo; null for this one.</summary>
     public string? Program { get; init; }
 
+    /// <summary>The ports of all members of the Raft group; empty with a database.</summary>
+    public IEnumerable<int> RaftPorts => Store == SiloStore.Raft ? Servers.Select(address => address.Split('/')[4]).Select(int.Parse) : [];
+
     /// <summary>Plans silos of one cluster, with empty folders below one.</summary>
     /// <param name="folder">The folder above theirs.</param>
     /// <param name="count">The number of silos.</param>

@@ -37,6 +37,14 @@ internal sealed class StorageCommand : Command
         DefaultValueFactory = _ => StorageSystems.Parts,
     };
 
+    private readonly Option<int> _states = new("--states") { Description = "Writes among this many states of 1 KiB, with small caches." };
+    private readonly Dictionary<DelayKind, Option<double>> _delays = new()
+    {
+        [DelayKind.RoundTrip] = new("--round-trip-ms") { Description = "Delays the links between copies, and from silos to a database." },
+        [DelayKind.Flush] = new("--flush-ms") { Description = "Replaces each flush by a wait." },
+        [DelayKind.DiskRead] = new("--read-ms") { Description = "Delays each block that RocksDB reads. Needs --states." },
+    };
+
     private readonly Option<FileInfo?> _json = new("--json") { Description = "Also write the JSON object to this file." };
     private readonly Option<FileInfo?> _picture = new("--picture") { Description = "Also draw the rates into this SVG file." };
     private readonly WorkOption _work = new();
@@ -45,8 +53,13 @@ internal sealed class StorageCommand : Command
     {
         Option[] options = [_quick, _callers, _rounds, _seconds, _settings, _against, _shards, _kommander, _parts, _json, _picture, _work];
         _parts.AcceptOnlyFromAmong([.. StorageSystems.Parts, "none"]);
-        foreach (var option in options)
+        foreach (var option in options.Append(_states).Concat(_delays.Values))
             Options.Add(option);
+        Validators.Add(result =>
+        {
+            if (result.GetResult(_delays[DelayKind.DiskRead]) is not null && result.GetResult(_states) is null)
+                result.AddError("--read-ms needs --states: few keys never leave the caches.");
+        });
         SetAction(RunAsync);
     }
 
@@ -55,9 +68,12 @@ internal sealed class StorageCommand : Command
         var work = _work.Empty(arguments);
         var fsyncMs = DiskProbe.MedianFsyncMs(work.FullName);
         var plan = Plan(arguments);
+        plan.Delays.Install(work.FullName);
         Func<string, bool> isWanted = arguments.GetRequiredValue(_parts).Contains;
-        await using var systems = new StorageSystems(work.FullName, new LoadSettings(), Console.Error);
+        await using var systems = new StorageSystems(work.FullName, new LoadSettings(), plan.Delays, Console.Error);
         var comparisons = arguments.GetRequiredValue(_settings) is { Length: > 0 } settings ? await systems.CompareSettingsAsync(settings, cancellationToken)
+            : arguments.GetValue(_states) is > 0 and var states
+                ? await systems.CompareManyStatesAsync(states, arguments.GetValue(_against)?.FullName, cancellationToken)
             : arguments.GetValue(_against) is { } other ? await systems.CompareBuildsAsync(other.FullName, isWanted, cancellationToken)
             : arguments.GetValue(_shards) is > 0 and var shards ? await systems.CompareShardsAsync(shards, cancellationToken)
             : arguments.GetValue(_kommander) is { } program ? await systems.CompareKommanderAsync(program.FullName, cancellationToken)
@@ -65,6 +81,7 @@ internal sealed class StorageCommand : Command
 
         var measurements = await new StorageRounds(plan, comparisons, work.FullName, Console.Error).RunAsync(cancellationToken);
         StorageReport.WriteTable(AnsiConsole.Console, measurements);
+        StorageReport.WriteDelays(AnsiConsole.Console, plan.Delays, measurements);
         if (arguments.GetValue(_picture) is { } picture)
             await File.WriteAllTextAsync(
                 picture.FullName, StoragePicture.Draw([.. measurements.Where(StorageSystems.IsInPicture)]), cancellationToken);
@@ -83,6 +100,7 @@ internal sealed class StorageCommand : Command
             Callers = arguments.GetRequiredValue(_callers),
             Rounds = arguments.GetValue(_rounds) ?? rounds,
             RoundTime = TimeSpan.FromSeconds(arguments.GetValue(_seconds) ?? seconds),
+            Delays = new(_delays.Select(delay => (delay.Key, Ms: arguments.GetValue(delay.Value))).Where(delay => delay.Ms > 0).ToDictionary()),
         };
     }
 }

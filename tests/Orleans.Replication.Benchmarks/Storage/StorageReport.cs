@@ -42,11 +42,28 @@ internal static class StorageReport
         console.Write(table);
     }
 
+    /// <summary>Writes the delays that each measurement really got.</summary>
+    public static void WriteDelays(IAnsiConsole console, Delays delays, IReadOnlyList<StorageMeasurement> measurements)
+    {
+        if (delays.WantedMs.Count == 0)
+            return;
+        var table = new Table().Border(TableBorder.Simple).AddColumns("operation", "callers", "system");
+        foreach (var (kind, ms) in delays.WantedMs)
+            table.AddColumns($"{kind} ms (set: {ms})", kind == DelayKind.RoundTrip ? "messages/op" : $"{kind}/op");
+        foreach (var m in measurements)
+        {
+            var figures = delays.WantedMs.Keys.SelectMany(kind => (double?[])[m.Total(kind).MeanMs, m.DelaysPerOp(kind)]);
+            table.AddRow([m.Operation, $"{m.Callers}", Markup.Escape(m.System), .. figures.Select(value => value?.ToString("F2") ?? "-")]);
+        }
+
+        console.Write(table);
+    }
+
     public static string Json(StoragePlan plan, double fsyncMs, IReadOnlyList<StorageMeasurement> measurements) => JsonSerializer.Serialize(
         new
         {
             machine = new { cores = Environment.ProcessorCount, os = RuntimeInformation.OSDescription, dotnet = Environment.Version.ToString(), fsyncMs },
-            plan = new { plan.Rounds, roundSeconds = plan.RoundTime.TotalSeconds },
+            plan = new { plan.Rounds, roundSeconds = plan.RoundTime.TotalSeconds, delaysMs = plan.Delays.WantedMs },
             measurements = WithFirst(measurements).Select(pair => new
             {
                 pair.Measurement.Operation,
@@ -62,6 +79,8 @@ internal static class StorageReport
                 poolItemsPerOp = pair.Measurement.Median(round => round.PoolItemsPerOp),
                 allocatedKiBPerOp = pair.Measurement.Median(round => round.AllocatedKiBPerOp),
                 pair.Measurement.SynchronousWritesPerOp,
+                delays = plan.Delays.WantedMs.Keys.ToDictionary(
+                    kind => kind, kind => new { pair.Measurement.Total(kind).MeanMs, perOp = pair.Measurement.DelaysPerOp(kind) }),
                 errors = pair.Measurement.Rounds.Sum(round => round.Errors),
                 rounds = pair.Measurement.Rounds.Select(round => round.OpsPerSecond),
             }),

@@ -13,18 +13,30 @@ internal sealed record StoragePlan
 
     /// <summary>The measured time of a round.</summary>
     public required TimeSpan RoundTime { get; init; }
+
+    /// <summary>The delays during the rounds.</summary>
+    public required Delays Delays { get; init; }
 }
 
 /// <summary>One operation, on the systems that are compared. The first is the one that the others are compared with.</summary>
-internal sealed record StorageComparison(string Operation, IReadOnlyList<ILoadedSystem> Systems, int MaxCallers = int.MaxValue);
+internal sealed record StorageComparison(
+    string Operation, IReadOnlyList<ILoadedSystem> Systems, int MaxCallers = int.MaxValue, bool Writes = true);
 
 /// <summary>All rounds of one system with one number of callers. Its figures are the medians over the rounds.</summary>
 internal sealed record StorageMeasurement(string Operation, int Callers, string System)
 {
     public List<LoadRound> Rounds { get; } = [];
 
+    /// <summary>The delays that happened in each round.</summary>
+    public List<Dictionary<DelayKind, DelayTotal>> Delays { get; } = [];
+
     /// <summary>Synchronous writes of all processes together, per operation; null where they cannot be counted.</summary>
     public double? SynchronousWritesPerOp { get; set; }
+
+    public DelayTotal Total(DelayKind kind) =>
+        new(Delays.Sum(round => round[kind].Count), Delays.Sum(round => round[kind].Microseconds));
+
+    public double DelaysPerOp(DelayKind kind) => Total(kind).Count / Math.Max(1d, Rounds.Sum(round => round.Latencies.Count));
 
     public double Median(Func<LoadRound, double> figure) => Rounds.Select(figure).Median();
 
@@ -37,7 +49,8 @@ internal sealed record StorageMeasurement(string Operation, int Callers, string 
 /// <summary>Puts the same load on running systems in alternating rounds. All systems run all the time; one at a time has load.</summary>
 internal sealed class StorageRounds(StoragePlan plan, IReadOnlyList<StorageComparison> comparisons, string folder, TextWriter progress)
 {
-    private bool _countsWrites = true;
+    // A delayed flush does not reach the file system.
+    private bool _countsWrites = !plan.Delays.WantedMs.ContainsKey(DelayKind.Flush);
 
     /// <summary>
     /// Measures one operation after the other. So the work that an operation leaves behind, such as merging files, delays its
@@ -49,7 +62,9 @@ internal sealed class StorageRounds(StoragePlan plan, IReadOnlyList<StorageCompa
         foreach (var comparison in comparisons)
         {
             await WarmUpAsync(comparison, cancellationToken);
+            plan.Delays.Switch(on: true);
             measurements.AddRange(await CompareAsync(comparison, cancellationToken));
+            plan.Delays.Switch(on: false);
         }
 
         return measurements;
@@ -62,6 +77,8 @@ internal sealed class StorageRounds(StoragePlan plan, IReadOnlyList<StorageCompa
             await progress.WriteLineAsync($"Filling and warming up {system.Name} …");
             await system.FillAsync(cancellationToken);
             await system.WarmUpAsync(Math.Min(64, comparison.MaxCallers), cancellationToken);
+            if (comparison.Writes)
+                await plan.Delays.CheckAsync(system, progress, cancellationToken);
         }
     }
 
@@ -91,8 +108,10 @@ internal sealed class StorageRounds(StoragePlan plan, IReadOnlyList<StorageCompa
     private async Task MeasureAsync((ILoadedSystem System, StorageMeasurement Measurement) pair, CancellationToken cancellationToken)
     {
         var (system, measurement) = pair;
+        plan.Delays.Take();
         var result = await system.RunAsync(measurement.Callers, plan.RoundTime, cancellationToken);
         measurement.Rounds.Add(result);
+        measurement.Delays.Add(plan.Delays.Take());
         await progress.WriteLineAsync(
             $"{measurement.Operation,-24} {measurement.Callers,3} callers  {system.Name,-24} {result.OpsPerSecond,9:F0}/s "
             + $" p50 {result.P50Ms:F2} ms  p99 {result.P99Ms:F2} ms"

@@ -1,5 +1,6 @@
 using Orleans.Replication.Benchmarks.Databases;
 using Orleans.Replication.Benchmarks.Etcd;
+using Orleans.Replication.Benchmarks.Growth;
 using Orleans.Replication.Benchmarks.Load;
 using Orleans.Replication.Benchmarks.Silos;
 using Orleans.Replication.Nemesis.Processes;
@@ -7,7 +8,7 @@ using Orleans.Replication.Nemesis.Processes;
 namespace Orleans.Replication.Benchmarks.Storage;
 
 /// <summary>Starts the systems that are compared, each with a folder of its own. All run until this object is disposed.</summary>
-internal sealed class StorageSystems(string folder, LoadSettings load, TextWriter progress) : IAsyncDisposable
+internal sealed class StorageSystems(string folder, LoadSettings load, Delays delays, TextWriter progress) : IAsyncDisposable
 {
     /// <summary>The name of silos with this library and default settings.</summary>
     public const string ThisLibrary = "Orleans.Replication";
@@ -47,6 +48,7 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
         if (isWanted("postgresql") && await FindAsync("PostgreSQL", "initdb", "postgresql") is { } initdb)
         {
             var postgres = Keep(await PostgresServer.StartAsync(Path.GetDirectoryName(initdb)!, Path.Combine(folder, "postgres"), cancellationToken));
+            delays.SlowLinksTo(postgres.Port);
             var cluster = await StartSilosAsync("postgres-silos", SiloStore.PostgreSql, postgres.ConnectionString, Defaults, () => postgres.ProcessIds, cancellationToken);
             writes.Add(cluster.Target<IStoredGrain>("PostgreSQL", load.Keys));
         }
@@ -54,7 +56,8 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
         List<StorageComparison> comparisons = [Compare(Write, writes)];
         if (isWanted("etcd") && await FindAsync("etcd", "etcd", "etcd-server") is { } etcd)
         {
-            var members = Keep(new EtcdTarget(Keep(await EtcdCluster.StartAsync(etcd, Path.Combine(folder, "etcd"), cancellationToken))));
+            var cluster = await EtcdCluster.StartAsync(etcd, Path.Combine(folder, "etcd"), delays.SlowLinksTo, cancellationToken);
+            var members = Keep(new EtcdTarget(Keep(cluster)));
             comparisons.Add(Compare(Apply, [pair[0].Silos.Target<IAppliedGrain>(ThisLibrary, load.Keys), members]));
         }
 
@@ -88,11 +91,37 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
         foreach (var (name, build) in ((string, string?)[])[("this build", null), ("other build", program)])
         {
             var plan = BenchSilo.Plan(Path.Combine(folder, name), 3).Select(silo => silo with { Program = build });
-            pair.Add((name, Keep(await SiloCluster.StartAsync([.. plan], Defaults, () => [], cancellationToken))));
+            pair.Add((name, await StartSilosAsync([.. plan], Defaults, () => [], cancellationToken)));
         }
 
         var writes = pair.ConvertAll(system => system.Silos.Target<IStoredGrain>(system.Name, load.Keys));
         return [Compare(Write, writes), .. CompareOtherCalls(pair, isWanted)];
+    }
+
+    /// <summary>Writes of more states than the caches hold, beside another build or beside few states.</summary>
+    /// <param name="count">The number of states, of 1 KiB each.</param>
+    /// <param name="program">This program, built from another commit; null to compare with few states.</param>
+    /// <param name="cancellationToken">Ends the wait.</param>
+    public async Task<IReadOnlyList<StorageComparison>> CompareManyStatesAsync(
+        int count, string? program, CancellationToken cancellationToken)
+    {
+        await progress.WriteLineAsync("Other systems are left out: the small caches and the slow reads apply only to this library.");
+
+        // The caches follow the heap limit. With this one, they hold about 50,000 states.
+        Dictionary<string, string> smallHeap = new() { ["DOTNET_GCHeapHardLimit"] = $"{256 << 20:X}" };
+        (string Name, string? Build, int Count)[] sides =
+            [("this build", null, count), program is null ? ($"only {load.Keys} states", null, load.Keys) : ("other build", program, count)];
+        List<ILoadedSystem> writes = [];
+        foreach (var side in sides)
+        {
+            await progress.WriteLineAsync($"Loading {side.Count} states: {side.Name} …");
+            var plan = BenchSilo.Plan(Path.Combine(folder, side.Name), 3).Select(silo => silo with { Program = side.Build });
+            var states = new GrownStates(side.Name, await StartSilosAsync([.. plan], smallHeap, () => [], cancellationToken), side.Count);
+            await states.FillAsync(cancellationToken);
+            writes.Add(states.Writes);
+        }
+
+        return [new($"write, {count} states", writes)];
     }
 
     /// <summary>A group beside a shard set, on the same three silos.</summary>
@@ -101,7 +130,7 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
     public async Task<IReadOnlyList<StorageComparison>> CompareShardsAsync(int shards, CancellationToken cancellationToken)
     {
         var plan = BenchSilo.Plan(Path.Combine(folder, "shards"), 3).Select(silo => silo with { Shards = shards });
-        var silos = Keep(await SiloCluster.StartAsync([.. plan], Defaults, () => [], cancellationToken));
+        var silos = await StartSilosAsync([.. plan], Defaults, () => [], cancellationToken);
 
         // The leaders move to their silos after the start. Then the grains are placed beside them.
         await Task.Delay(TimeSpan.FromSeconds(30), cancellationToken);
@@ -155,8 +184,12 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
         var name = $"redis{replicas + 1}";
         List<RedisServer> servers = [];
         while (servers.Count <= replicas)
+        {
             servers.Add(Keep(await RedisServer.StartAsync(
                 program, Path.Combine(folder, $"{name}-{servers.Count}"), cancellationToken, servers.FirstOrDefault())));
+            delays.SlowLinksTo(servers[^1].Port);
+        }
+
         return await StartSilosAsync(
             $"{name}-silos", SiloStore.Redis, servers[0].ConnectionString, Defaults,
             () => servers.Select(server => server.ProcessId), cancellationToken);
@@ -166,7 +199,19 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
         string name, SiloStore store, string? database, Dictionary<string, string> environment, Func<IEnumerable<int>> databaseProcesses, CancellationToken cancellationToken)
     {
         await progress.WriteLineAsync($"Starting three silos: {name} …");
-        return Keep(await SiloCluster.StartAsync(BenchSilo.Plan(Path.Combine(folder, name), 3, store, database), environment, databaseProcesses, cancellationToken));
+        var plan = BenchSilo.Plan(Path.Combine(folder, name), 3, store, database);
+        return await StartSilosAsync(plan, environment, databaseProcesses, cancellationToken);
+    }
+
+    private async Task<SiloCluster> StartSilosAsync(
+        IReadOnlyList<BenchSilo> plan,
+        Dictionary<string, string> environment,
+        Func<IEnumerable<int>> databaseProcesses,
+        CancellationToken cancellationToken)
+    {
+        foreach (var port in plan[0].RaftPorts)
+            delays.SlowLinksTo(port);
+        return Keep(await SiloCluster.StartAsync(plan, environment, databaseProcesses, cancellationToken));
     }
 
     /// <summary>Finds a program on the PATH or where the system's packages of PostgreSQL put theirs.</summary>
@@ -187,7 +232,7 @@ internal sealed class StorageSystems(string folder, LoadSettings load, TextWrite
     private IEnumerable<StorageComparison> CompareOtherCalls(List<(string Name, SiloCluster Silos)> pair, Func<string, bool> isWanted)
     {
         if (isWanted("reads"))
-            yield return Beside("grain storage read", load, (grain, _) => grain.Load());
+            yield return Beside("grain storage read", load, (grain, _) => grain.Load()) with { Writes = false };
         if (isWanted("new-keys"))
             yield return Beside("write of a new key", load, (grain, value) => grain.PutNew(value));
         foreach (var (kib, keys, callers) in isWanted("sizes") ? Sizes : [])
