@@ -95,7 +95,7 @@ internal sealed class CatalogChangeCommand : RemoteCommand
         var reply = (await client.AskAsync(new AdminRequest { Catalog = request }, cancellationToken).ConfigureAwait(false)).Catalog;
         report.Write(new { Name = name, request.Places, Changed = reply.IsChanged }, people => people.Line((_forget, reply.IsChanged) switch
         {
-            (true, true) => $"'{name}' was removed from the catalog. Its data was not deleted.",
+            (true, true) => $"'{name}' was removed from the catalog. Its data was not deleted." + DescribeEvents(name, reply),
             (true, false) => $"The catalog has no '{name}'. Nothing was changed.",
             (false, true) => $"The catalog has '{name}' as {CatalogConflict.Quote(request.Places)} now. No data was moved. "
                 + "Restart the silos with the new setting: until then, they refuse the calls for this data.",
@@ -103,4 +103,9 @@ internal sealed class CatalogChangeCommand : RemoteCommand
         }));
         return ExitCodes.Done;
     }
+
+    private static string DescribeEvents(string forgotten, CatalogReply reply) => string.Concat(reply.Entries
+        .Where(entry => entry.Places is [var place] && DataNames.Of(DataNames.Group, place) == forgotten)
+        .Select(entry => entry.Name).Append(forgotten).Where(name => DataNames.KindOf(name) == DataNames.Streams)
+        .Select(name => $" Undelivered events of '{name}' reach no subscriber, unless silos have it in the same place again."));
 }

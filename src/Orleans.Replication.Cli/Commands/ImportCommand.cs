@@ -106,6 +106,7 @@ internal sealed class ImportCommand : WritingCommand
                 Groups = { check.Groups },
                 Counter = Input.Summary.Counter,
                 IsExport = Input.Summary.HasExport,
+                Sources = { Input.Summary.Sources },
                 TimeTicks = timeTicks,
             };
             await client.AskDataAsync(new() { Raise = raise }, destination: null, cancellationToken).ConfigureAwait(false);

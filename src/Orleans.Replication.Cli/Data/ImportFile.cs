@@ -178,6 +178,9 @@ internal sealed class FileSummary
     /// <summary>The class names and aliases of the exports so far.</summary>
     public HashSet<TypeAlias> Classes { get; } = [];
 
+    /// <summary>The clusters that the exports so far have named.</summary>
+    public HashSet<string> Sources { get; } = [];
+
     public long Lines { get; private set; }
 
     public long Entries { get; private set; }
@@ -254,6 +257,8 @@ internal sealed class FileSummary
             case StartLine start:
                 (_export, HasExport) = ((Lines, Entries), true);
                 Classes.UnionWith(start.Classes);
+                if (start.Source is { } source)
+                    Sources.Add(source);
                 break;
             case EndLine end when Entries - _export?.Entries is { } found && end.Entries is { } exported && found != exported:
                 throw new FormatException(

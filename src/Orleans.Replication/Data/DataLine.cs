@@ -61,6 +61,12 @@ internal abstract record DataLine
 /// <summary>The first line of an export. It promises an <see cref="EndLine"/>.</summary>
 internal sealed record StartLine(string? Service, DateTimeOffset Created) : DataLine
 {
+    /// <summary>The source is in the name of a field, because 0.2.0 refuses each unknown field that has a value.</summary>
+    public const string SourcePrefix = "source:";
+
+    /// <summary>The incarnation of the cluster; null for an export from a backup, or by 0.2.0.</summary>
+    public string? Source { get; init; }
+
     /// <summary>The aliases of the class names that stored JSON may have. The target finds renamed classes with them.</summary>
     public IReadOnlyList<TypeAlias> Classes { get; init; } = [];
 
@@ -69,6 +75,8 @@ internal sealed record StartLine(string? Service, DateTimeOffset Created) : Data
         json.WriteNumber("export", Format);
         json.WriteString("service", Service);
         json.WriteString("created", Created.UtcDateTime);
+        if (Source is not null)
+            json.WriteNull(SourcePrefix + Source);
         if (Classes.Count == 0)
             return;
         json.WritePropertyName("classes");

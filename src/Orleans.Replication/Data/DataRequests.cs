@@ -61,7 +61,7 @@ internal sealed partial class DataRequests(
             case DataRequest.KindOneofCase.Import:
                 return await ImportAsync(call.Peer, request.Import, reader, writer, cancellationToken).ConfigureAwait(false);
             case DataRequest.KindOneofCase.Raise:
-                await new ImportClock(reader.Map, routes, writer, time).RaiseAsync(request.Raise, cancellationToken)
+                await new ImportClock(reader.Map, routes, writer, time, services).RaiseAsync(request.Raise, cancellationToken)
                     .ConfigureAwait(false);
                 if (request.Raise.CheckedTimeTicks == 0)
                     LogImport(call.Peer, request.Raise.Groups);

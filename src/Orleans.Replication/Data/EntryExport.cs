@@ -1,3 +1,4 @@
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
@@ -12,6 +13,8 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
 {
     private readonly StateTypes _types = new(reader.Map, services);
     private bool _hasChecks;
+
+    private DateTimeOffset Now => (services?.GetService<TimeProvider>() ?? TimeProvider.System).GetUtcNow();
 
     /// <returns>The number of entries.</returns>
     /// <exception cref="ArgumentException">The request has an unknown provider, or an invalid grain id.</exception>
@@ -37,7 +40,7 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
             : await WriteValuesAsync(filter, grain, lines, cancellationToken).ConfigureAwait(false);
         if (request.Form == DataForm.Export)
         {
-            await reader.CountTokensAsync(isPartial: filter.Provider is not null, cancellationToken).ConfigureAwait(false);
+            await reader.CountTokensAsync(Now, cancellationToken).ConfigureAwait(false);
             await lines.WriteAsync(new EndLine(entries, reader.Counter, reader.Time), cancellationToken).ConfigureAwait(false);
         }
 
@@ -47,7 +50,10 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
 
     private async Task<StartLine> StartAsync(CancellationToken cancellationToken)
     {
-        var start = new StartLine(reader.Map.Service, DateTimeOffset.UtcNow);
+        var start = new StartLine(reader.Map.Service, Now)
+        {
+            Source = services?.GetService<DataRoutes>()?.ClientOf(ReplicationGroups.Default).Incarnation,
+        };
 
         // The backup of another group has neither a catalog nor the names.
         if (!_hasChecks || reader.Map.Service is null)

@@ -138,8 +138,7 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
     }
 
     /// <summary>Raises <see cref="Counter"/> to the groups that issue the tokens of locks and streams. Any value may hold one.</summary>
-    /// <param name="isPartial">True for the export of one provider. It must work also if a group with events is lost.</param>
-    public async Task CountTokensAsync(bool isPartial, CancellationToken cancellationToken)
+    public async Task CountTokensAsync(DateTimeOffset now, CancellationToken cancellationToken)
     {
         foreach (var group in map.StreamGroups)
         {
@@ -148,9 +147,10 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
                 await ScanAsync(group, new(Groups.Tables.ICollectionsTable.TableName, []), cancellationToken)
                     .CountAsync(cancellationToken).ConfigureAwait(false);
             }
-            catch (ReplicationException error) when (isPartial || error is ReplicationConfigurationException)
+            catch (ReplicationException)
             {
-                // The group is lost, or no longer in the settings.
+                // The group is lost, or no longer in the settings. As in a restore, the time is above all its versions.
+                Counter = Math.Max(Counter, (now - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond);
             }
         }
 

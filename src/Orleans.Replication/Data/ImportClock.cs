@@ -1,11 +1,12 @@
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Network.Rpc;
 
 namespace Orleans.Replication.Data;
 
 /// <summary>Raises the counters and times of groups to those of an import's source.</summary>
-internal sealed class ImportClock(DataMap map, DataRoutes routes, EntryWriter writer, TimeProvider time)
+internal sealed class ImportClock(DataMap map, DataRoutes routes, EntryWriter writer, TimeProvider time, IServiceProvider services)
 {
     /// <summary>
     /// How far an import may put a group's time ahead of this silo's clock. All items, locks and leases of the group can
@@ -16,6 +17,10 @@ internal sealed class ImportClock(DataMap map, DataRoutes routes, EntryWriter wr
     /// <summary>The clocks of two silos that work together differ by less.</summary>
     private static readonly TimeSpan ClockMargin = TimeSpan.FromMinutes(1);
 
+    private IEnumerable<string> AllGroups =>
+        map.Providers.SelectMany(provider => provider.Groups).Concat(map.StreamGroups).Append(ReplicationGroups.Default).Distinct();
+
+    /// <exception cref="ArgumentException">The tokens of a provider cannot rise. No group was changed.</exception>
     /// <exception cref="RpcException">The time is too far ahead. No group was changed.</exception>
     public async Task RaiseAsync(RaiseRequest request, CancellationToken cancellationToken)
     {
@@ -42,22 +47,45 @@ internal sealed class ImportClock(DataMap map, DataRoutes routes, EntryWriter wr
                 behind.Add(group);
         }
 
+        if (request is { IsExport: true, Groups.Count: > 0 } && await IsForeignAsync(request, cancellationToken).ConfigureAwait(false))
+            await CheckProvidersAsync(request.Counter, cancellationToken).ConfigureAwait(false);
         if (mayBeForeign)
             await RaiseOthersAsync(request, cancellationToken).ConfigureAwait(false);
         foreach (var group in request.CheckedTimeTicks == 0 ? behind : [])
             await writer.CreateLoad(group).RaiseAsync(request.Counter, source, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>A loaded value may hold a token that another group issues here, for example that of a lock in another shard.</summary>
-    private async Task RaiseOthersAsync(RaiseRequest request, CancellationToken cancellationToken)
+    /// <summary>An export without its source is foreign if no group here has reached its counter.</summary>
+    private async Task<bool> IsForeignAsync(RaiseRequest request, CancellationToken cancellationToken)
     {
-        var all = map.Providers.SelectMany(provider => provider.Groups).Concat(map.StreamGroups).Append(ReplicationGroups.Default);
-        foreach (var group in all.Except(request.Groups))
+        if (request.Sources.Count > 0)
+            return request.Sources.Any(source => source != routes.ClientOf(ReplicationGroups.Default).Incarnation);
+        var isForeign = true;
+        await ForEachAsync(AllGroups, async group =>
+            isForeign = isForeign && (await ReadAsync(group, cancellationToken).ConfigureAwait(false)).Counter < request.Counter)
+            .ConfigureAwait(false);
+        return isForeign;
+    }
+
+    private Task CheckProvidersAsync(long counter, CancellationToken cancellationToken) => ForEachAsync(
+        map.Catalog.Entries.Select(entry => entry.Name),
+        name => DataKinds.Of(name)?.CheckImportAsync(map.Catalog, name, counter, services, cancellationToken) ?? Task.CompletedTask);
+
+    /// <summary>A loaded value may hold a token that another group issues here, for example that of a lock in another shard.</summary>
+    private Task RaiseOthersAsync(RaiseRequest request, CancellationToken cancellationToken) =>
+        ForEachAsync(AllGroups.Except(request.Groups), async group =>
+        {
+            if ((await ReadAsync(group, cancellationToken).ConfigureAwait(false)).Counter < request.Counter)
+                await writer.CreateLoad(group).RaiseAsync(request.Counter, groupTime: default, cancellationToken).ConfigureAwait(false);
+        });
+
+    private static async Task ForEachAsync(IEnumerable<string> names, Func<string, Task> step)
+    {
+        foreach (var name in names)
         {
             try
             {
-                if ((await ReadAsync(group, cancellationToken).ConfigureAwait(false)).Counter < request.Counter)
-                    await writer.CreateLoad(group).RaiseAsync(request.Counter, groupTime: default, cancellationToken).ConfigureAwait(false);
+                await step(name).ConfigureAwait(false);
             }
             catch (ReplicationConfigurationException)
             {

@@ -27,6 +27,7 @@ internal sealed class LineFields
     private static readonly byte[][] RecordNames = Array.ConvertAll(OfRecord, Encoding.UTF8.GetBytes);
 
     private readonly List<(string Name, ReadOnlyMemory<byte> Json)> _fields = new(8);
+    private readonly string? _source;
 
     /// <exception cref="JsonException">The line is not JSON.</exception>
     /// <exception cref="FormatException">The line is not an object, or repeats a field.</exception>
@@ -48,6 +49,8 @@ internal sealed class LineFields
                 throw new FormatException($"It has the field '{name}' twice.");
             if (reader.TokenType != JsonTokenType.Null)
                 _fields.Add((name, line[start..(int)reader.BytesConsumed]));
+            else if (name.StartsWith(StartLine.SourcePrefix, StringComparison.Ordinal))
+                _source = name[StartLine.SourcePrefix.Length..];
         }
 
         // Throws if more than white space follows.
@@ -73,7 +76,7 @@ internal sealed class LineFields
             if (format != DataLine.Format)
                 throw new FormatException($"The export has format {format}, but this release reads format {DataLine.Format}.");
             RequireOnly(OfStart);
-            return new StartLine(Text("service"), Time("created")) { Classes = Classes() };
+            return new StartLine(Text("service"), Time("created")) { Classes = Classes(), Source = _source };
         }
 
         if (Flag("end"))

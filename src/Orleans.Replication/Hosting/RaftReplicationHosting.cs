@@ -22,6 +22,7 @@ using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.States.Collections;
+using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 using Orleans.Runtime.Hosting;
@@ -194,6 +195,7 @@ public static partial class RaftReplicationExtensions
             ? ActivatorUtilities.CreateInstance<ShardGroupClient>(provider, name!)
             : new LocalGroupClient(provider.GetRequiredService<IReplicationHost>().GetGroup((string)name!)));
         services.AddStates();
+        SubscriptionFilter.AddTo(services);
         services.AddSingleton<GrainGroups>();
         services.TryAddSingleton<IReplicaLocator, ReplicaLocator>();
         services.TryAddSingleton<LifecycleLoops>();

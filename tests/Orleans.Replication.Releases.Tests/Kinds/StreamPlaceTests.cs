@@ -101,7 +101,10 @@ public sealed class StreamPlaceTests : IAsyncDisposable
         await _silo.SucceedAsync("move", "states/default", "--shards", "1", "--yes");
         (_group, _delivers) = ("default", false);
         await _silo.RestartAsync();
-        await PublishAsync();
+
+        // Without rules, the log starts at 0, as those of 0.2.0 do.
+        var first = EventBatch.Encode(Runtime.StreamId.Create("skipping", _key), [_published++], null, _silo.Get<Serialization.Serializer>());
+        await Logs.Open(0).AppendAsync([EventPack.Encode([first])], rules: null, Cancelled);
         await PublishAsync();
         await RefusedAsync("cluster version 4", "catalog", "set", Name, "set");
         await RefusedAsync("cluster version 4", "move", "states/default", "--to", "default", "--yes");
@@ -150,6 +153,21 @@ public sealed class StreamPlaceTests : IAsyncDisposable
         await DeliverAsync();
 
         _replication = options => (options.DataDirectory, options.RestoreFrom) = (restored, backup);
+        await _silo.RestartAsync();
+        await DeliverAsync();
+    }
+
+    [Fact]
+    public async Task Forgetting_a_provider_names_its_events_and_keeps_them_for_its_return()
+    {
+        _delivers = false;
+        await _silo.StartAsync();
+        await PublishAsync();
+        _group = null;
+        await _silo.RestartAsync();
+        var (_, text) = await Tool.RunAsync(["catalog", "forget", Name, .. _silo.At]);
+        Assert.Contains($"Undelivered events of '{Name}'", text.ReplaceLineEndings(" "), StringComparison.Ordinal);
+        (_group, _delivers) = ("default", true);
         await _silo.RestartAsync();
         await DeliverAsync();
     }

@@ -12,6 +12,14 @@ internal static class QueueKeys
     /// <summary>The cluster version from which streams have their own route and fence.</summary>
     public const int OwnRouteSince = 4;
 
+    /// <summary>Added to a version. It puts new events above the tokens of providers that count from 0. Do not lower it.</summary>
+    public const long FirstEventOffset = 1L << 32;
+
+    /// <summary>The reason for which a log refuses events. The publishing silo recognizes it.</summary>
+    public const string TokensWouldRepeat =
+        "The queue was restored or recovered. Before cluster version 4, new events would get the tokens of lost ones. Nothing was "
+        + "published. Run 'orleans-replication raise-version'.";
+
     public static readonly GrainType Owner = GrainType.Create("sys.stream");
 
     /// <summary>The start of the keys of all providers.</summary>
@@ -24,6 +32,9 @@ internal static class QueueKeys
 
     public static bool Contains(string table, ReadOnlySpan<byte> key) =>
         table == ICollectionsTable.TableName && key.StartsWith(Prefix);
+
+    /// <summary>True for the positions of the subscribers that rewind in a queue.</summary>
+    public static bool IsOfRewinds(ReadOnlySpan<byte> key) => key.StartsWith(Prefix) && key.IndexOf("/rewinds-"u8) >= 0;
 
     /// <summary>Returns the starts of the keys of a provider's events. A key has the length of its name, and other logs have longer names.</summary>
     public static byte[][] PrefixesOf(string provider) =>

@@ -44,7 +44,7 @@ internal abstract class ProviderTable<TCommand>(string name) : IReplicatedTable
     public CommandOutcome Apply(in CommandContext context, IStateTransaction state) => Apply(Read(context.Key, context.Payload), context, state);
 
     /// <inheritdoc/>
-    public bool RunsOnFullDisk(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
+    public virtual bool RunsOnFullDisk(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
     {
         try
         {

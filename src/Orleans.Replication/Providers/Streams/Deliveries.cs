@@ -34,6 +34,12 @@ internal sealed class Deliveries(
         if (first is { StartsAtToken: true } && SubscriptionFilter.IsImplicit(subscription))
             first.StartAfterToken();
         long? excusedAt = null;
+        while (reader?.IsUnsaved(subscription.Guid) == true)
+        {
+            await Task.Delay(FirstPause, time, Stopping).ConfigureAwait(true);
+            excusedAt = time.GetTimestamp();
+        }
+
         for (var pause = FirstPause; ; pause = pause < MaxPause ? 2 * pause : MaxPause)
         {
             if (IsAway(type))

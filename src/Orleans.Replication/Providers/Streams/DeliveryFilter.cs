@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Runtime;
+using Orleans.Serialization.Invocation;
 using Orleans.Streams;
 
 namespace Orleans.Replication.Providers.Streams;
@@ -35,7 +36,7 @@ internal sealed class DeliveryFilter(IServiceProvider services) : IOutgoingGrain
         ("GetSequenceToken", { } queue) => queue.Handshakes.RunAsync(context),
         ("UnregisterProducer", { } queue) => queue.Departures.RunAsync(context),
         ("ErrorInStream", { Deliveries.Stopping: { IsCancellationRequested: true } stopped }) => Task.FromCanceled(stopped),
-        ("AddSubscriber" or "RemoveSubscriber", _) when FindAgent(context) is { } silo => NotifyAsync(new(context), silo),
+        ("AddSubscriber" or "RemoveSubscriber", _) when FindAgent(context) is { } silo => NotifyAsync(context, silo),
         _ => Subscriptions.Invoke(context),
     };
 
@@ -53,11 +54,11 @@ internal sealed class DeliveryFilter(IServiceProvider services) : IOutgoingGrain
         GuidId subscriptionId, string streamProviderName, StreamId streamIdentity, StreamSequenceToken? sequenceToken) =>
         Task.CompletedTask;
 
-    private static StreamQueue? QueueOf(IGrainContext? source) => source is SystemTarget ? source.GetComponent<StreamQueue>() : null;
+    public static StreamQueue? QueueOf(IGrainContext? source) => source is SystemTarget ? source.GetComponent<StreamQueue>() : null;
 
     /// <summary>Returns the silo of the called agent, if it is one of ours.</summary>
     private SiloAddress? FindAgent(IOutgoingGrainCallContext call) =>
-        call.InterfaceName == "Orleans.Streams.IStreamProducerExtension"
+        call.InterfaceName == SubscriptionFilter.Agent
         && call.Request.GetArgument(1) is QualifiedStreamId stream
         && services.GetKeyedService<EventLogs>(stream.ProviderName) is not null
         && SystemTargetGrainId.TryParse(call.TargetId, out var agent)
@@ -68,18 +69,27 @@ internal sealed class DeliveryFilter(IServiceProvider services) : IOutgoingGrain
     /// Tells an agent about a subscription, for as long as its silo lives. Orleans tries once. After a broken connection it
     /// even reports success, and never tells this agent about a subscriber of the stream again.
     /// </summary>
-    private async Task NotifyAsync(RepeatableCall call, SiloAddress silo)
+    private async Task NotifyAsync(IOutgoingGrainCallContext context, SiloAddress silo)
     {
         var silos = services.GetRequiredService<ISiloStatusOracle>();
+        var (call, isCarrier) = (new RepeatableCall(context), MissedSubscriptions.IsCarrier(context.Request));
         while (true)
         {
+            // A failure would make the registry write, and listing must work on a full disk.
+            if (isCarrier && (silos.GetApproximateSiloStatus(silo) != SiloStatus.Active
+                || !services.GetRequiredService<StreamSilos>().CanAnswer(silo)))
+            {
+                context.Response = Response.Completed;
+                return;
+            }
+
             try
             {
                 await call.InvokeAsync().ConfigureAwait(true);
                 return;
             }
             catch (Exception error) when (error is TimeoutException or OrleansMessageRejectionException
-                && silos.GetApproximateSiloStatus(silo) == SiloStatus.Active
+                && (isCarrier || silos.GetApproximateSiloStatus(silo) == SiloStatus.Active)
                 && silos.CurrentStatus != SiloStatus.Dead)
             {
                 await Task.Delay(RetryDelay, services.GetRequiredService<TimeProvider>()).ConfigureAwait(true);

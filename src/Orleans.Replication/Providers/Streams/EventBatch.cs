@@ -11,7 +11,7 @@ namespace Orleans.Replication.Providers.Streams;
 /// The events of one call of a producer: a part of an <see cref="EventPack"/>, and one call of a subscriber. Only the subscriber
 /// deserializes the events, so a silo need not know their types.
 /// </summary>
-/// <remarks><code>format | namespace | key | request context, or nothing | events, or nothing</code></remarks>
+/// <remarks><code>format | namespace | key | request context, or nothing | events, or nothing | only for a rewind: subscription, position</code></remarks>
 [GenerateSerializer, Immutable, SerializationCallbacks(typeof(OnDeserializedCallbacks))]
 [Alias("Orleans.Replication.EventBatch")]
 internal sealed class EventBatch : IBatchContainer, IOnDeserialized
@@ -42,6 +42,9 @@ internal sealed class EventBatch : IBatchContainer, IOnDeserialized
     [NonSerialized]
     private bool _startsAtToken;
 
+    [NonSerialized]
+    private Tuple<Guid, long>? _rewind;
+
     private EventBatch(StreamId streamId, long position, byte[] context, byte[] events, int skipped, Serializer serializer) =>
         (_streamId, _position, _context, _events, _skipped, _serializer) = (streamId, position, context, events, skipped, serializer);
 
@@ -58,6 +61,9 @@ internal sealed class EventBatch : IBatchContainer, IOnDeserialized
     /// <summary>True for one subscriber's copy, if its first event is that of the subscriber's token.</summary>
     public bool StartsAtToken => _startsAtToken;
 
+    /// <summary>The subscription and its first position, for a result of <see cref="EncodeRewind"/>.</summary>
+    public Tuple<Guid, long>? Rewind => _rewind;
+
     /// <summary>The approximate size in memory.</summary>
     public int Bytes => OverheadBytes + _context.Length + _events.Length;
 
@@ -70,13 +76,20 @@ internal sealed class EventBatch : IBatchContainer, IOnDeserialized
             .ToArray();
     }
 
+    /// <summary>Encodes an empty batch that tells the agent where a subscription starts. Earlier releases ignore that.</summary>
+    public static byte[] EncodeRewind(StreamId stream, Guid subscription, long position) => FieldWriter.Record()
+        .Bytes(stream.Namespace.Span).Bytes(stream.Key.Span).Bytes([]).Bytes([]).Guid(subscription).Int64(position).ToArray();
+
     /// <exception cref="Tables.UnreadableStateException">The batch is malformed.</exception>
     /// <exception cref="ArgumentException">The batch has no valid stream id.</exception>
     public static EventBatch Decode(long position, ReadOnlyMemory<byte> encoded, Serializer serializer)
     {
         var reader = FieldReader.Record(encoded);
         var stream = StreamId.Create(reader.Bytes().Span, reader.Bytes().Span);
-        return new(stream, position, reader.Bytes().ToArray(), reader.Bytes().ToArray(), 0, serializer);
+        return new(stream, position, reader.Bytes().ToArray(), reader.Bytes().ToArray(), 0, serializer)
+        {
+            _rewind = reader.IsEnd ? null : new(reader.Guid(), reader.Int64()),
+        };
     }
 
     /// <summary>Returns the <see cref="StreamIndex.HashOf"/> of an encoded batch, without a copy.</summary>

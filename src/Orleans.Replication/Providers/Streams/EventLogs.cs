@@ -25,6 +25,7 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
 
     private readonly ConcurrentDictionary<int, EventWriter> _writers = [];
     private volatile int _count;
+    private volatile Task? _raising;
 
     public string Provider => provider;
 
@@ -106,8 +107,31 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
             throw misfit;
         if (_count == 0)
             await CreateAsync().ConfigureAwait(false);
-        await _writers.GetOrAdd(NumberOf(stream, _count), static (number, logs) => logs.CreateWriter(number), this)
-            .AppendAsync(item).ConfigureAwait(false);
+        var writer = _writers.GetOrAdd(NumberOf(stream, _count), static (number, logs) => logs.CreateWriter(number), this);
+        try
+        {
+            await writer.AppendAsync(item).ConfigureAwait(false);
+        }
+        catch (ReplicationUnavailableException error) when (error.Message == QueueKeys.TokensWouldRepeat)
+        {
+            if (!await TryRaiseVersionAsync().ConfigureAwait(false))
+                throw;
+            await writer.AppendAsync(item).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Ends the hold time of a restored cluster, unless it is infinite, or a silo is older or down.</summary>
+    private async Task<bool> TryRaiseVersionAsync()
+    {
+        if (services.GetService<IReplicationHost>() is not { } host
+            || services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.UpgradeHoldTime == Timeout.InfiniteTimeSpan)
+            return false;
+
+        // Publishers share one attempt. Two at once do no harm.
+        var raising = _raising is { IsCompleted: false } running ? running
+            : _raising = host.GetGroup(ReplicationGroups.Default).RaiseClusterVersionAsync();
+        await raising.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return raising.IsCompletedSuccessfully;
     }
 
     private EventWriter CreateWriter(int number) => new(Open(number), Rules);

@@ -52,6 +52,9 @@ internal sealed partial class EventReader(
     /// <summary>The size at which the buffer of a cursor is full.</summary>
     public int CursorBytes => BufferedBytes < MaxBufferedBytes ? 2 * OffsetLog.PageBytes : 8 << 10;
 
+    public static bool HasForeignType(StreamSequenceToken token) =>
+        token.GetType() != typeof(EventSequenceTokenV2) && token.GetType() != typeof(EventSequenceToken);
+
     /// <summary>Adds the streams whose subscribers have something to do. The agent must process them before it calls again.</summary>
     /// <param name="held">The first position that a subscriber without a cursor needs.</param>
     /// <exception cref="ReplicationException">The log is unavailable. The news that were added are valid.</exception>
@@ -66,7 +69,7 @@ internal sealed partial class EventReader(
         }
 
         _given = _recent.To;
-        var pending = SaveWhenDue(held);
+        var pending = SaveWhenDue(Math.Min(held, rewinds.Held));
         if (rewinds.IsDue && _savingRewinds.IsCompleted)
             _savingRewinds = TryAsync(rewinds.SaveAsync());
 
@@ -80,6 +83,7 @@ internal sealed partial class EventReader(
             _recent = page;
             foreach (var batches in page.Streams)
             {
+                rewinds.Read(batches);
                 news.Add(new StreamNews(batches.Key, batches.First().Position - 1) { Batches = batches });
                 _cursors.GetValueOrDefault(batches.Key)?.ForEach(cursor => Fill(cursor, batches, 0));
             }
@@ -95,8 +99,7 @@ internal sealed partial class EventReader(
             _cursors[stream] = cursors = [];
         token ??= StreamNews.TokenAt(_given);
         var (position, isAfter) = (Math.Max(-1, token.SequenceNumber), token.EventIndex == EventBatch.End);
-        var isForeign = position > (isAfter ? pages.End - 1 : pages.End)
-            || (token.GetType() != typeof(EventSequenceTokenV2) && token.GetType() != typeof(EventSequenceToken));
+        var isForeign = position > (isAfter ? pages.End - 1 : pages.End) || HasForeignType(token);
         EventCursor cursor;
         if (isForeign)
         {
@@ -127,16 +130,20 @@ internal sealed partial class EventReader(
     /// <returns>An empty batch before the position at which an earlier agent has left this subscription; mostly null.</returns>
     public EventBatch? BeginDelivery(Guid subscription, EventBatch batch)
     {
-        if (rewinds.FindInterrupted(subscription) is { } left && left < batch.Position)
-            return EventBatch.Empty(batch.StreamId, left - 1, pages.Serializer);
+        var left = rewinds.FindInterrupted(subscription);
+        if (left < batch.Position)
+            return EventBatch.Empty(batch.StreamId, left.Value - 1, pages.Serializer);
 
         // The batch of a stored token is no rewind yet. Otherwise each subscriber that resumes would cost a write.
         if (batch.Position >= _saved)
             rewinds.End(subscription);
-        else if (!batch.StartsAtToken)
+        else if (!batch.StartsAtToken || left is not null)
             rewinds.Move(subscription, batch.StreamId, batch.Position);
         return null;
     }
+
+    /// <summary>True while the next agent would not know that a subscription rewinds.</summary>
+    public bool IsUnsaved(Guid subscription) => rewinds.IsUnsaved(subscription);
 
     /// <summary>Notes that a subscriber has answered to the result of <see cref="BeginDelivery"/>.</summary>
     public void TakeUp(Guid subscription, EventBatch empty) => rewinds.Move(subscription, empty.StreamId, empty.Position + 1);

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Collections;
 
 namespace Orleans.Replication.Providers.Streams;
@@ -101,6 +102,10 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
             await log.AppendAsync([item], rules, CancellationToken.None).ConfigureAwait(false);
             Expect(batch);
             batch.ForEach(waiting => waiting.SetResult());
+        }
+        catch (OperationRejectedException error) when (error.Message.Contains(QueueKeys.TokensWouldRepeat, StringComparison.Ordinal))
+        {
+            batch.ForEach(waiting => waiting.SetException(new ReplicationUnavailableException(QueueKeys.TokensWouldRepeat)));
         }
         catch (Exception error) when (batch.Count > 1 && error is ArgumentException or OperationRejectedException)
         {

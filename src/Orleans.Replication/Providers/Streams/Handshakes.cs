@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Streams;
@@ -14,15 +15,31 @@ internal sealed class Handshakes(TimeSpan checkpointInterval, TimeProvider time)
     /// <summary>When each running call has begun, the oldest first.</summary>
     private readonly LinkedList<long> _running = [];
 
+    /// <summary>An entry lives while the agent has its subscription. Orleans does not tell when it forgets one.</summary>
+    private readonly ConditionalWeakTable<GuidId, Asked> _asked = [];
+
     /// <summary>The news that the agent processes; null while it reads, or has none.</summary>
     public object? News { get; set; }
 
     /// <summary>True if a subscriber has had no cursor for so long that the checkpoint could pass its events.</summary>
     public bool IsOverdue => _running.First is { } oldest && time.GetElapsedTime(oldest.Value) > checkpointInterval / 2;
 
+    public bool HasAsked(Guid subscription) => _asked.TryGetValue(GuidId.GetGuidId(subscription), out _);
+
+    /// <summary>True if the subscriber has told this agent where it continues.</summary>
+    public bool KnowsStart(Guid subscription) => _asked.TryGetValue(GuidId.GetGuidId(subscription), out var asked) && asked.HasToken;
+
     public async Task RunAsync(IOutgoingGrainCallContext call)
     {
         const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext;
+        var subscription = (GuidId)call.Request.GetArgument(0)!;
+        var asked = new Asked(GuidId.GetGuidId(subscription.Guid));
+        if (!SubscriptionFilter.IsImplicit(subscription))
+        {
+            _asked.AddOrUpdate(subscription, asked);
+            _asked.AddOrUpdate(asked.Interned, asked);
+        }
+
         var (news, asking, entry) = (News, call.Invoke(), _running.AddLast(time.GetTimestamp()));
         asking.Ignore();
         await asking.WaitAsync(MaxPause, time).ConfigureAwait(Quietly);
@@ -35,5 +52,12 @@ internal sealed class Handshakes(TimeSpan checkpointInterval, TimeProvider time)
             await asking.ConfigureAwait(true);
         else
             call.Result = null;
+        asked.HasToken = call.Result is not null;
+    }
+
+    /// <param name="Interned">The key for searches. The agent's own copy of the id keeps it alive.</param>
+    private sealed record Asked(GuidId Interned)
+    {
+        public bool HasToken { get; set; }
     }
 }

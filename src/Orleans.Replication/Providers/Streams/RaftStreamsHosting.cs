@@ -42,7 +42,6 @@ public static partial class RaftReplicationExtensions
         ProviderClaim.Add<RaftStreamOptions>(builder.Services, DataNames.Streams, name, options => options.Group);
         builder.Services.AddKeyedSingleton<EventLogs>(name, (services, _) => new EventLogs(name, services));
         StreamAdministration.AddTo(builder.Services, name);
-        StreamSilos.AddTo(builder.Services);
         SubscriptionFilter.AddTo(builder.Services);
         builder.Services.AddTransient<IConfigurationValidator>(services =>
         {
@@ -51,7 +50,6 @@ public static partial class RaftReplicationExtensions
             return new ProviderGroupValidator($"Stream provider '{name}'", group, services, hasStates ? StreamsNeedReplica : null, !hasStates);
         });
         SubscriberClasses.AddTo(builder.Services, name);
-        DeliveryFilter.AddTo(builder.Services);
         return builder.AddPersistentStreams(name, RaftStreamAdapterFactory.Create, configureStream ?? (_ => { }));
     }
 

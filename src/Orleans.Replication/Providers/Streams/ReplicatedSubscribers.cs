@@ -1,4 +1,6 @@
+using System.Collections;
 using System.Collections.Concurrent;
+using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Providers.Streams.Common;
 using Orleans.Runtime;
@@ -60,7 +62,7 @@ internal sealed class ReplicatedSubscribers(IServiceProvider services)
         if (route.IsObserved || call.MethodName != "DeliverBatch")
             return;
         var stream = (QualifiedStreamId)call.Request.GetArgument(1)!;
-        route.IsObserved = !await WasDroppedAsync(call, subscription, stream).ConfigureAwait(true);
+        route.IsObserved = HasObserver(call.Request.GetTarget()!, subscription);
         if (!route.IsObserved)
             await OnDroppedAsync(activation, subscription, stream, (IBatchContainer)call.Request.GetArgument(2)!).ConfigureAwait(true);
     }
@@ -92,16 +94,10 @@ internal sealed class ReplicatedSubscribers(IServiceProvider services)
         return false;
     }
 
-    /// <summary>Orleans reports success for a batch without an observer. But only an observer has a token afterwards.</summary>
-    private async Task<bool> WasDroppedAsync(IIncomingGrainCallContext call, GuidId subscription, QualifiedStreamId stream)
-    {
-        if (call.Result is not null || services.GetKeyedService<IStreamProvider>(stream.ProviderName) is not { IsRewindable: true })
-            return false;
-        var method = call.Request.GetInterfaceType().GetMethod("GetSequenceToken")!;
-        var token = (Task)method.Invoke(call.Request.GetTarget(), [subscription, CancellationToken.None])!;
-        await token.ConfigureAwait(true);
-        return method.ReturnType.GetProperty(nameof(Task<>.Result))!.GetValue(token) is null;
-    }
+    /// <summary>Orleans reports success for a batch without an observer. Only the table in its extension tells the difference.</summary>
+    private static bool HasObserver(object extension, GuidId subscription) => extension.GetType()
+        .GetFields(BindingFlags.Instance | BindingFlags.NonPublic)
+        .Any(field => field.GetValue(extension) is IDictionary observers && observers.Contains(subscription));
 
     /// <exception cref="ReplicationUnavailableException">The agent must deliver the batch again.</exception>
     private async Task OnDroppedAsync(Activation activation, GuidId subscription, QualifiedStreamId stream, IBatchContainer batch)

@@ -79,18 +79,40 @@ internal sealed class StreamHandover(CatalogContent catalog, string name, IServi
         }
     }
 
+    /// <summary>Checks that the provider can take over from one in another cluster.</summary>
+    /// <exception cref="ArgumentException">A log cannot skip the tokens of that cluster.</exception>
+    public async Task RequireTokensAboveAsync(long counter, CancellationToken cancellationToken)
+    {
+        if (!Exists(_from)
+            || services.GetService<IReplicationHost>()?.GetGroup(ReplicationGroups.Default).ClusterVersion >= QueueKeys.OwnRouteSince)
+            return;
+        var logs = await ReadLogsAsync(cancellationToken).ConfigureAwait(false);
+        if (logs.Any(log => log.Extent.Count > 0 && log.Extent.NextOffset - QueueKeys.FirstEventOffset <= counter))
+        {
+            throw new ArgumentException(
+                $"The export is from another cluster, and '{name}' has events. Before cluster version {QueueKeys.OwnRouteSince}, its "
+                + "tokens cannot rise above those that imported subscribers have stored. Run 'orleans-replication raise-version' first.");
+        }
+    }
+
+    private async Task<LogPage[]> ReadLogsAsync(CancellationToken cancellationToken)
+    {
+        var count = await EventLogs.ReadCountAsync(Open(_from, EventLogs.LayoutName), ReadConsistency.Linearizable, cancellationToken)
+            .ConfigureAwait(false);
+        return await Task.WhenAll(Enumerable.Range(0, count).Select(number => Open(_from, EventLogs.NameOf(number))
+            .ReadAsync(0, 0, 1, ReadConsistency.Linearizable, cancellationToken).AsTask())).ConfigureAwait(false);
+    }
+
     /// <summary>Changes the version of the catalog, so that the planned change fails, and the gates open.</summary>
     private async Task GiveUpAsync(CancellationToken cancellationToken) => await _routes.ClientOf(ReplicationGroups.Default)
         .ProposeAsync(CatalogTable.Change(catalog, new()), cancellationToken).ConfigureAwait(false);
 
     private async Task RequireDeliveredAsync(string to, CancellationToken cancellationToken)
     {
-        var count = await EventLogs.ReadCountAsync(Open(_from, EventLogs.LayoutName), ReadConsistency.Linearizable, cancellationToken)
-            .ConfigureAwait(false);
+        var logs = await ReadLogsAsync(cancellationToken).ConfigureAwait(false);
+        var count = logs.Length;
         if (!Exists(to) && (count > 0 || catalog.Find(name)!.Left.Count > 0))
             throw Refuse($"The cluster has no group or shard set '{to}'. Add it to the settings of all silos first.");
-        var logs = await Task.WhenAll(Enumerable.Range(0, count).Select(number => Open(_from, EventLogs.NameOf(number))
-            .ReadAsync(0, 0, 1, ReadConsistency.Linearizable, cancellationToken).AsTask())).ConfigureAwait(false);
         if (logs.Count(log => Math.Max(log.Consumed, log.Extent.FirstOffset) < log.Extent.NextOffset) is > 0 and var waiting)
         {
             throw Refuse($"It has undelivered events in {waiting} of its {count} queues in '{_from}'. Stop the publishers, and retry when "

@@ -40,6 +40,10 @@ internal sealed class StreamKind() : DataKind(DataNames.Streams, StreamPositionT
         CatalogContent catalog, CatalogEntry next, IServiceProvider services, CancellationToken cancellationToken) =>
         new StreamHandover(catalog, next.Name, services).PrepareAsync(catalog.PlaceOf(next), cancellationToken);
 
+    public override Task CheckImportAsync(
+        CatalogContent catalog, string name, long counter, IServiceProvider services, CancellationToken cancellationToken) =>
+        new StreamHandover(catalog, name, services).RequireTokensAboveAsync(counter, cancellationToken);
+
     public override Task NotifyAsync(IReadOnlySet<GrainId> grains, IServiceProvider services) =>
         AgentRestart.AfterLoadAsync(grains, services);
 

@@ -38,6 +38,8 @@ internal sealed partial class StreamQueue(
     public Deliveries Deliveries =>
         field ??= new(_classes, Missed, _status, services.GetRequiredService<Outages>(), _agent.MaxEventDeliveryTime, logs.Time);
 
+    public MissedSubscriptions MissedSubscriptions => field ??= new(Handshakes);
+
     private MissedClasses Missed => field ??= new(_classes);
 
     private CheckpointHold StatesHold => field ??= new(_status);
@@ -57,6 +59,7 @@ internal sealed partial class StreamQueue(
     {
         // The token is that of the agent's timer.
         (Deliveries.Stopping, Handshakes.News) = (cancellationToken, null);
+        MissedSubscriptions.AddWaiting();
         if (_logs == 0)
             await TryAsync(OpenAsync(cancellationToken)).ConfigureAwait(true);
         var missed = Missed.Find();
@@ -169,7 +172,7 @@ internal sealed partial class StreamQueue(
         for (var number = (int)queue.GetNumericId(); number < count; number += logs.Options.Queues)
         {
             var pages = new EventPages(logs.Open(number), services.GetRequiredService<Serializer>(), _status);
-            var rewinds = new Rewinds(logs.Open($"rewinds-{EventLogs.NameOf(number)}"));
+            var rewinds = new Rewinds(logs.Open($"rewinds-{EventLogs.NameOf(number)}"), Handshakes);
             var reader = new EventReader(logs.Provider, pages, rewinds, logs.Options.CheckpointInterval, logs.Time, logger)
             {
                 TakesSeveral = _agent.BatchContainerBatchSize > 1,

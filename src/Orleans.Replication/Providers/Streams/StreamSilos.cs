@@ -11,7 +11,7 @@ using Orleans.Services;
 
 namespace Orleans.Replication.Providers.Streams;
 
-/// <summary>Calls the other silos with a stream provider. It uses Orleans' connections, so it reaches those without a replica.</summary>
+/// <summary>Calls the other silos about streams. It uses Orleans' connections, so it reaches those without a replica.</summary>
 internal sealed class StreamSilos(
     IServiceProvider services, ISiloStatusOracle silos, IClusterManifestProvider manifests, TimeProvider time)
     : GrainServiceClient<IStreamSilo>(services)
@@ -34,7 +34,7 @@ internal sealed class StreamSilos(
     /// <summary>Asks all at once, and never fails. Leaves out silos of earlier releases.</summary>
     public Task<(SiloAddress Silo, bool HasAnswered, T? Answer)[]> AskOthersAsync<T>(Func<IStreamSilo, Task<T>> ask, TimeSpan patience)
     {
-        return Task.WhenAll(silos.GetApproximateSiloStatuses(onlyActive: true).Keys.Where(CanAnswer).Select(AskAsync));
+        return Task.WhenAll(silos.GetApproximateSiloStatuses(onlyActive: true).Keys.Where(IsAsked).Select(AskAsync));
 
         async Task<(SiloAddress, bool, T?)> AskAsync(SiloAddress silo)
         {
@@ -45,9 +45,11 @@ internal sealed class StreamSilos(
         }
     }
 
-    private bool CanAnswer(SiloAddress silo) => !silo.Equals(silos.SiloAddress)
-        && (!manifests.Current.Silos.TryGetValue(silo, out var manifest)
-            || manifest.Grains.Values.Any(grain => grain.Properties.ContainsKey(Property)));
+    /// <summary>False for a silo that is known to run an earlier release.</summary>
+    public bool CanAnswer(SiloAddress silo) => !manifests.Current.Silos.TryGetValue(silo, out var manifest)
+        || manifest.Grains.Values.Any(grain => grain.Properties.ContainsKey(Property));
+
+    private bool IsAsked(SiloAddress silo) => !silo.Equals(silos.SiloAddress) && CanAnswer(silo);
 
     /// <summary>A manifest has properties only for grain classes. Every silo has the management grain.</summary>
     private sealed class Announcement : IGrainPropertiesProvider
@@ -86,7 +88,7 @@ internal interface IStreamSilo : IGrainService
 internal sealed class StreamSilo(GrainId id, Silo silo, ILoggerFactory loggers, ReplicatedSubscribers subscribers, IServiceProvider services)
     : GrainService(id, silo, loggers), IStreamSilo
 {
-    public Task<byte[]> Report() => Task.FromResult(services.GetRequiredService<StreamAdministration>().DescribeLocal().ToByteArray());
+    public Task<byte[]> Report() => Task.FromResult(services.GetService<StreamAdministration>()?.DescribeLocal().ToByteArray() ?? []);
 
     public Task<bool> RefusesWrites() => Task.FromResult(services.GetRequiredService<Outages>().RefusesWrites());
 

@@ -5,17 +5,24 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.Streams;
 
 /// <summary>
-/// Passes Orleans' calls about subscriptions to <see cref="SubscriptionStarter"/> and <see cref="ReplicatedSubscribers"/>.
-/// All other calls cost a comparison of names.
+/// Passes Orleans' calls about subscriptions to <see cref="SubscriptionStarter"/>, <see cref="MissedSubscriptions"/> and
+/// <see cref="ReplicatedSubscribers"/>. All other calls cost a comparison of names.
 /// </summary>
 /// <remarks>Orleans' interfaces for these calls are internal, so their names identify them.</remarks>
-internal sealed class SubscriptionFilter(SubscriptionStarter starter, ReplicatedSubscribers replicated) : IIncomingGrainCallFilter
+internal sealed class SubscriptionFilter(SubscriptionStarter starter, ReplicatedSubscribers replicated, IServiceProvider services)
+    : IIncomingGrainCallFilter
 {
-    private const string Registry = "Orleans.Streams.IPubSubRendezvousGrain";
-    private const string Subscriber = "Orleans.Streams.IStreamConsumerExtension";
+    public const string Agent = "Orleans.Streams.IStreamProducerExtension";
+    public const string Subscriber = "Orleans.Streams.IStreamConsumerExtension";
 
+    private const string Registry = "Orleans.Streams.IPubSubRendezvousGrain";
+
+    /// <summary>Adds both filters. Replicated grains need them for the streams of any provider.</summary>
     public static void AddTo(IServiceCollection services)
     {
+        StreamSilos.AddTo(services);
+        DeliveryFilter.AddTo(services);
+        services.TryAddEnumerable(ServiceDescriptor.Singleton<ILifecycleParticipant<ISiloLifecycle>, UnusedFilters>());
         services.TryAddSingleton<SubscriptionStarter>();
         services.TryAddSingleton<ReplicatedSubscribers>();
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IIncomingGrainCallFilter, SubscriptionFilter>());
@@ -29,6 +36,10 @@ internal sealed class SubscriptionFilter(SubscriptionStarter starter, Replicated
     public Task Invoke(IIncomingGrainCallContext context) => context.InterfaceName switch
     {
         Registry when context.MethodName == "RegisterConsumer" => RegisterAsync(context),
+        Registry when context.MethodName == "GetAllSubscriptions" && context.Request.GetArgument(0) is QualifiedStreamId stream
+            && services.GetKeyedService<EventLogs>(stream.ProviderName) is not null => MissedSubscriptions.SendAsync(context),
+        Agent when context.MethodName == "RemoveSubscriber" && DeliveryFilter.QueueOf(context.TargetContext) is { } queue =>
+            queue.MissedSubscriptions.ReceiveAsync(context),
         Subscriber when replicated.IsReplicated(context.TargetContext) => replicated.ReceiveAsync(context),
         _ => context.Invoke(),
     };
@@ -46,7 +57,7 @@ internal sealed class SubscriptionFilter(SubscriptionStarter starter, Replicated
                 replicated.OnUnsubscribing(source, (GuidId)request.GetArgument(0)!);
         }
 
-        return context.Invoke();
+        return context is { InterfaceName: Registry, MethodName: "RegisterConsumer" } ? starter.SubscribeAsync(context) : context.Invoke();
     }
 
     private async Task RegisterAsync(IIncomingGrainCallContext call)

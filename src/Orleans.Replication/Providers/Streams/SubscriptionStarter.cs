@@ -6,6 +6,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
 using Orleans.Serialization;
+using Orleans.Streams;
 
 namespace Orleans.Replication.Providers.Streams;
 
@@ -28,14 +29,52 @@ internal sealed partial class SubscriptionStarter(IServiceProvider services, ILo
     /// <summary>Returns at once. Does nothing for other providers, and for the changes of states.</summary>
     public void Start(QualifiedStreamId stream)
     {
-        if (services.GetKeyedService<EventLogs>(stream.ProviderName) is { } logs
-            && !(logs.HasStates && StateStreams.TryGetState(stream.StreamId, out _, out _))
-            && !_pausing.ContainsKey(stream))
+        if (LogsOf(stream) is { } logs && !_pausing.ContainsKey(stream))
         {
             // Logs its own failure, and ends with the host.
             _ = PublishAsync(logs, stream, services.GetService<IHostApplicationLifetime>()?.ApplicationStopped ?? default);
         }
     }
+
+    /// <summary>Runs the call with which a grain subscribes. If it rewinds, its start is stored first: Orleans has it only in memory.</summary>
+    public async Task SubscribeAsync(IOutgoingGrainCallContext call)
+    {
+        var (subscription, stream) = ((GuidId)call.Request.GetArgument(0)!, (QualifiedStreamId)call.Request.GetArgument(1)!);
+        if (LogsOf(stream) is { } logs && FindStart(call, subscription) is { } start
+            && await logs.CountAsync(ReadConsistency.Linearizable, CancellationToken.None).ConfigureAwait(true) is > 0 and var count)
+        {
+            var batch = EventBatch.EncodeRewind(stream.StreamId, subscription.Guid, start);
+            try
+            {
+                await logs.PublishAsync(stream.StreamId, batch).ConfigureAwait(true);
+            }
+            catch (CollectionFullException)
+            {
+                // The queue may be waiting for this grain. The next event sets the limit again.
+                await logs.Open(EventLogs.NumberOf(stream.StreamId, count))
+                    .AppendAsync([EventPack.Encode([batch])], logs.Rules with { MaxBytes = 0 }, CancellationToken.None).ConfigureAwait(true);
+            }
+        }
+
+        await call.Invoke().ConfigureAwait(true);
+    }
+
+    /// <summary>Asks the calling grain as an agent would. Its extension answers at once, with an internal type.</summary>
+    private static long? FindStart(IOutgoingGrainCallContext call, GuidId subscription)
+    {
+        var type = typeof(IStreamProvider).Assembly.GetType(SubscriptionFilter.Subscriber)!;
+        if (call.SourceContext is not { GrainInstance: IGrain } grain || grain.GetComponent(type) is not { } extension)
+            return null;
+        var answer = Read(type.GetMethod("GetSequenceToken")!.Invoke(extension, [subscription, CancellationToken.None]), "Result");
+        return Read(answer, "StartPosition") is StreamSubscriptionStartPosition.EarliestAvailable ? 0
+            : Read(answer, "Token") is StreamSequenceToken token && !EventReader.HasForeignType(token) ? Math.Max(0, token.SequenceNumber)
+            : null;
+
+        static object? Read(object? owner, string property) => owner?.GetType().GetProperty(property)?.GetValue(owner);
+    }
+
+    private EventLogs? LogsOf(QualifiedStreamId stream) => services.GetKeyedService<EventLogs>(stream.ProviderName) is { } logs
+        && !(logs.HasStates && StateStreams.TryGetState(stream.StreamId, out _, out _)) ? logs : null;
 
     [SuppressMessage("Design", "CA1031", Justification = "The subscription is valid without the batch, and misses no event.")]
     private async Task PublishAsync(EventLogs logs, QualifiedStreamId stream, CancellationToken stopped)

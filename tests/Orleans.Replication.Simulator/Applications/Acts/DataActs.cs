@@ -62,7 +62,9 @@ internal sealed class DataActs(ApplicationWorld world)
         }
 
         _users.Version = backup.Version;
-        await world.Deployment.ReplaceAllAsync(world.Settings with { RestoreFrom = backup.File });
+
+        // Silos that speak only version 3 refuse to publish after a restore.
+        await world.Deployment.ReplaceAllAsync(world.Settings with { RestoreFrom = backup.File, Version = ClusterVersions.Newest });
     }
 
     private async Task ListAsync()
@@ -152,9 +154,7 @@ internal sealed class DataActs(ApplicationWorld world)
     private async Task MigrateAsync()
     {
         var (file, _) = await ExportAllAsync();
-
-        // This release founds a cluster at the newest version, whichever release has written the export.
-        await world.Deployment.ReplaceAllAsync(world.Settings with { RestoreFrom = null, Version = ClusterVersions.Newest });
+        await world.Deployment.ReplaceAllAsync(world.Settings with { RestoreFrom = null });
         _users.Version = world.Settings.Version;
         await ImportAllAsync($"import {file} --keep-existing");
     }

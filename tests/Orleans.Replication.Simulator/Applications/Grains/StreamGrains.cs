@@ -1,4 +1,5 @@
 using Orleans.Concurrency;
+using Orleans.Providers.Streams.Common;
 using Orleans.Streams;
 using Orleans.Streams.Core;
 
@@ -19,6 +20,9 @@ internal abstract class StreamGrain(IReplicatedState<Numbers> received) : Grain,
     }
 
     public async Task<int[]> Read() => [.. (await received.ReadAsync()).All];
+
+    protected async Task<StreamSequenceToken?> ReadTokenAsync() =>
+        (await received.ReadAsync()).Position is { } position ? new EventSequenceTokenV2(position) : null;
 
     protected virtual bool IsRepeated(Numbers numbers, int number, StreamSequenceToken token) => numbers.All.Contains(number);
 
@@ -58,6 +62,21 @@ internal sealed class TillGrain([ReplicatedState("received")] IReplicatedState<N
 
     protected override bool IsRepeated(Numbers numbers, int number, StreamSequenceToken token) =>
         token.SequenceNumber <= numbers.Position;
+}
+
+/// <summary>Resumes after its stored token, and deactivates after every third event.</summary>
+[ImplicitStreamSubscription("resuming")]
+internal sealed class ResumingGrain([ReplicatedState("received")] IReplicatedState<Numbers> received)
+    : StreamGrain(received), IStreamSubscriptionObserver
+{
+    public async Task OnSubscribed(IStreamSubscriptionHandleFactory handleFactory) => await handleFactory.Create<int>().ResumeAsync(
+        async (number, token) =>
+        {
+            await ReceiveAsync(number, token);
+            if (number % 3 == 0)
+                DeactivateOnIdle();
+        },
+        await ReadTokenAsync());
 }
 
 /// <summary>A subscriber whose class is only on one silo.</summary>

@@ -48,6 +48,7 @@ internal sealed record Kind(string Type, Traits Traits)
         new("subscriber", Traits.Streamed | Traits.Refuses | Traits.NeedsVersion3),
         new("sharedsubscriber", Traits.Streamed | Traits.Refuses | Traits.NeedsVersion3),
         new("till", Traits.Streamed | Traits.Refuses | Traits.NeedsVersion3) { Open = grain => new Publisher(grain) },
+        new("resuming", Traits.Streamed | Traits.Refuses | Traits.NeedsVersion3) { Open = grain => new Publisher(grain) },
         new("rare", Traits.Streamed | Traits.Refuses | Traits.NeedsVersion3) { Open = grain => new Publisher(grain) },
         new("follower", Traits.Streamed | Traits.Refuses),
         new("watchedstate", Traits.Plain) { Open = grain => new StateWatcher(grain) },

@@ -31,6 +31,9 @@ internal sealed class Inboxes
 
     public bool SleepsAfterEachEvent { get; init; }
 
+    /// <summary>If set, subscribers keep their highest sequence numbers here, and skip all events up to them.</summary>
+    public Dictionary<GrainId, long>? Highest { get; init; }
+
     /// <summary>The name of a method whose calls fail as they do on a broken connection.</summary>
     public string? Refuses { get; set; }
 
@@ -55,6 +58,10 @@ internal sealed class Inboxes
     public Task SubscribeAsync(string type, string space) => ForEachKeyAsync(Cluster.Silos[^1], (services, key) =>
         services.GetRequiredService<IGrainFactory>().GetGrain<IInbox>(GrainId.Create(type, key)).Subscribe(space));
 
+    public Task ResumeAsync(string type, string space, StreamSequenceToken? from = null) =>
+        ForEachKeyAsync(Cluster.Silos[^1], (services, key) =>
+            services.GetRequiredService<IGrainFactory>().GetGrain<IInbox>(GrainId.Create(type, key)).Resume(space, from));
+
     /// <summary>Requires that each grain of a type has got these numbers first, in this order.</summary>
     public async Task RequireAsync(string type, int[] numbers, double seconds = 90)
     {
@@ -77,6 +84,8 @@ internal sealed class Inboxes
 internal interface IInbox : IGrainWithStringKey
 {
     Task Subscribe(string space);
+
+    Task Resume(string space, StreamSequenceToken? from);
 }
 
 [GenerateSerializer]
@@ -96,6 +105,13 @@ internal abstract class Inbox : Grain<InboxState>, IInbox, IStreamSubscriptionOb
         .GetStream<int>(space, this.GetPrimaryKeyString())
         .SubscribeAsync((number, token) => ReceiveAsync(space, number, token), FailAsync, Inboxes.Rewinds ? new EventSequenceTokenV2(0) : null!);
 
+    public async Task Resume(string space, StreamSequenceToken? from)
+    {
+        var stream = this.GetStreamProvider(Settings.Streams).GetStream<int>(space, this.GetPrimaryKeyString());
+        await (await stream.GetAllSubscriptionHandles()).Single()
+            .ResumeAsync((number, token) => ReceiveAsync(space, number, token), FailAsync, from);
+    }
+
     public Task OnSubscribed(IStreamSubscriptionHandleFactory handleFactory)
     {
         var space = handleFactory.StreamId.GetNamespace()!;
@@ -105,6 +121,8 @@ internal abstract class Inbox : Grain<InboxState>, IInbox, IStreamSubscriptionOb
 
     private async Task ReceiveAsync(string space, int number, StreamSequenceToken? token)
     {
+        if (token!.SequenceNumber <= Inboxes.Highest?.GetValueOrDefault(this.GetGrainId(), -1))
+            return;
         await Inboxes.Before(number);
         try
         {
@@ -117,6 +135,7 @@ internal abstract class Inbox : Grain<InboxState>, IInbox, IStreamSubscriptionOb
         }
 
         Inboxes.Add(this.GetGrainId(), number);
+        Inboxes.Highest?[this.GetGrainId()] = token.SequenceNumber;
         if (Inboxes.SleepsAfterEachEvent)
             DeactivateOnIdle();
     }

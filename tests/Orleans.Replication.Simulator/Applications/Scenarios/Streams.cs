@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection.Extensions;
+using Orleans.Providers.Streams.Common;
 using Orleans.Streams;
 
 namespace Orleans.Replication.Simulator.Applications;
@@ -184,6 +185,54 @@ internal static class Streams
         await app.PublishAsync("users", 21);
         await app.RequireAsync("inbox", [.. all, 21]);
         sim.Require(calls == Inboxes.Streams, $"A finished rewind has delivered {calls - Inboxes.Streams} events again.");
+    }
+
+    [Scenario]
+    public static async Task A_subscription_whose_call_has_failed_gets_events_when_it_is_resumed(Simulation sim)
+    {
+        var app = await StartAsync(new(sim, Settings.Default(sim) with
+        {
+            More = silo => silo.AddOutgoingGrainCallFilter(
+                call => call.MethodName == "AddSubscriber" ? throw new InvalidOperationException() : call.Invoke()),
+        }));
+        await app.PublishAsync("inbox", 1);
+        await app.RequireAsync("inbox", [1]);
+        sim.Require((await Task.WhenAny(app.SubscribeAsync("rareinbox", "inbox"))).IsFaulted, "The calls have succeeded.");
+        await app.ResumeAsync("rareinbox", "inbox");
+        await app.PublishAsync("inbox", 2);
+        await app.RequireAsync("rareinbox", [2], seconds: 20);
+    }
+
+    [Scenario]
+    public static async Task A_rewind_survives_a_kill_directly_after_its_subscription(Simulation sim)
+    {
+        var app = await StartAsync(new(sim, Settings.Default(sim) with { Silos = 1 }) { Rewinds = true });
+        await app.PublishAsync("users", 1);
+        await sim.Delay(Seconds(5));
+        await app.SubscribeAsync("inbox", "users");
+        await app.Cluster.StartAsync();
+        await app.RequireAsync("inbox", [1], seconds: 20);
+    }
+
+    [Scenario]
+    public static async Task A_rewind_that_begins_on_a_full_disk_survives_a_kill(Simulation sim)
+    {
+        var app = await StartAsync(new(sim, Settings.Default(sim) with { Silos = 1 }));
+        await app.PublishAsync("users", 1);
+        await sim.Delay(Seconds(5));
+        await app.SubscribeAsync("inbox", "users");
+        await sim.Delay(Seconds(5));
+        await app.ResumeAsync("inbox", "users", new EventSequenceTokenV2(0));
+        (app.Refuses, var calls) = ("DeliverBatch", 0);
+        await app.PublishAsync("users", 2);
+        app.Cluster.Silos[0].Machine.Disk.Fault = DiskFault.NearlyFull;
+        await sim.Delay(Seconds(8));
+        (app.Refuses, app.Before) = (null, _ => Task.FromResult(++calls));
+        await sim.Delay(Seconds(10));
+        sim.Require(calls >= Inboxes.Streams, "The full disk has stopped the rewinds.");
+        app.Cluster.Silos[0].Machine.Disk.Fault = DiskFault.None;
+        await app.Cluster.StartAsync();
+        await app.RequireAsync("inbox", [1, 2], seconds: 20);
     }
 
     [Scenario]

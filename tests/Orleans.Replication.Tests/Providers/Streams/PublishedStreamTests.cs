@@ -255,7 +255,7 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
             await log.AppendAsync([EventPack.Encode([EventBatch.Encode<int>(stream, [i], null, Serializer)])], null, Cancelled);
         var logger = Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance;
         var pages = new EventPages(log, Serializer, silo.Services(0).GetRequiredKeyedService<DeliveryStatus>("events"));
-        var rewinds = new Rewinds(new EventLogs(_key, silo.Services(0)).Open("rewinds"));
+        var rewinds = new Rewinds(new EventLogs(_key, silo.Services(0)).Open("rewinds"), new(TimeSpan.Zero, TimeProvider.System));
         var reader = new EventReader(_key, pages, rewinds, TimeSpan.Zero, TimeProvider.System, logger) { TakesSeveral = takesSeveral };
         await reader.ReadAsync([], EventCursor.None, Cancelled);
         return (log, reader, stream);

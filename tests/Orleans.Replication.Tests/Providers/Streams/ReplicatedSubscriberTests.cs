@@ -1,7 +1,12 @@
+using System.Collections;
+using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Providers;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Tests.Silos;
+using Orleans.Runtime;
 using Orleans.Streams;
 
 namespace Orleans.Replication.Tests.Providers.Streams;
@@ -15,6 +20,7 @@ public sealed class ReplicatedSubscriberTests(ReplicatedSubscriberTests.Cluster 
 {
     private const string Raft = "raft";
     private const string Memory = "memory";
+    private const string OneWay = "not rewindable";
 
     [Theory]
     [InlineData(Raft, true)]
@@ -53,17 +59,34 @@ public sealed class ReplicatedSubscriberTests(ReplicatedSubscriberTests.Cluster 
     [Theory]
     [InlineData(Raft)]
     [InlineData(Memory)]
-    public Task Another_activation_resumes_when_the_first_has_ended(string provider) => OnEachSiloAsync(async silo =>
+    [InlineData(OneWay)]
+    public Task Another_activation_resumes_when_the_first_has_ended(string provider) => ResumeElsewhereAsync(cluster, provider);
+
+    [Fact]
+    public async Task Events_arrive_on_silos_without_raft_streams()
     {
-        var script = new SubscriberScript(provider);
-        await cluster.ActivateAsync(script);
-        await cluster.GrainOf(script, silo).SubscribeAsync();
-        await cluster.StreamOf(script).OnNextAsync(0);
-        await script.WaitForAsync(0);
-        await cluster.GrainOf(script, silo).DeactivateAsync();
-        await cluster.StreamOf(script).OnNextAsync(1);
-        await script.ExpectAsync(0, 1);
-    });
+        await using var own = new Cluster(_ => { });
+        await own.InitializeAsync();
+        await Task.WhenAll(ResumeElsewhereAsync(own, Memory), ResumeElsewhereAsync(own, OneWay));
+    }
+
+    [Fact]
+    public async Task Only_a_silo_with_streams_filters_its_calls()
+    {
+        await using var plain = new WithoutStreams();
+        await plain.InitializeAsync();
+        Assert.Equal((2, 0), (CountFilters(cluster), CountFilters(plain)));
+
+        static int CountFilters(TestSilos silos)
+        {
+            var references = silos.Services(0).GetRequiredService<IGrainReferenceRuntime>();
+            return Count(references, "filters")
+                + Count(references.GetType().GetProperty("RuntimeClient")!.GetValue(references)!, "grainCallFilters");
+        }
+
+        static int Count(object owner, string field) =>
+            ((ICollection)owner.GetType().GetField(field, BindingFlags.Instance | BindingFlags.NonPublic)!.GetValue(owner)!).Count;
+    }
 
     [Fact]
     public Task An_activation_with_its_own_subscription_resumes_that_of_another() => OnEachSiloAsync(async silo =>
@@ -111,11 +134,60 @@ public sealed class ReplicatedSubscriberTests(ReplicatedSubscriberTests.Cluster 
 
     private static Task OnEachSiloAsync(Func<int, Task> test) => Task.WhenAll(Enumerable.Range(0, 3).Select(test));
 
-    public sealed class Cluster() : TestSilos(3, silo => silo
-        .AddRaftGrainStorage("PubSubStore")
-        .AddRaftStreams(Raft, options => options.Queues = 1)
-        .AddMemoryStreams(Memory, streams => streams.ConfigurePartitioning(1)))
+    private static Task ResumeElsewhereAsync(Cluster silos, string provider) => OnEachSiloAsync(async silo =>
     {
+        var script = new SubscriberScript(provider);
+        await silos.ActivateAsync(script);
+        await silos.GrainOf(script, silo).SubscribeAsync();
+        await silos.StreamOf(script).OnNextAsync(0);
+        await script.WaitForAsync(0);
+        await silos.GrainOf(script, silo).DeactivateAsync();
+        await silos.StreamOf(script).OnNextAsync(1);
+        await script.ExpectAsync(0, 1);
+    });
+
+    private sealed class WithoutStreams() : TestSilos(1, _ => { });
+
+    private sealed class NotRewindable(MemoryAdapterFactory<DefaultMemoryMessageBodySerializer> memory) : IQueueAdapterFactory, IQueueAdapter
+    {
+        public string Name => memory.Name;
+
+        public bool IsRewindable => false;
+
+        public StreamProviderDirection Direction => memory.Direction;
+
+        public static NotRewindable Create(IServiceProvider services, string name) =>
+            new(MemoryAdapterFactory<DefaultMemoryMessageBodySerializer>.Create(services, name));
+
+        public Task<IQueueAdapter> CreateAdapter() => Task.FromResult<IQueueAdapter>(this);
+
+        public IQueueAdapterCache GetQueueAdapterCache() => memory;
+
+        public IStreamQueueMapper GetStreamQueueMapper() => memory.GetStreamQueueMapper();
+
+        public Task<IStreamFailureHandler> GetDeliveryFailureHandler(QueueId queueId) => memory.GetDeliveryFailureHandler(queueId);
+
+        public IQueueAdapterReceiver CreateReceiver(QueueId queueId) => memory.CreateReceiver(queueId);
+
+        public Task QueueMessageBatchAsync<T>(
+            StreamId streamId, IEnumerable<T> events, StreamSequenceToken? token, Dictionary<string, object>? requestContext) =>
+            memory.QueueMessageBatchAsync(streamId, events, token, requestContext);
+    }
+
+    public sealed class Cluster : TestSilos
+    {
+        public Cluster() : this(silo => silo.AddRaftStreams(Raft, options => options.Queues = 1))
+        {
+        }
+
+        internal Cluster(Action<ISiloBuilder> more) : base(3, silo => more(silo
+            .AddRaftGrainStorage("PubSubStore")
+            .AddMemoryStreams(Memory, streams => streams.ConfigurePartitioning(1))
+            .AddPersistentStreams(OneWay, NotRewindable.Create, streams => streams
+                .Configure<HashRingStreamQueueMapperOptions>(queues => queues.Configure(options => options.TotalQueueCount = 1)))))
+        {
+        }
+
         internal IScriptedGrain GrainOf(SubscriberScript script, int silo) =>
             Grains(silo).GetGrain<IScriptedGrain>(script.Key, typeof(ReplicatedScriptedGrain).FullName);
 

@@ -15,6 +15,9 @@ internal sealed class CollectionChanges(OperationRunner runner)
 
     private readonly DictionaryOperations _operations = new(runner);
 
+    /// <summary>The last version before the latest restore or recovery of the group; -1 without one.</summary>
+    public long LostAfter { get; set; } = -1;
+
     /// <summary>Returns what a condition of a transaction compares: the version of an item, or the first offset of a log.</summary>
     /// <param name="key">The key of a header. For a dictionary, the key of the item follows.</param>
     public static long VersionOf(ReadOnlySpan<byte> key, IStateReader records, DateTimeOffset now)
@@ -53,7 +56,7 @@ internal sealed class CollectionChanges(OperationRunner runner)
         }
     }
 
-    private static CommandOutcome ChangeLog(StoredLog log, ref FieldReader change, in OperationContext context, int clusterVersion)
+    private CommandOutcome ChangeLog(StoredLog log, ref FieldReader change, in OperationContext context, int clusterVersion)
     {
         var (kind, answer) = ((CollectionRequest)change.Byte(), new FieldWriter());
         switch (kind)
@@ -64,6 +67,8 @@ internal sealed class CollectionChanges(OperationRunner runner)
                 var values = new ReadOnlyMemory<byte>[change.Count()];
                 for (var i = 0; i < values.Length; i++)
                     values[i] = change.Bytes();
+                if (clusterVersion < StoredLog.GapsSince)
+                    log.SkipUsedOffsets(context.Index, LostAfter);
                 answer.Int64(log.Append(values, clusterVersion >= StoredLog.GapsSince ? context.Index : null));
                 break;
             case CollectionRequest.Take:

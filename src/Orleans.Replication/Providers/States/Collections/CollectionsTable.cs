@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
@@ -62,7 +63,12 @@ internal sealed class CollectionsTable(OperationRunner operations, JournalFeed f
         Due.Reset();
     }
 
-    public void Skip(VersionGaps gaps) => _history.Gaps = gaps;
+    public void Skip(VersionGaps gaps) =>
+        (_history.Gaps, _changes.LostAfter) = (gaps, gaps.Gaps is [.., var last] ? last.After : -1);
+
+    /// <remarks>Rewinds replace one small item. A delivery waits for it, and only deliveries free the space of events.</remarks>
+    public override bool RunsOnFullDisk(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload) =>
+        QueueKeys.IsOfRewinds(key) || base.RunsOnFullDisk(key, payload);
 
     public override void Applied(long lastCommand)
     {

@@ -1,3 +1,4 @@
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
@@ -26,9 +27,6 @@ internal sealed class StoredLog
 
     /// <summary>The cluster version from which a log of events has gaps.</summary>
     public const int GapsSince = 4;
-
-    /// <summary>Added to a version. It puts new events above the tokens of providers that count from 0. Do not lower it.</summary>
-    private const long FirstEventOffset = 1L << 32;
 
     private const byte ImportedMark = 1;
     private const byte GapsMark = 2;
@@ -120,6 +118,20 @@ internal sealed class StoredLog
         ? cursor.Stamp == 0 && !isRestored && !_isImported
         : cursor.Stamp == 0 || cursor.Offset <= _head || Get(cursor.Offset - 1).Time == cursor.Stamp;
 
+    /// <summary>Keeps the tokens of events rising before <see cref="GapsSince"/>, when only an empty log can skip offsets.</summary>
+    /// <param name="version">The version of the command that appends.</param>
+    /// <param name="lostAfter">The last version before the latest restore or recovery; -1 without one.</param>
+    /// <exception cref="InvalidOperationException">A lost event may have had the next offset.</exception>
+    public void SkipUsedOffsets(long version, long lostAfter)
+    {
+        if (_rules.Overflow != LogOverflow.DropConsumed)
+            return;
+        if (_swept == _tail)
+            _swept = _head = _tail = Math.Max(_tail, QueueKeys.FirstEventOffset + version);
+        else if (lostAfter >= 0 && _records.TryGet(KeyOf(_tail - 1), out var last) && last.Version <= lostAfter)
+            throw new InvalidOperationException(QueueKeys.TokensWouldRepeat);
+    }
+
     /// <param name="version">The version of the command; null before <see cref="GapsSince"/>.</param>
     /// <returns>The offset of the first value.</returns>
     /// <exception cref="CollectionFullException">The values do not fit now.</exception>
@@ -132,7 +144,7 @@ internal sealed class StoredLog
         if (_head == _tail)
             _headTime = _now;
         if (version is { } number && _rules.Overflow == LogOverflow.DropConsumed)
-            (_tail, HasGaps) = (Math.Max(_tail, FirstEventOffset + number), true);
+            (_tail, HasGaps) = (Math.Max(_tail, QueueKeys.FirstEventOffset + number), true);
         var first = _tail;
         foreach (var value in values)
         {
