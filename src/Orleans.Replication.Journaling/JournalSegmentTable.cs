@@ -3,6 +3,7 @@ using Orleans.Journaling;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.DurableJournals;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Journaling;
@@ -11,7 +12,8 @@ namespace Orleans.Replication.Journaling;
 /// The journals of durable grains in a group. Each journal has a header, properties and segments. An append writes only its segment and the header, so its cost does not depend on the length of the
 /// journal. The headers of a provider are next to each other, so that journals can be listed without reading their segments.
 /// </summary>
-internal sealed class JournalSegmentTable() : ProviderTable<JournalCommand>(SegmentKeys.TableName), IRemoteTable
+internal sealed class JournalSegmentTable()
+    : ProviderTable<JournalCommand>(SegmentKeys.TableName), IRemoteTable, IPipelinedTable
 {
     /// <inheritdoc/>
     protected override JournalCommand Decode(ref FieldReader payload) => JournalCommand.Decode(ref payload);

@@ -90,6 +90,10 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public TimeSpan RequestTimeout => _members.RequestTimeout;
 
+    public TimeSpan FlushTime => _log.FlushTime;
+
+    public Overlap Overlap => _members.FindNearestMajority() is [.., var farthest] ? farthest.Overlap : default;
+
     public bool StaysBack => Context.Elections.StaysBack;
 
     public bool IsGroupLow => Rounds.IsGroupLow;
@@ -214,7 +218,9 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public ValueTask WaitForApplyAsync(long index, CancellationToken cancellationToken) => _log.WaitForApplyAsync(index, cancellationToken);
 
-    public ValueTask<long> AppendAsync(ReadOnlyMemory<byte> entry, CancellationToken cancellationToken) => new(_leading.Append(entry.Span));
+    public EntryId Append(ReadOnlyMemory<byte> entry) => _leading.Append(entry.Span);
+
+    public Task FlushOf(long index) => _log.FlushOf(index);
 
     public void SendCommitIndex() => _leading.SendCommitIndex();
 

@@ -10,6 +10,7 @@ namespace Orleans.Replication.Raft.Adapter;
 internal sealed partial class Leading(EngineContext engine, MemberSet members, LeaderRounds rounds)
 {
     private readonly GroupLog _log = engine.Log;
+    private readonly ReadConfirmations _confirmations = new(engine, members);
 
     /// <inheritdoc cref="IConsensusEngine.HoldsLease"/>
     public bool HoldsLease => TryGetLeaseIndex(out _);
@@ -30,8 +31,8 @@ internal sealed partial class Leading(EngineContext engine, MemberSet members, L
         return isReady && ReadRule.IsConfirmedBy(engine.Members, engine.LocalId, term, asker, askerTerm) && engine.Term == term;
     }
 
-    /// <inheritdoc cref="IConsensusEngine.AppendAsync"/>
-    public long Append(ReadOnlySpan<byte> entry)
+    /// <inheritdoc cref="IConsensusEngine.Append"/>
+    public EntryId Append(ReadOnlySpan<byte> entry)
     {
         var term = RequireLeadership();
         long index;
@@ -55,7 +56,7 @@ internal sealed partial class Leading(EngineContext engine, MemberSet members, L
         // The only voter does not have to wait for answers.
         if (engine.Members.Voters.Count == 1)
             rounds.Commit();
-        return index;
+        return new(index, term);
     }
 
     /// <inheritdoc cref="IConsensusEngine.SendCommitIndex"/>
@@ -71,28 +72,8 @@ internal sealed partial class Leading(EngineContext engine, MemberSet members, L
     public async ValueTask<long> GetReadIndexAsync(CancellationToken cancellationToken)
     {
         var term = RequireLeadership();
-        var (index, called) = (_log.LastCommittedEntryIndex, engine.Setup.LeaseClock.GetTimestamp());
-        engine.Quiescence.BeginWaiting();
-        try
-        {
-            // SAFETY S18: this wait for a round of heartbeats may end too early. So check that a majority has answered (Raft §8).
-            do
-            {
-                await engine.Cluster.ForceReplicationAsync(cancellationToken).ConfigureAwait(false);
-                if (engine.Term != term)
-                    throw new NotLeaderException();
-            }
-            while (!engine.Lease.IsConfirmedSince(term, called, engine.Members));
-        }
-        catch (Exception e) when (e is not (OperationCanceledException or NotLeaderException))
-        {
-            throw new NotLeaderException(e);
-        }
-        finally
-        {
-            engine.Quiescence.EndWaiting();
-        }
-
+        var index = _log.LastCommittedEntryIndex;
+        await _confirmations.ConfirmAsync(term, cancellationToken).ConfigureAwait(false);
         return index;
     }
 

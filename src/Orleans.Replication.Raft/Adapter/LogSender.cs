@@ -2,13 +2,16 @@ using System.Runtime.CompilerServices;
 using DotNext.Net.Cluster;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Log;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Snapshots;
+using Orleans.Replication.Raft.Wire;
 
 namespace Orleans.Replication.Raft.Adapter;
 
 /// <summary>
-/// Sends the leader's log to one member, as its <see cref="PeerProgress"/> decides. New entries are sent at once; entries that arrive
-/// meanwhile follow together in the next message. So a member that is slow or far behind delays no other member (SAFETY S6, S7).
+/// Sends the leader's log to one member, as its <see cref="PeerProgress"/> decides. New entries are sent at once, on a
+/// long link also while others are under way. Entries that have to wait follow together in the next message. So a member that is
+/// slow or far behind delays no other member (SAFETY S6, S7).
 /// </summary>
 internal sealed class LogSender(PeerMember member, PeerProgress progress, GroupLog log, SnapshotTransfers snapshots, ILeader leader)
 {
@@ -68,17 +71,22 @@ internal sealed class LogSender(PeerMember member, PeerProgress progress, GroupL
         }
         catch (Exception e)
         {
-            if (e is not (MemberUnavailableException or OperationCanceledException))
-                leader.OnLogFailed(e);
             progress.Fail();
-            leader.Wake();
+            Report(e);
         }
+    }
+
+    private void Report(Exception failure)
+    {
+        if (failure is not (MemberUnavailableException or OperationCanceledException))
+            leader.OnLogFailed(failure);
+        leader.Wake();
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask SendAsync(NextMessage message)
     {
-        var (reason, term, next, toldCommit, isProbe) = message;
+        var (reason, term, next, toldCommit, isProbe, _) = message;
 
         // This code may run on the thread that receives the messages of all groups. It must not wait for the disk.
         if (!log.IsInMemory(next))
@@ -96,7 +104,42 @@ internal sealed class LogSender(PeerMember member, PeerProgress progress, GroupL
         var isHeartbeat = reason == SendReason.Heartbeat;
         if (entries.Count == 0 && !isProbe && !isHeartbeat && (reason != SendReason.CommitIndex || read.Committed <= toldCommit))
             return;
-        var response = await member.AppendAsync(term, read.Previous, entries, read.Committed, isHeartbeat, isProbe).ConfigureAwait(false);
+        var exchange = ExchangeAsync(message, (read.Previous, read.Committed), entries);
+        if (member.Overlap is { IsUseful: true } overlap && !isProbe && !member.IsSendingPieces
+            && entries.Sum(entry => entry.Payload.Length) is var bytes
+            && progress.TryGoAhead(read.Previous.Index + entries.Count, read.Committed, bytes, 2 * overlap.Depth))
+        {
+            _ = EndAheadAsync(exchange, bytes);
+        }
+        else
+        {
+            await exchange.ConfigureAwait(false);
+        }
+    }
+
+    private async Task EndAheadAsync(ValueTask exchange, long bytes)
+    {
+        try
+        {
+            await exchange.ConfigureAwait(false);
+            progress.EndAhead(bytes, hasFailed: false);
+        }
+        catch (Exception e)
+        {
+            progress.EndAhead(bytes, hasFailed: true);
+            Report(e);
+        }
+
+        Send(SendReason.None);
+    }
+
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
+    private async ValueTask ExchangeAsync(NextMessage message, (EntryId Previous, long Committed) read, IReadOnlyList<ReceivedEntry> entries)
+    {
+        var (reason, term, _, _, isProbe, isBehind) = message;
+        var response = await member.AppendAsync(
+            term, read.Previous, entries, read.Committed, reason == SendReason.Heartbeat, isProbe, isBehind ? Turn.Behind : Turn.Alone)
+            .ConfigureAwait(false);
         if (isProbe)
             progress.SetProbing(false);
         if (response.Term > term)

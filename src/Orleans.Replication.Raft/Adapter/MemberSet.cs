@@ -56,6 +56,27 @@ internal sealed class MemberSet(EngineContext engine, Func<(ICandidate Candidate
     /// <summary>The time that a majority of the clocks agrees on. Null while it is unknown.</summary>
     public DateTimeOffset? MajorityClock => GroupTime.Agree(engine.Setup.Time.GetUtcNow(), ReadClocks());
 
+    /// <summary>
+    /// Returns the other voters that this member needs for a majority, the nearest one first. Empty if too few of them
+    /// answer in time, or take several messages at once.
+    /// </summary>
+    public PeerMember[] FindNearestMajority()
+    {
+        var (others, needed, count) = (_others, engine.Members.Voters.Count / 2, 0);
+        Span<(TimeSpan RoundTrip, int Place)> found = stackalloc (TimeSpan, int)[others.Length];
+        for (var i = 0; i < others.Length; i++)
+        {
+            if (others[i] is { IsVoter: true, Contact.IsLate: false, RoundTrip: { } roundTrip })
+                found[count++] = (roundTrip, i);
+        }
+
+        found[..count].Sort();
+        var nearest = count < needed ? [] : new PeerMember[needed];
+        for (var i = 0; i < nearest.Length; i++)
+            nearest[i] = others[found[i].Place];
+        return nearest;
+    }
+
     public PeerMember? FindVoter(string id) => _voters.GetValueOrDefault(id);
 
     public LearnerLink? FindLearner(string id) => _learners.GetValueOrDefault(id);

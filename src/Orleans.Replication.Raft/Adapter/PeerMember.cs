@@ -40,6 +40,7 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     private readonly TimeProvider _leaseClock;
     private readonly VoteRequests _votes;
     private IRaftClusterMember.ReplicationState _state;
+    private int _confirmations;
 
     /// <param name="lease">Takes the member's answers; null if they do not count for a majority.</param>
     public PeerMember(
@@ -77,6 +78,17 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     public ClusterMemberId Id { get; }
 
     public bool IsRemote => _channels.Elections is not null;
+
+    /// <summary>True if the member's answers count for a majority.</summary>
+    public bool IsVoter => _lease is not null;
+
+    /// <inheritdoc cref="RaftChannel.RoundTrip"/>
+    public TimeSpan? RoundTrip => _channels.Elections?.RoundTrip;
+
+    public Overlap Overlap => new(RoundTrip ?? default);
+
+    /// <inheritdoc cref="PeerChannel.IsSendingPieces"/>
+    public bool IsSendingPieces => _channels.Replication!.IsSendingPieces;
 
     public bool IsLeader { get; set; }
 
@@ -139,8 +151,10 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     /// <summary>Sends entries to the member. They must fit into one message.</summary>
     /// <param name="isHeartbeat">True adds the time of the group, for a member that gets no heartbeats from the engine.</param>
     /// <param name="isProbe">True makes the message and its answer larger than a packet.</param>
+    /// <param name="turn">Whether earlier messages are under way.</param>
     public ValueTask<RaftResponse> AppendAsync(
-        long term, EntryId previous, IReadOnlyList<ReceivedEntry> entries, long commitIndex, bool isHeartbeat, bool isProbe = false)
+        long term, EntryId previous, IReadOnlyList<ReceivedEntry> entries, long commitIndex, bool isHeartbeat, bool isProbe = false,
+        Turn turn = Turn.Alone)
     {
         var append = new Append { Term = term, PreviousIndex = previous.Index, PreviousTerm = previous.Term, CommitIndex = commitIndex };
         if (isHeartbeat)
@@ -150,7 +164,31 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
         foreach (var entry in entries)
             append.Entries.Add(new Entry { Term = entry.Term, Payload = UnsafeByteOperations.UnsafeWrap(entry.Payload) });
         var timeout = Contact.Measure(pace => pace.AppendLimit);
-        return AppendAsync(_channels.Replication!, append, timeout, CancellationToken.None);
+        return AppendAsync(_channels.Replication!, append, timeout, CancellationToken.None, turn);
+    }
+
+    /// <summary>Sends a heartbeat for a read. Its answer counts for <see cref="LeaderLease.IsConfirmedSince"/>.</summary>
+    public async Task ConfirmAsync(long term)
+    {
+        try
+        {
+            if (Interlocked.Increment(ref _confirmations) > RaftChannel.MaxUnderWay)
+                return;
+            var heartbeat = new Append { Term = term, CommitIndex = _log.LastCommittedEntryIndex };
+            var timeout = Contact.Measure(pace => pace.AppendLimit);
+            var response = await AppendAsync(_channels.Elections!, heartbeat, timeout, CancellationToken.None, Turn.Beside)
+                .ConfigureAwait(false);
+            if (response.Term > term)
+                _leader.OnHigherTerm(Peer.Id, response.Term);
+        }
+        catch (MemberUnavailableException)
+        {
+            // The reader finds no confirmation, and asks all voters.
+        }
+        finally
+        {
+            Interlocked.Decrement(ref _confirmations);
+        }
     }
 
     /// <summary>Sends a request on the channel for elections.</summary>
@@ -230,32 +268,35 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<RaftResponse> AppendAsync(RaftChannel channel, Append append, TimeSpan timeout, CancellationToken token)
+    private async ValueTask<RaftResponse> AppendAsync(
+        RaftChannel channel, Append append, TimeSpan timeout, CancellationToken token, Turn turn = Turn.Alone)
     {
         append.LowDisk = _leader.IsGroupLow;
 
         // Read the clock before sending, because the member's promise may start at any time after that (SAFETY S9).
         var sentAt = _leaseClock.GetTimestamp();
-        var response = await CallAsync(channel, new RaftRequest { Append = append }, timeout, token).ConfigureAwait(false);
+        var response = await CallAsync(channel, new RaftRequest { Append = append }, timeout, token, turn).ConfigureAwait(false);
         if (response.Result != 0)
             _lease?.Confirm(append.Term, sentAt, new TimeSpan(response.PromiseTicks));
         return response;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<RaftResponse> CallAsync(RaftChannel channel, RaftRequest request, TimeSpan timeout, CancellationToken token)
+    private async ValueTask<RaftResponse> CallAsync(
+        RaftChannel channel, RaftRequest request, TimeSpan timeout, CancellationToken token, Turn turn = Turn.Alone)
     {
         var began = _leaseClock.GetTimestamp();
         try
         {
-            var response = await channel.CallAsync(request, timeout, token).ConfigureAwait(false);
+            var response = await channel.CallAsync(request, timeout, token, turn).ConfigureAwait(false);
             var isPrompt = channel == _channels.Elections && request.Vote is null && request.Append is not { Entries.Count: > 0 };
             Contact.OnAnswer(request, response, isPrompt ? _leaseClock.GetElapsedTime(began) : null);
             return response;
         }
         catch (PeerUnavailableException e)
         {
-            if (channel == _channels.Elections && _leaseClock.GetElapsedTime(began) > timeout / 2)
+            Contact.OnLate();
+            if (turn == Turn.Alone && channel == _channels.Elections && _leaseClock.GetElapsedTime(began) > timeout / 2)
                 Contact.OnTimeout();
             if (channel == _channels.Replication)
                 _channels.Snapshots.OnUnavailable();

@@ -6,7 +6,7 @@ using Orleans.Replication.Raft.Model;
 namespace Orleans.Replication.Raft.Consensus;
 
 /// <summary>The replicated table of a consensus. It stores the head and the last revisions.</summary>
-internal sealed class ConsensusTable(string name, RunConsensusOperation run) : IReplicatedTable
+internal sealed class ConsensusTable(string name, RunConsensusOperation run) : IReplicatedTable, IPipelinedTable
 {
     private const int MaxFailureChars = 1_024;
 

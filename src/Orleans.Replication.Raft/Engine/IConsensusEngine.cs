@@ -45,9 +45,17 @@ internal interface IConsensusEngine : IAsyncDisposable
     CancellationToken Leadership { get; }
 
     /// <summary>Appends an entry to the leader's log. The entry may or may not be committed later.</summary>
-    /// <returns>The index of the entry.</returns>
     /// <exception cref="NotLeaderException">This member is not the leader. Nothing was written.</exception>
-    ValueTask<long> AppendAsync(ReadOnlyMemory<byte> entry, CancellationToken cancellationToken);
+    EntryId Append(ReadOnlyMemory<byte> entry);
+
+    /// <summary>Returns a task that completes when an entry is on this member's disk.</summary>
+    Task FlushOf(long index);
+
+    /// <summary>How long the recent flushes of this member's log took.</summary>
+    TimeSpan FlushTime { get; }
+
+    /// <summary>On the leader: what the links to the nearest majority allow.</summary>
+    Overlap Overlap { get; }
 
     /// <summary>On the leader: sends the commit index to the followers now, instead of with the next entry or heartbeat. Does nothing on a follower.</summary>
     void SendCommitIndex();

@@ -17,6 +17,10 @@ internal sealed class PeerContact(RaftGroupOptions options, TimeProvider clock)
     /// <summary>The wall clock time in the member's last answer, and when the answer arrived.</summary>
     private (DateTimeOffset Time, long At)? _clock;
     private (bool IsLow, bool IsFilledByState) _disk;
+    private volatile bool _isLate;
+
+    /// <summary>True from a late or failed request until the next answer.</summary>
+    public bool IsLate => _isLate;
 
     /// <summary>The current wall clock time of the member, calculated from its last answer. Null before the first answer.</summary>
     public DateTimeOffset? Clock
@@ -75,6 +79,8 @@ internal sealed class PeerContact(RaftGroupOptions options, TimeProvider clock)
         }
     }
 
+    public void OnLate() => _isLate = true;
+
     public void OnTimeout()
     {
         lock (_gate)
@@ -83,7 +89,7 @@ internal sealed class PeerContact(RaftGroupOptions options, TimeProvider clock)
 
     private void Record(RaftResponse response)
     {
-        _answeredAt = Environment.TickCount64;
+        (_answeredAt, _isLate) = (Environment.TickCount64, false);
         if (response.ClockTicks is > 0 and var ticks && ticks <= DateTime.MaxValue.Ticks)
             _clock = (new DateTimeOffset(ticks, TimeSpan.Zero), clock.GetTimestamp());
     }

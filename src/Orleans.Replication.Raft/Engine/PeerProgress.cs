@@ -17,10 +17,13 @@ internal enum SendReason
 /// <param name="Next">The first entry to send.</param>
 /// <param name="ToldCommit">The commit index that the member knows.</param>
 /// <param name="IsProbe">True if the message and its answer must be larger than a packet.</param>
-internal readonly record struct NextMessage(SendReason Reason, long Term, long Next, long ToldCommit, bool IsProbe);
+/// <param name="IsBehind">True if earlier messages are under way.</param>
+internal readonly record struct NextMessage(
+    SendReason Reason, long Term, long Next, long ToldCommit, bool IsProbe, bool IsBehind = false);
 
 /// <summary>
-/// Owns what a leader knows about one member's log, and decides what to send next. At most one message is under way.
+/// Owns what a leader knows about one member's log, and decides what to send next. The sender waits for each answer,
+/// unless it may go ahead (<see cref="TryGoAhead"/>). After a refusal or a failure, it first waits for all answers.
 /// <code>
 /// Idle --Want--> Sending --TryTake without a reason--> Idle
 ///                Sending --Fail--> Failed --Want as a retry--> Sending
@@ -29,6 +32,8 @@ internal readonly record struct NextMessage(SendReason Reason, long Term, long N
 /// <param name="lastIndex">Returns the last entry of the leader's log. Must not wait.</param>
 internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
 {
+    private const int MaxAheadBytes = 2 << 20;
+
     private readonly Lock _gate = new();
 
     /// <summary>The leader's term. The indexes are valid only in it, because another leader may have cut the member's log.</summary>
@@ -47,6 +52,12 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
 
     /// <summary>The messages that have failed since the last answer, and when the first of them failed.</summary>
     private (int Count, long Since) _failures;
+
+    /// <summary>The messages under way that the sender does not wait for, and the last entry and commit index in them.</summary>
+    private (int Count, long Bytes, long Last, long Commit, bool HasFailed) _ahead;
+
+    /// <summary>True from an accepted message until a refusal or a failure.</summary>
+    private bool _isMatching;
     private SendReason _reason;
     private Phase _phase;
     private bool _isProbing;
@@ -89,7 +100,8 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
     public bool IsFlowing(long term)
     {
         lock (_gate)
-            return _term == term && (_phase == Phase.Sending || (_phase == Phase.Idle && _flushed >= lastIndex()));
+            return _term == term && !_ahead.HasFailed
+                && (_phase == Phase.Sending || (_phase == Phase.Idle && (_ahead.Count > 0 || _flushed >= lastIndex())));
     }
 
     /// <summary>True if all messages have failed for some time. A slow message does not fail while its bytes arrive.</summary>
@@ -109,6 +121,7 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
 
             // Most members only lack the last entry, with which the leader has started its term.
             (_term, _toldCommit, _round, _upToDateAt, _failures) = (term, 0, default, null, default);
+            _isMatching = false;
             Move(flushed: 0, next: Math.Max(lastIndex(), 1));
             return true;
         }
@@ -137,12 +150,61 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
         lock (_gate)
         {
             Invariant.Holds(_phase == Phase.Sending, "Only the caller that was told to send takes messages.");
-            (message, _reason) = (new(_reason, _term, _next, _toldCommit, _isProbing), SendReason.None);
+            message = default;
+            if (_ahead is { Count: 0, HasFailed: true })
+            {
+                Fail();
+                return false;
+            }
+
+            if (_ahead.Count == 0 || _isMatching)
+            {
+                var (next, told) = (Math.Max(_next, _ahead.Last + 1), Math.Max(_toldCommit, _ahead.Commit));
+                (message, _reason) = (new(_reason, _term, next, told, _isProbing, _ahead.Count > 0), SendReason.None);
+            }
+
             if (message.Reason == SendReason.None)
                 _phase = Phase.Idle;
             else if (_round.End < _next)
                 _round = (lastIndex(), time.GetTimestamp());
             return _phase == Phase.Sending;
+        }
+    }
+
+    /// <summary>
+    /// Returns true if the sender may continue without the answer to the message that it has just sent. Then call
+    /// <see cref="EndAhead"/> when that message has ended.
+    /// </summary>
+    /// <param name="last">The last entry in the message.</param>
+    /// <param name="commit">The commit index in the message.</param>
+    /// <param name="bytes">The size of its entries.</param>
+    /// <param name="maxMessages">The limit for the messages under way.</param>
+    public bool TryGoAhead(long last, long commit, long bytes, int maxMessages)
+    {
+        lock (_gate)
+        {
+            Invariant.Holds(_phase == Phase.Sending, "Only the caller that was told to send goes ahead.");
+            if (!_isMatching || _ahead.Count + 1 >= maxMessages || _ahead.Bytes + bytes > MaxAheadBytes)
+                return false;
+            Invariant.Holds(last >= _ahead.Last, "Messages under way continue each other.");
+            _ahead = (_ahead.Count + 1, _ahead.Bytes + bytes, last, commit, _ahead.HasFailed);
+            return true;
+        }
+    }
+
+    /// <summary>Records the end of a message that the sender did not wait for. Call <see cref="Want"/> next.</summary>
+    public void EndAhead(long bytes, bool hasFailed)
+    {
+        lock (_gate)
+        {
+            Invariant.Holds(_ahead.Count > 0, "Only a message that is under way can end.");
+
+            // Messages that fail together count as one failure.
+            var isFailure = _ahead.HasFailed || (hasFailed && _phase != Phase.Failed);
+            _isMatching &= !hasFailed;
+            _ahead = _ahead.Count == 1
+                ? (0, 0, 0, 0, isFailure)
+                : (_ahead.Count - 1, _ahead.Bytes - bytes, _ahead.Last, _ahead.Commit, isFailure);
         }
     }
 
@@ -152,6 +214,7 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
         lock (_gate)
         {
             Invariant.Holds(_phase == Phase.Sending, "Only a message that is under way can fail.");
+            (_isMatching, _ahead.HasFailed) = (false, false);
             (_phase, _failures) = (Phase.Failed, (_failures.Count + 1, _failures.Count == 0 ? time.GetTimestamp() : _failures.Since));
         }
     }
@@ -171,6 +234,7 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
             if (_term != term)
                 return false;
             var before = _flushed;
+            _isMatching |= _ahead.Count == 0;
             (_failures, _toldCommit) = (default, Math.Max(_toldCommit, toldCommit));
             Move(Math.Max(_flushed, index), Math.Max(_next, index + 1));
             if (index >= _round.End)
@@ -186,7 +250,7 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
         {
             if (_term != term)
                 return;
-            _failures = default;
+            (_failures, _isMatching) = (default, false);
             Move(Math.Min(_flushed, index), Math.Min(_next, index + 1));
         }
     }

@@ -616,7 +616,8 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         }
     }
 
-    private Task FlushOf(long index)
+    /// <summary>Returns a task that completes when an entry is on disk.</summary>
+    public Task FlushOf(long index)
     {
         lock (_log.Gate)
             return _records.Find(index)?.Flushed ?? _flushed;

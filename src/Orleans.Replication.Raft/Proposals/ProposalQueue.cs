@@ -27,7 +27,7 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     private readonly RaftGroupOptions _options;
     private readonly IConsensusEngine _engine;
     private readonly Func<CommandEvaluator> _createEvaluator;
-    private readonly Func<DateTimeOffset> _groupTime;
+    private readonly Func<DateTimeOffset, DateTimeOffset> _groupTime;
     private readonly CommonRounds _common;
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
@@ -38,11 +38,12 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     private readonly ITimer _announcement;
     private volatile ProposalRounds? _rounds;
     private Loops? _loops;
-    private volatile bool _isInFlight;
+    private int _inFlight;
     private int _isUnannounced;
 
     public ProposalQueue(
-        RaftGroupOptions options, IConsensusEngine engine, Func<CommandEvaluator> createEvaluator, Func<DateTimeOffset> groupTime, CommonRounds common, TimeProvider time, ILogger logger,
+        RaftGroupOptions options, IConsensusEngine engine, Func<CommandEvaluator> createEvaluator,
+        Func<DateTimeOffset, DateTimeOffset> groupTime, CommonRounds common, TimeProvider time, ILogger logger,
         GroupMetrics? metrics = null)
     {
         _options = options;
@@ -53,6 +54,7 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
         _time = time;
         _logger = logger;
         _metrics = metrics;
+        Pipeline = new EntryPipeline(options, time);
 
         // The leader's own commands must leave space for those of the other members.
         _space = new QueueSpace(2L * options.MaxQueuedProposals, (2 * Math.Min(options.MaxQueuedBytes, 1L << 60)) + WireVersion.OverheadBytes);
@@ -64,6 +66,9 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
 
     /// <summary>The waiting commands that others may overtake. Only the current rounds use them.</summary>
     public CostlyLanes Lanes { get; } = new();
+
+    /// <summary>The entries that are under way.</summary>
+    public EntryPipeline Pipeline { get; }
 
     public void Start(Loops loops)
     {
@@ -100,6 +105,7 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
             await ended!.Ended.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
 
+        await Pipeline.WaitUntilEmptyAsync().ConfigureAwait(false);
         while (Lanes.TryRead(out var left) || _waiting.Reader.TryRead(out left))
             left.Refuse();
         await _announcement.DisposeAsync().ConfigureAwait(false);
@@ -109,14 +115,14 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     /// <summary>Called when a new entry is sent. The entry also contains the last commit index.</summary>
     public void BeginEntry()
     {
-        _isInFlight = true;
+        Interlocked.Increment(ref _inFlight);
         _announcement.Change(Timeout.InfiniteTimeSpan, Timeout.InfiniteTimeSpan);
     }
 
     /// <summary>Called when the entry is committed, but the followers do not know this yet.</summary>
     public void EndEntry()
     {
-        _isInFlight = false;
+        Interlocked.Decrement(ref _inFlight);
         Volatile.Write(ref _isUnannounced, 1);
         _announcement.Change(_common.IsShared ? SharedAnnouncementDelay : AnnouncementDelay, Timeout.InfiniteTimeSpan);
     }
@@ -125,8 +131,8 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     public void OnCommitted()
     {
         Volatile.Write(ref _isUnannounced, 1);
-        if (_isInFlight)
-            _rounds!.OnCommitted();
+        if (Volatile.Read(ref _inFlight) > 0)
+            Pipeline.Commit(_engine.CommitIndex);
         else
             AnnounceCommits();
     }

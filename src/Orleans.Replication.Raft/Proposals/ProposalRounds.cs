@@ -10,13 +10,15 @@ using Orleans.Replication.Raft.Time;
 namespace Orleans.Replication.Raft.Proposals;
 
 /// <summary>
-/// Processes the leader's queue in a loop. Each round takes the waiting commands, runs them, writes their effects into one log entry, and waits until the entry is applied. There
-/// is only one entry at a time. While it is written to disk, new commands collect in the queue. They run on the state after this entry.
+/// Processes the leader's queue in a loop. Each round takes the waiting commands, runs them, and writes their effects
+/// into one log entry. The next round starts when that entry is applied. On a long link, it starts after the leader's
+/// own flush (<see cref="EntryPipeline"/>). Meanwhile, new commands collect in the queue.
 /// </summary>
 /// <remarks>If a command takes longer than <see cref="RaftOptions.EvaluationTimeout"/>, this loop ends, and <see cref="Stuck"/> starts a new one.</remarks>
 internal sealed class ProposalRounds(
-    RaftGroupOptions options, IConsensusEngine engine, Func<CommandEvaluator> createEvaluator, Func<DateTimeOffset> groupTime, ProposalQueue queue, CommonRounds common, ChannelReader<IProposal> waiting,
-    TimeProvider time, GroupMetrics? metrics)
+    RaftGroupOptions options, IConsensusEngine engine, Func<CommandEvaluator> createEvaluator,
+    Func<DateTimeOffset, DateTimeOffset> groupTime, ProposalQueue queue, CommonRounds common,
+    ChannelReader<IProposal> waiting, TimeProvider time, GroupMetrics? metrics)
 {
     private const long Idle = 0;
     private const long GivenUp = -1;
@@ -37,8 +39,8 @@ internal sealed class ProposalRounds(
     private readonly HoldTable? _holds = HoldTable.Of(options);
     private List<IProposal> _batch = [];
 
-    /// <summary>The entry whose commands have no answer yet; 0 if there is none.</summary>
-    private long _inFlight;
+    /// <summary>True if the current entry began while others were under way.</summary>
+    private bool _follows;
     private ITimer? _watchdog;
     private CommandEvaluator? _evaluator;
     private CancellationToken _leadership;
@@ -94,8 +96,13 @@ internal sealed class ProposalRounds(
             while (poisoned is not null || (queue.Lanes.Any && !cancellationToken.IsCancellationRequested)
                 || await waiting.WaitToReadAsync(cancellationToken).ConfigureAwait(false))
             {
+                var overlap = engine.Overlap.Beside(engine.FlushTime);
+                _follows = await WaitForRoomAsync(overlap, cancellationToken).ConfigureAwait(false);
                 var leads = await PrepareAsync(cancellationToken).ConfigureAwait(false);
-                var round = leads ? await common.JoinAsync(_isSlow).ConfigureAwait(false) : 0;
+
+                // With several entries under way, the flushes of the shared log keep the groups in step.
+                var joins = leads && !overlap.IsUseful;
+                var round = joins ? await common.JoinAsync(_isSlow).ConfigureAwait(false) : 0;
                 try
                 {
                     var gathered = Stopwatch.GetTimestamp();
@@ -103,11 +110,11 @@ internal sealed class ProposalRounds(
                         return;
                     (taken, poisoned) = ([], null);
                     if (_batch.Count > 0)
-                        await AppendAsync(gathered, cancellationToken).ConfigureAwait(false);
+                        await AppendAsync(overlap, gathered, cancellationToken).ConfigureAwait(false);
                 }
                 finally
                 {
-                    if (leads)
+                    if (joins)
                         _isSlow = common.Leave(round, _isSlow);
                 }
             }
@@ -123,12 +130,30 @@ internal sealed class ProposalRounds(
         }
     }
 
+    /// <summary>Waits until the next command may run.</summary>
+    /// <returns>True if earlier entries are still under way.</returns>
+    private async ValueTask<bool> WaitForRoomAsync(Overlap overlap, CancellationToken cancellationToken)
+    {
+        var pipeline = queue.Pipeline;
+        if (pipeline.Count == 0)
+            return false;
+        if (queue.Lanes.Any || !IsNextPipelined())
+            overlap = default;
+        await Task.Delay(overlap.PauseAt(pipeline.Count), time, cancellationToken).ConfigureAwait(false);
+        while (pipeline.FindWait(overlap, engine.FlushTime) is { } wait)
+            await wait.ConfigureAwait(false);
+        return pipeline.Count > 0;
+    }
+
+    private bool IsNextPipelined() =>
+        waiting.TryPeek(out var next) && _evaluator?.IsPipelined(CommandFormat.Decode(next.Encoded)) == true;
+
     /// <summary>Creates an evaluator if this member has become the leader, after the whole log is applied.</summary>
     /// <returns>False if this member is not the leader.</returns>
     private async ValueTask<bool> PrepareAsync(CancellationToken cancellationToken)
     {
         var leadership = engine.Leadership;
-        if (_evaluator is not null && leadership == _leadership && !leadership.IsCancellationRequested)
+        if (!queue.Pipeline.TakeDoubt() && _evaluator is not null && leadership == _leadership && !leadership.IsCancellationRequested)
             return true;
         _evaluator = null;
         if (leadership.IsCancellationRequested || !await TryWaitForApplyAsync(engine.LastIndex, leadership, cancellationToken).ConfigureAwait(false))
@@ -158,7 +183,7 @@ internal sealed class ProposalRounds(
         _watchdog!.Change(options.EvaluationTimeout, Timeout.InfiniteTimeSpan);
         try
         {
-            _evaluator!.Begin(groupTime());
+            _evaluator!.Begin(groupTime(_evaluator.LastTime));
             foreach (var proposal in taken)
             {
                 if (!TryEvaluate(proposal))
@@ -253,7 +278,8 @@ internal sealed class ProposalRounds(
     private bool TryTakeNext(long resultAt, out IProposal proposal, out bool isCostly)
     {
         isCostly = false;
-        while (waiting.TryRead(out proposal!))
+        proposal = null!;
+        while ((!_follows || IsNextPipelined()) && waiting.TryRead(out proposal!))
         {
             if (!queue.Lanes.TryAdd(proposal) && TryTake(proposal, resultAt))
                 return true;
@@ -324,53 +350,58 @@ internal sealed class ProposalRounds(
         _ended.TrySetResult();
     }
 
-    /// <summary>Called when the commit index has moved. Answers the members that wait for the entry, before this member has applied it.</summary>
-    public void OnCommitted()
-    {
-        // Read the batch first. After its commands are answered, the loop replaces it.
-        var (index, batch) = (Volatile.Read(ref _inFlight), _batch);
-        if (index > 0 && index <= engine.CommitIndex && Interlocked.CompareExchange(ref _inFlight, 0, index) == index)
-            batch.ForEach(proposal => proposal.End(index));
-    }
-
-    /// <summary>Appends the entry to the log. Waits until the entry is applied, or until this member is not the leader any more.</summary>
+    /// <summary>Appends the entry to the log, and waits until the next round may start.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask AppendAsync(long gathered, CancellationToken cancellationToken)
+    private async ValueTask AppendAsync(Overlap overlap, long gathered, CancellationToken cancellationToken)
     {
+        var (evaluator, began, appendedAt) = (_evaluator!, Stopwatch.GetTimestamp(), time.GetTimestamp());
+        var bytes = evaluator.Complete();
+        EntryId id;
         queue.BeginEntry();
-        var (began, appendedAt) = (Stopwatch.GetTimestamp(), time.GetTimestamp());
         try
         {
-            var entry = _evaluator!.End();
-            long index;
-            try
-            {
-                index = await engine.AppendAsync(entry, cancellationToken).ConfigureAwait(false);
-            }
-            catch (Exception)
-            {
-                // This member is not the leader, or the log has failed (the replica's health reports that). In both cases, nothing was written.
-                RefuseAll();
-                return;
-            }
+            id = engine.Append(bytes);
+        }
+        catch (Exception)
+        {
+            // This member is not the leader, or the log has failed (the replica's health reports that). In both cases, nothing was written.
+            RefuseAll();
+            queue.EndEntry();
+            return;
+        }
 
-            foreach (var proposal in _batch)
-                proposal.Accept();
-            metrics?.BatchAppended(_batch.Count, entry.Length);
-            Volatile.Write(ref _inFlight, index);
-            OnCommitted();
+        var entry = new EntryUnderWay(
+            id, _batch, Math.Max(bytes.Length, evaluator.BuiltBytes), overlap.IsUseful && evaluator.MayBeFollowed, appendedAt);
+        evaluator.End(entry.MayBeFollowed ? id : null);
+        foreach (var proposal in _batch)
+            proposal.Accept();
+        metrics?.BatchAppended(_batch.Count, bytes.Length);
+        queue.Pipeline.Add(entry);
+        queue.Pipeline.Commit(engine.CommitIndex);
+        var ended = FinishAsync(entry, evaluator, (gathered, began), cancellationToken);
+        if (entry.MayBeFollowed)
+            await Task.WhenAny(engine.FlushOf(id.Index), ended).ConfigureAwait(false);
+        else
+            await ended.ConfigureAwait(false);
+    }
 
-            // If the entry was not applied here, its result is unknown. The next evaluator starts after it.
-            if (!await TryWaitForApplyAsync(index, _leadership, cancellationToken).ConfigureAwait(false))
-                _evaluator = null;
-            _appendTicks = time.GetTimestamp() - appendedAt;
-            metrics?.RoundEnded(gathered, began);
+    /// <summary>Waits until an entry is applied, or until this member is not the leader any more.</summary>
+    private async Task FinishAsync(
+        EntryUnderWay entry, CommandEvaluator evaluator, (long Gathered, long Appended) times, CancellationToken cancellationToken)
+    {
+        var isApplied = false;
+        try
+        {
+            isApplied = await TryWaitForApplyAsync(entry.Id.Index, _leadership, cancellationToken).ConfigureAwait(false);
+            if (isApplied)
+                evaluator.OnApplied(entry.Id.Index);
+            _appendTicks = time.GetTimestamp() - entry.AppendedAt;
+            metrics?.RoundEnded(times.Gathered, times.Appended);
         }
         finally
         {
             queue.EndEntry();
-            if (Interlocked.Exchange(ref _inFlight, 0) > 0)
-                _batch.ForEach(proposal => proposal.End(committed: 0));
+            queue.Pipeline.Remove(entry, isApplied);
         }
     }
 

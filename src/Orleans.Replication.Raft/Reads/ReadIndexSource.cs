@@ -9,7 +9,7 @@ namespace Orleans.Replication.Raft.Reads;
 
 /// <summary>
 /// Gets read indexes for this replica (SAFETY 6). A read index is the leader's commit index. A quorum must confirm the leader after the request was sent (SAFETY S4). All waiting
-/// callers share one request. Callers that arrive while a request is under way share the next one.
+/// callers share one request. A caller never joins a request that was sent already. On a long link, several are under way.
 /// </summary>
 /// <param name="options">The group's options.</param>
 /// <param name="localId">This member.</param>
@@ -29,7 +29,14 @@ internal sealed class ReadIndexSource(
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _gate = new();
     private TaskCompletionSource? _gathering;
-    private Task _asking = Task.CompletedTask;
+    private TaskCompletionSource? _idle;
+
+    /// <summary>The number of loops that ask. Each has one request under way at most.</summary>
+    private int _asking;
+
+    private Overlap Overlap => engine.Leader is not { } leader ? default
+        : peers.TryGetValue(leader, out var channel) ? new(channel.RoundTrip ?? default)
+        : engine.Overlap;
 
     /// <inheritdoc cref="RaftGroup.ReadBarrierAsync"/>
     public ValueTask WaitAsync(CancellationToken cancellationToken)
@@ -37,10 +44,14 @@ internal sealed class ReadIndexSource(
         Task round;
         lock (_gate)
         {
-            _gathering ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+            if (_gathering is null)
+            {
+                _gathering = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+                if ((_asking == 0 ? default : Overlap) is var overlap && _asking < overlap.Depth)
+                    _ = AskUntilNobodyWaitsAsync(overlap.PauseAt(_asking++));
+            }
+
             round = _gathering.Task;
-            if (_asking.IsCompleted)
-                _asking = AskUntilNobodyWaitsAsync();
         }
 
         return new ValueTask(cancellationToken.CanBeCanceled ? round.WaitAsync(cancellationToken) : round);
@@ -51,15 +62,15 @@ internal sealed class ReadIndexSource(
         await _stopping.CancelAsync().ConfigureAwait(false);
         Task asking;
         lock (_gate)
-            asking = _asking;
+            asking = _asking == 0 ? Task.CompletedTask : (_idle = new(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
         await asking.ConfigureAwait(false);
         _stopping.Dispose();
     }
 
-    private async Task AskUntilNobodyWaitsAsync()
+    private async Task AskUntilNobodyWaitsAsync(TimeSpan pause)
     {
         // Return to the caller first, so that it releases its lock and more callers can join this round.
-        await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+        await Task.Delay(pause, time).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         while (true)
         {
             TaskCompletionSource round;
@@ -67,7 +78,8 @@ internal sealed class ReadIndexSource(
             {
                 if (_gathering is null)
                 {
-                    _asking = Task.CompletedTask;
+                    if (--_asking == 0)
+                        _idle?.TrySetResult();
                     return;
                 }
 

@@ -90,7 +90,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             LeaseClock = leaseClock,
         });
         FollowConfiguration();
-        var clock = new GroupClock(Engine, () => State.Position, leaseClock);
+        var clock = new GroupClock(Engine, leaseClock);
         var checks = CoalescedTime.Of(time);
         Clocks = new ClockWatch(options, Engine, clock, State, logger, checks);
         Queue = new ProposalQueue(

@@ -17,7 +17,7 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
     /// <summary>The refusal for a request on a closed channel. The peer then opens the channel again.</summary>
     public const string IsClosed = "the channel is closed";
 
-    private const int MaxGroupRequests = 256;
+    private const int MaxRequests = 256;
 
     /// <summary>A write of the log that takes this long hangs. A slow one may need several flushes of some seconds each.</summary>
     private static readonly TimeSpan HangingWrite = TimeSpan.FromSeconds(20);
@@ -32,6 +32,9 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
     private HeartbeatReceiver? _heartbeats;
     private int _requests;
 
+    /// <summary>The requests that are processed one at a time.</summary>
+    private int _singles;
+
     /// <summary>True if a request is being processed, and does not wait for a disk that hangs.</summary>
     public bool IsWorking => Volatile.Read(ref _requests) > 0 && _replica?.LogWriteTime < HangingWrite;
 
@@ -42,9 +45,11 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<ChannelResponse> AnswerAsync(ChannelRequest request)
     {
+        var isSingle = open.Purpose != Purpose.Group && request.Raft?.Append is null;
+        var singles = isSingle ? Interlocked.Increment(ref _singles) : 0;
         try
         {
-            if (Interlocked.Increment(ref _requests) > (open.Purpose == Purpose.Group ? MaxGroupRequests : 1))
+            if (Interlocked.Increment(ref _requests) > MaxRequests || singles > 1)
                 return Handshake.Refuse("the channel has too many requests without an answer");
             if ((await _refusal.ConfigureAwait(false) ?? CheckAgain()) is { } refusal)
             {
@@ -74,6 +79,8 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
         finally
         {
             Interlocked.Decrement(ref _requests);
+            if (isSingle)
+                Interlocked.Decrement(ref _singles);
         }
     }
 

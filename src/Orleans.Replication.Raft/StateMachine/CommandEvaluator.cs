@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Text;
 using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.Wire;
 
 namespace Orleans.Replication.Raft.StateMachine;
@@ -26,6 +27,7 @@ internal sealed class CommandEvaluator : IOtherTables
     private readonly byte[] _group;
     private readonly StateBatch _batch = new();
     private readonly StateBatch _sessionRecords = new();
+    private readonly UnappliedChanges _unapplied = new();
     private readonly SessionTable _sessions;
     private readonly Dictionary<byte[], (IReplicatedTable Table, TableTransaction State, Dictionary<string, object> Cache)> _tables = new(ByteKeyComparer.Instance);
     private readonly Dictionary<byte[], (IReplicatedTable Table, TableTransaction State, Dictionary<string, object> Cache)>.AlternateLookup<ReadOnlySpan<byte>> _tablesByName;
@@ -37,6 +39,9 @@ internal sealed class CommandEvaluator : IOtherTables
     private long _commands;
     private VersionGaps? _gaps;
 
+    /// <summary>The last entry, if the next commands run on its kept changes. Null if they run on the store alone.</summary>
+    private EntryId? _kept;
+
     /// <summary>The second table that the current command has opened.</summary>
     private (byte[] Name, TableTransaction State)? _other;
 
@@ -47,11 +52,11 @@ internal sealed class CommandEvaluator : IOtherTables
         _guard = options.Tables.OfType<ICommandGuard>().SingleOrDefault();
         _store = store;
         _group = Encoding.UTF8.GetBytes(options.Name);
-        _sessions = new SessionTable(store, settings);
+        _sessions = new SessionTable(store, settings, _unapplied);
         _sessions.Load();
         _tablesByName = _tables.GetAlternateLookup<ReadOnlySpan<byte>>();
         foreach (var table in options.Tables.Append(settings).Append(versions).Append(new LoadTable()))
-            _tables.Add(Encoding.UTF8.GetBytes(table.Name), (table, new TableTransaction(store, _batch, StateKeys.Table(table.Name)), []));
+            _tables.Add(Encoding.UTF8.GetBytes(table.Name), (table, new TableTransaction(store, _batch, StateKeys.Table(table.Name), _unapplied), []));
     }
 
     /// <summary>
@@ -66,25 +71,47 @@ internal sealed class CommandEvaluator : IOtherTables
     /// <summary>The size of the new values in the entry so far.</summary>
     public long BuiltBytes => _builtBytes;
 
-    /// <summary>Starts an entry. The last one must be ended, and all earlier entries in the log must be applied.</summary>
+    /// <summary>The group's time after the last entry.</summary>
+    public DateTimeOffset LastTime => _kept is null ? _store.Position.Time : _time;
+
+    /// <summary>True if later commands may run before the current entry is applied (SAFETY 25).</summary>
+    public bool MayBeFollowed { get; private set; }
+
+    /// <summary>True if a command may run before the earlier entries are applied.</summary>
+    public bool IsPipelined(in CommandFormat command) => command.Kind == CommandKind.OpenSession
+        || (_tablesByName.TryGetValue(command.Table.Span, out var table) && table.Table is IPipelinedTable);
+
+    /// <summary>Starts an entry. The last one must be ended, and either applied or kept.</summary>
     public void Begin(DateTimeOffset now)
     {
-        var position = _store.Position;
-        _builtBytes = 0;
+        (_builtBytes, MayBeFollowed, _time) = (0, true, now > LastTime ? now : LastTime);
         _entry.ResetWrittenCount();
-        _time = now > position.Time ? now : position.Time;
-        if (_gaps is not { PendingLead: null })
-            _gaps = VersionGaps.Decode(_store.Get(StateKeys.Gaps)?.Whole() ?? default);
-        _commands = _gaps.BeforeEntry(position.Commands, _time, _versions.Current)?.End ?? position.Commands;
-        EntryFormat.WriteHeader(_entry, _group, new EntryHeader(_time, position.LastCommands));
+        var before = _kept ?? BeginOnStore();
+        EntryFormat.WriteHeader(_entry, _group, new EntryHeader(_time, before));
     }
 
-    /// <summary>Completes the entry, and returns its bytes.</summary>
-    /// <returns>The bytes of the entry. Valid until the next entry is started.</returns>
-    public ReadOnlyMemory<byte> End()
+    /// <summary>Completes the entry, and returns its bytes. They are valid until the next entry is started.</summary>
+    public ReadOnlyMemory<byte> Complete()
     {
         EffectFormat.WriteSessions(_entry, _sessionRecords.Changes);
-        var entry = _entry.WrittenMemory;
+        return _entry.WrittenMemory;
+    }
+
+    /// <inheritdoc cref="UnappliedChanges.ForgetThrough"/>
+    /// <remarks>Any thread may call this.</remarks>
+    public void OnApplied(long index) => _unapplied.ForgetThrough(index);
+
+    /// <summary>Ends the completed entry.</summary>
+    /// <param name="kept">Its place in the log, to run the next commands before it is applied; otherwise null.</param>
+    public void End(EntryId? kept = null)
+    {
+        if ((_kept = kept) is { Index: var index })
+        {
+            Invariant.Holds(MayBeFollowed, "Only the changes of pipelined tables are kept (SAFETY 25).");
+            _sessions.KeepResults(index);
+            foreach (var (key, value) in _batch.Changes)
+                _unapplied.Add(index, key, value);
+        }
 
         // Release the memory now, because the group may stay idle.
         _batch.Clear();
@@ -95,7 +122,6 @@ internal sealed class CommandEvaluator : IOtherTables
         if (_entry.Capacity + (long)_effect.Capacity > _buffers.Limit)
             (_entry, _effect) = (new(), new());
         _buffers.Set(_entry.Capacity + (long)_effect.Capacity);
-        return entry;
     }
 
     /// <summary>Runs a command, and adds its effect to the entry.</summary>
@@ -114,9 +140,21 @@ internal sealed class CommandEvaluator : IOtherTables
             throw new InvalidOperationException($"The command cannot open table '{table}'.");
         if (RefuseVersion(other.Table) is { } refusal)
             throw new InvalidOperationException(refusal);
+        MayBeFollowed &= other.Table is IPipelinedTable;
         other.State.Begin(_commands);
         _other = (name, other.State);
         return other.State;
+    }
+
+    /// <returns>The last entry with commands.</returns>
+    private EntryId BeginOnStore()
+    {
+        var position = _store.Position;
+        if (_gaps is not { PendingLead: null })
+            _gaps = VersionGaps.Decode(_store.Get(StateKeys.Gaps)?.Whole() ?? default);
+        _commands = _gaps.BeforeEntry(position.Commands, _time, _versions.Current)?.End ?? position.Commands;
+        MayBeFollowed = _gaps.PendingLead is null;
+        return position.LastCommands;
     }
 
     private string? RefuseVersion(IReplicatedTable table) => table is IVersionedTable { Layout: var layout } && layout > _versions.Current
@@ -127,6 +165,7 @@ internal sealed class CommandEvaluator : IOtherTables
     private void Add(in CommandFormat command, string? refusal)
     {
         (_commands, _other) = (_commands + 1, null);
+        MayBeFollowed = MayBeFollowed && IsPipelined(command);
         if (command.Kind == CommandKind.OpenSession)
         {
             _sessions.Open((ulong)_commands, _time, _sessionRecords);

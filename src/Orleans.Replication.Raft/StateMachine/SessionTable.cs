@@ -7,7 +7,7 @@ namespace Orleans.Replication.Raft.StateMachine;
 /// The sessions of a group, which the leader keeps in memory to run commands. Their records are part of the replicated state. Sessions expire only when a new session is opened:
 /// then all sessions end that were inactive for longer than the group's session timeout. The options of a single member are not used.
 /// </summary>
-internal sealed class SessionTable(StateStore store, SettingsTable settings)
+internal sealed class SessionTable(StateStore store, SettingsTable settings, UnappliedChanges? earlier = null)
 {
     private readonly Dictionary<ulong, Session> _sessions = [];
 
@@ -58,12 +58,23 @@ internal sealed class SessionTable(StateStore store, SettingsTable settings)
     public Session? Find(ulong id) => _sessions.GetValueOrDefault(id);
 
     /// <summary>Returns a result that is listed in <see cref="Session.Results"/>.</summary>
-    public CommandResult ResultOf(ulong id, ulong sequence) => _unapplied.TryGetValue((id, sequence), out var result)
-        ? result
-        : StoredResult.Decode(store.Get(StateKeys.Result(id, sequence))?.Whole()
+    public CommandResult ResultOf(ulong id, ulong sequence)
+    {
+        if (_unapplied.TryGetValue((id, sequence), out var result))
+            return result;
+        var key = StateKeys.Result(id, sequence);
+        return StoredResult.Decode((earlier is not null && earlier.TryGet(key, out var kept) ? kept : store.Get(key))?.Whole()
             ?? throw new InvalidOperationException($"The state does not contain result {sequence} of session {id}."));
+    }
 
-    /// <summary>Called when an entry is complete. The entry must be applied before the next command runs.</summary>
+    /// <summary>Keeps the results of the current entry for the commands that run before it is applied.</summary>
+    public void KeepResults(long index)
+    {
+        foreach (var ((id, sequence), result) in _unapplied)
+            earlier!.Add(index, StateKeys.Result(id, sequence), StoredResult.Encode(result));
+    }
+
+    /// <summary>Called when an entry is complete.</summary>
     public void EndEntry() => _unapplied.Clear();
 
     /// <summary>Deletes the results of commands that the proposer has finished.</summary>

@@ -26,10 +26,6 @@ internal sealed class StateBatch
     /// <summary>Finds the change of a key. Returns false if the batch does not change the key. A null value is a deletion.</summary>
     public bool TryGet(ReadOnlySpan<byte> key, out StoredValue? value) => _bySpan.TryGetValue(key, out value);
 
-    /// <summary>Returns the changes of all keys with a prefix, in no particular order.</summary>
-    public IEnumerable<KeyValuePair<byte[], StoredValue?>> Below(ReadOnlyMemory<byte> prefix) =>
-        _changes.Where(change => change.Key.AsSpan().StartsWith(prefix.Span));
-
     /// <summary>Returns the changes of all keys in a range, in no particular order.</summary>
     public IEnumerable<KeyValuePair<byte[], StoredValue?>> Within(ReadOnlyMemory<byte> first, ReadOnlyMemory<byte> end) =>
         _changes.Where(change => change.Key.AsSpan().SequenceCompareTo(first.Span) >= 0 && change.Key.AsSpan().SequenceCompareTo(end.Span) < 0);

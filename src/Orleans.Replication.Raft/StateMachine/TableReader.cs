@@ -109,8 +109,9 @@ internal sealed class TableSnapshot : IStateSnapshot
     }
 }
 
-/// <summary>The records of one table while the leader runs commands: the store's records, with the changes of the current entry.</summary>
-internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[] prefix) : IStateTransaction
+/// <summary>The records of one table while the leader runs commands: the store's records, with the changes that are not applied yet.</summary>
+internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[] prefix, UnappliedChanges? unapplied = null)
+    : IStateTransaction
 {
     private readonly Dictionary<byte[], StoredValue?> _before = new(ByteKeyComparer.Instance);
     private long _commandIndex;
@@ -151,13 +152,13 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
     public IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> Scan(ReadOnlyMemory<byte> keyPrefix)
     {
         byte[] full = [.. prefix, .. keyPrefix.Span];
-        return Merge(store.Scan(full), batch.Below(full));
+        return Merge(full, StateKeys.EndOfPrefix(full)!);
     }
 
     public IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> ScanRange(ReadOnlyMemory<byte> first, ReadOnlyMemory<byte>? end)
     {
         var (fullFirst, fullEnd) = TableReader.FullRange(prefix, first, end);
-        return Merge(store.ScanRange(fullFirst, fullEnd), batch.Within(fullFirst, fullEnd));
+        return Merge(fullFirst, fullEnd);
     }
 
     public void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) => Put(key, value, _commandIndex);
@@ -205,7 +206,7 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
         if (batch.TryGet(full, out var changed))
             return changed;
         if (!full.SequenceEqual(_lastRead.Key))
-            _lastRead = (full.ToArray(), store.Get(full));
+            _lastRead = (full.ToArray(), unapplied?.TryGet(full, out changed) == true ? changed : store.Get(full));
         return _lastRead.Value;
     }
 
@@ -214,9 +215,14 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
         _lastRead.Key is { } last && last.AsSpan(prefix.Length).SequenceEqual(key) ? last : [.. prefix, .. key];
 
     /// <summary>Later changes of the command do not affect the result. Stored records are read only when they are needed.</summary>
-    private IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> Merge(
-        IEnumerable<KeyValuePair<byte[], byte[]>> stored, IEnumerable<KeyValuePair<byte[], StoredValue?>> changed) =>
-        MergeSorted(stored, [.. changed.OrderBy(change => change.Key, ByteKeyComparer.Instance)]);
+    private IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> Merge(byte[] first, byte[] end)
+    {
+        var changed = unapplied?.Within(first, end) ?? [];
+        changed.RemoveAll(change => batch.TryGet(change.Key, out _));
+        changed.AddRange(batch.Within(first, end));
+        changed.Sort(static (one, other) => ByteKeyComparer.Instance.Compare(one.Key, other.Key));
+        return MergeSorted(store.ScanRange(first, end), changed);
+    }
 
     private IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> MergeSorted(
         IEnumerable<KeyValuePair<byte[], byte[]>> stored, List<KeyValuePair<byte[], StoredValue?>> changed)

@@ -41,7 +41,7 @@ internal sealed partial class DiskWatch(
             if (isLow || snapshots.Failure is not null)
                 snapshots.OrderIfBehind();
             if (engine.HasLowVoter && IsWorthwhile())
-                await AppendNothingAsync(cancellationToken).ConfigureAwait(false);
+                AppendNothing();
             Report(isLow);
             await Task.Delay(options.DiskProbeInterval, time, cancellationToken).ConfigureAwait(false);
         }
@@ -62,17 +62,16 @@ internal sealed partial class DiskWatch(
     /// Appends an entry without commands. The log before a snapshot is deleted only when another entry is written, and a new snapshot needs a later entry than the old one. While
     /// writes are refused, there may be no other entry.
     /// </summary>
-    private async ValueTask AppendNothingAsync(CancellationToken cancellationToken)
+    private void AppendNothing()
     {
         var (entry, position) = (new ArrayBufferWriter<byte>(), state.Position);
         EntryFormat.WriteHeader(entry, Encoding.UTF8.GetBytes(options.Name), new EntryHeader(position.Time, position.LastCommands));
         EffectFormat.WriteSessions(entry, []);
         try
         {
-            // Stop waiting when the token is cancelled: after a failure, the log may never complete the append, and closing the replica waits for this method.
-            await engine.AppendAsync(entry.WrittenMemory, cancellationToken).AsTask().WaitAsync(cancellationToken).ConfigureAwait(false);
+            engine.Append(entry.WrittenMemory);
         }
-        catch (Exception e) when (e is not OperationCanceledException)
+        catch (Exception)
         {
             // Another member leads, or the log has failed. The replica's health reports a failed log.
         }

@@ -5,8 +5,8 @@ using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Raft.Upkeep;
 
-/// <summary>Creates the timestamps of log entries on the leader, by the rules of <see cref="GroupTime"/>. The previous entry must be applied here before the next timestamp is created.</summary>
-internal sealed class GroupClock(IConsensusEngine engine, Func<AppliedPosition> applied, TimeProvider monotonic)
+/// <summary>Creates the timestamps of log entries on the leader, by the rules of <see cref="GroupTime"/>.</summary>
+internal sealed class GroupClock(IConsensusEngine engine, TimeProvider monotonic)
 {
     private (long Term, DateTimeOffset Time, long At) _last;
     private long _behindTicks;
@@ -15,9 +15,10 @@ internal sealed class GroupClock(IConsensusEngine engine, Func<AppliedPosition> 
     public TimeSpan Behind => new(Volatile.Read(ref _behindTicks));
 
     /// <summary>Returns the timestamp of the next entry. Not thread-safe.</summary>
-    public DateTimeOffset Next()
+    /// <param name="last">The group's time after the previous entry.</param>
+    public DateTimeOffset Next(DateTimeOffset last)
     {
-        var (term, at, last) = (engine.Term, monotonic.GetTimestamp(), applied().Time);
+        var (term, at) = (engine.Term, monotonic.GetTimestamp());
         TimeSpan? elapsed = _last.Term == term && _last.Time == last ? monotonic.GetElapsedTime(_last.At, at) : null;
         var clocks = engine.ReadClocks();
         var next = GroupTime.Next(last, elapsed, clocks);

@@ -26,8 +26,18 @@ internal sealed class PeerChannel(
     /// <summary>Cancelled by <see cref="Reset"/>. Created for requests that are sent in pieces.</summary>
     private CancellationTokenSource? _resetting;
     private bool _isDisposed;
+    private int _inPieces;
 
     public string PeerId => link.PeerId;
+
+    /// <summary>The cluster version of the group; null for a channel without a group.</summary>
+    public int? Version => version?.Invoke();
+
+    /// <inheritdoc cref="SharedConnection.RoundTrip"/>
+    public TimeSpan? RoundTrip => _current?.Connection.RoundTrip;
+
+    /// <summary>True while a request that did not fit into the link has no answer. Later ones could overtake it.</summary>
+    public bool IsSendingPieces => Volatile.Read(ref _inPieces) > 0;
 
     /// <summary>True if the peer may be of a release that knows neither pieces nor notices.</summary>
     private bool MayBeOld => version?.Invoke() < PieceSender.SinceVersion;
@@ -45,6 +55,13 @@ internal sealed class PeerChannel(
         request.Raft?.Heartbeats is null && request.CalculateSize() is > LargeBytes and var bytes
             ? CallLargeAsync(request, bytes, timeout, cancellationToken)
             : ExchangeAsync(request, largeBytes: 0, timeout, cancellationToken);
+
+    /// <summary>
+    /// Like <see cref="CallAsync"/>, for one of several requests under way. It is treated like a large one, whatever its
+    /// size: it overtakes none, and together they do not fill a slow link.
+    /// </summary>
+    public ValueTask<ChannelResponse> CallBehindAsync(ChannelRequest request, TimeSpan timeout, CancellationToken cancellationToken) =>
+        CallLargeAsync(request, request.CalculateSize(), timeout, cancellationToken);
 
     /// <summary>
     /// True if, within this time, the peer has received new bytes of a large message on this channel's connection, or has reported
@@ -117,12 +134,25 @@ internal sealed class PeerChannel(
     private async ValueTask<ChannelResponse> CallLargeAsync(
         ChannelRequest request, int bytes, TimeSpan timeout, CancellationToken cancellationToken)
     {
-        if (!link.Pace.TryBeginWhole(bytes, force: version is null || MayBeOld)
-            && await SendPiecesAsync(request, bytes, timeout, cancellationToken).ConfigureAwait(false) is { } head)
+        if (link.Pace.TryBeginWhole(bytes, force: version is null || MayBeOld))
+            return await CallWholeAsync(request, bytes, timeout, cancellationToken).ConfigureAwait(false);
+        Interlocked.Increment(ref _inPieces);
+        try
         {
-            return await ExchangeAsync(head, largeBytes: 0, timeout, cancellationToken).ConfigureAwait(false);
+            return await SendPiecesAsync(request, bytes, timeout, cancellationToken).ConfigureAwait(false) is { } head
+                ? await ExchangeAsync(head, largeBytes: 0, timeout, cancellationToken).ConfigureAwait(false)
+                : await CallWholeAsync(request, bytes, timeout, cancellationToken).ConfigureAwait(false);
         }
+        finally
+        {
+            Interlocked.Decrement(ref _inPieces);
+        }
+    }
 
+    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
+    private async ValueTask<ChannelResponse> CallWholeAsync(
+        ChannelRequest request, int bytes, TimeSpan timeout, CancellationToken cancellationToken)
+    {
         ChannelResponse? response = null;
         try
         {
@@ -130,7 +160,7 @@ internal sealed class PeerChannel(
         }
         finally
         {
-            link.Pace.EndWhole(bytes, isAnswered: response is not null);
+            link.Pace.EndWhole(bytes, isAnswered: response is not null && bytes > LargeBytes);
         }
     }
 
@@ -246,53 +276,13 @@ internal sealed class PeerChannel(
     }
 }
 
-/// <summary>Sends Raft requests, one at a time. After a failure, the channel is reset, so that the peer cancels the failed request and ignores it if it arrives late.</summary>
-internal sealed class RaftChannel(PeerChannel channel) : IAsyncDisposable
-{
-    /// <summary>Never disposed, because callers that still wait for it would wait forever.</summary>
-    private readonly SemaphoreSlim _turn = new(1, 1);
-
-    /// <inheritdoc cref="PeerChannel.CallAsync"/>
-    /// <remarks>The time limit applies to the wait for an earlier request, and then to this request.</remarks>
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    public async ValueTask<RaftResponse> CallAsync(RaftRequest request, TimeSpan timeout, CancellationToken cancellationToken)
-    {
-        if (!await _turn.WaitAsync(timeout, cancellationToken).ConfigureAwait(false))
-            throw new PeerUnavailableException($"Peer {channel.PeerId} is still busy with an earlier request after {timeout}.");
-        try
-        {
-            var response = (await channel.CallAsync(new ChannelRequest { Raft = request }, timeout, cancellationToken).ConfigureAwait(false)).Raft;
-            return response.Refused.Length == 0 ? response : throw new PeerUnavailableException($"Peer {channel.PeerId} refuses: {response.Refused}");
-        }
-        catch
-        {
-            channel.Reset();
-            throw;
-        }
-        finally
-        {
-            _turn.Release();
-
-            // The engine may have cancelled this call while it holds its lock. An election must not continue on that thread.
-            if (request.KindCase != RaftRequest.KindOneofCase.Append && cancellationToken.IsCancellationRequested)
-                await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        }
-    }
-
-    /// <inheritdoc cref="PeerChannel.HasProgressedWithin"/>
-    public bool HasProgressedWithin(TimeSpan span) => channel.HasProgressedWithin(span);
-
-    /// <summary>Cancels the current request, if there is one.</summary>
-    public void Abort() => channel.Reset();
-
-    /// <inheritdoc cref="PeerChannel.DisposeAsync"/>
-    public ValueTask DisposeAsync() => channel.DisposeAsync();
-}
-
 /// <summary>Sends requests of the group protocol. Many of them can wait for their answers at the same time.</summary>
 internal sealed class GroupChannel(PeerChannel channel) : IAsyncDisposable
 {
     public string PeerId => channel.PeerId;
+
+    /// <inheritdoc cref="PeerChannel.RoundTrip"/>
+    public TimeSpan? RoundTrip => channel.RoundTrip;
 
     /// <inheritdoc cref="PeerChannel.CallAsync"/>
     public async Task<GroupResponse> CallAsync(GroupRequest request, TimeSpan timeout, CancellationToken cancellationToken) =>

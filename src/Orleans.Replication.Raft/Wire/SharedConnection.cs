@@ -23,6 +23,7 @@ internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
 
     private readonly Lock _gate = new();
     private readonly ConnectionProgress _progress = new(time);
+    private readonly RoundTripMeter _roundTrips = new(time);
     private readonly Dictionary<ulong, PendingRequest> _pending = [];
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Outbox<ChannelRequest> _outbox = null!;
@@ -30,6 +31,9 @@ internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
 
     /// <summary>When the last answer has arrived; null before the first one.</summary>
     private long? _answeredAt;
+
+    /// <summary>When the first answer has arrived. Earlier requests have waited for the connection too.</summary>
+    private long? _firstAnswerAt;
     private bool _isProbing;
     private volatile Exception? _failure;
 
@@ -38,6 +42,9 @@ internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
 
     /// <summary>True if the peer has answered a request on this connection.</summary>
     public bool HasAnswered => _answeredAt is not null;
+
+    /// <summary>The round trip of the link; null if it is unknown.</summary>
+    public TimeSpan? RoundTrip => IsOpen ? _roundTrips.Shortest : null;
 
     /// <inheritdoc cref="ConnectionProgress.MayBeMoving"/>
     public bool MayBeMoving
@@ -178,7 +185,9 @@ internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
         {
             var now = time.GetTimestamp();
             _pending.Remove(response.Id, out pending);
-            _answeredAt = now;
+            (_answeredAt, _firstAnswerAt) = (now, _firstAnswerAt ?? now);
+            if (pending is { IsLarge: false, MayTakeLong: false } && pending.AddedAt >= _firstAnswerAt)
+                _roundTrips.Add(pending.AddedAt, now);
             _progress.OnAnswer(response.Id, pending, now);
             if (pending?.Subject is not { } subject || !response.Working)
                 return pending;

@@ -77,7 +77,7 @@ public sealed class BorrowedRecordsTests : IDisposable
         _evaluator.Begin(DateTimeOffset.UnixEpoch);
         foreach (var command in commands)
             _evaluator.Run(CommandFormat.Decode(command));
-        var entry = _evaluator.End().ToArray();
+        var entry = _evaluator.TakeEntry();
         _applier.Apply(_state.State.Position.Index + 1, 1, entry);
         return new(entry);
     }

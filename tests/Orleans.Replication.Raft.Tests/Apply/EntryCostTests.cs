@@ -22,7 +22,7 @@ public sealed class EntryCostTests : IDisposable
     {
         var evaluator = _leader.Begin();
         evaluator.Run(CommandFormat.Decode(CommandFormat.EncodeOpenSession(1)));
-        ApplyOnBoth(evaluator.End().ToArray());
+        ApplyOnBoth(evaluator.TakeEntry());
     }
 
     public void Dispose()
@@ -40,7 +40,7 @@ public sealed class EntryCostTests : IDisposable
         for (; !evaluator.IsFull; commands++)
             evaluator.Run(Of(Put("key", (char)('b' + (commands % 2)))));
         Assert.Equal(10, commands);
-        Assert.InRange(evaluator.End().Length, 1, RecordBytes / 4);
+        Assert.InRange(evaluator.TakeEntry().Length, 1, RecordBytes / 4);
     }
 
     [Fact]
@@ -102,13 +102,13 @@ public sealed class EntryCostTests : IDisposable
         var evaluator = _leader.Begin();
         var command = Of(KeyValueTable.Add("n"));
         evaluator.Run(command);
-        _leader.Apply(evaluator.End().ToArray());
+        _leader.Apply(evaluator.TakeEntry());
         Assert.Single(_leader.Table.Results);
         Assert.Equal(0, CountAlive(_leader.Table.Results));
 
         evaluator.Begin(DateTimeOffset.UnixEpoch);
         evaluator.Run(command);
-        var cursor = new SpanCursor(evaluator.End());
+        var cursor = new SpanCursor(evaluator.TakeEntry());
         EntryFormat.ReadHeader(ref cursor, "default"u8);
         var repeated = EffectFormat.Read(ref cursor);
         Assert.Equal((1, 0UL), (BitConverter.ToInt64(StoredResult.Decode(repeated.StoredResult).Payload.Span), repeated.Changes));
@@ -154,7 +154,7 @@ public sealed class EntryCostTests : IDisposable
         var evaluator = _leader.Begin();
         foreach (var command in commands)
             evaluator.Run(Of(command));
-        return evaluator.End().ToArray();
+        return evaluator.TakeEntry();
     }
 
     private void ApplyOnBoth(byte[] entry)

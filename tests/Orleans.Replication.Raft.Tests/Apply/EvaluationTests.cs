@@ -171,7 +171,7 @@ public sealed class EvaluationTests : IDisposable
         evaluator.Begin(DateTimeOffset.UnixEpoch);
         foreach (var command in commands)
             evaluator.Run(CommandFormat.Decode(command));
-        return evaluator.End().ToArray();
+        return evaluator.TakeEntry();
     }
 
     private void Apply(byte[] entry) => _applier.Apply(++_index, 1, entry);

@@ -36,4 +36,56 @@ public sealed class PeerProgressTests
         _progress.TakeBack(term: 1, index: 0);
         Assert.Equal(5, _progress.FlushedIndexIn(2));
     }
+
+    [Fact]
+    public void After_a_refusal_the_sender_waits_for_all_answers_and_then_for_each()
+    {
+        GoAheadTwice();
+        _progress.TakeBack(term: 1, index: 10);
+        _progress.EndAhead(bytes: 1, hasFailed: false);
+        Assert.Null(Take());
+
+        _progress.Acknowledge(term: 1, index: 11, toldCommit: 0);
+        _progress.EndAhead(bytes: 1, hasFailed: false);
+        Assert.True(Take() is { Next: 12, IsBehind: false });
+        Assert.False(_progress.TryGoAhead(last: 12, commit: 0, bytes: 1, maxMessages: 8));
+    }
+
+    [Fact]
+    public void Messages_that_fail_together_are_one_failure()
+    {
+        GoAheadTwice();
+        _progress.EndAhead(bytes: 1, hasFailed: true);
+        _progress.EndAhead(bytes: 1, hasFailed: true);
+        Assert.Null(Take());
+        Assert.False(_progress.IsFlowing(term: 1));
+        Assert.False(_progress.IsStalled(term: 1, TimeSpan.Zero));
+        Assert.True(Take() is { Next: 11, IsBehind: false });
+    }
+
+    [Theory]
+    [InlineData(1, 3)]
+    [InlineData(2 << 20, 8)]
+    public void The_messages_under_way_are_limited(int bytes, int maxMessages)
+    {
+        GoAheadTwice();
+        Assert.True(Take() is { Next: 13, IsBehind: true });
+        Assert.False(_progress.TryGoAhead(last: 13, commit: 0, bytes, maxMessages));
+    }
+
+    private NextMessage? Take()
+    {
+        _progress.Want(SendReason.Entries, isRetry: true);
+        return _progress.TryTake(out var message) ? message : null;
+    }
+
+    private void GoAheadTwice()
+    {
+        _progress.Acknowledge(term: 1, index: 10, toldCommit: 0);
+        for (var last = 11; last <= 12; last++)
+        {
+            Assert.Equal(last, Take()?.Next);
+            Assert.True(_progress.TryGoAhead(last, commit: 0, bytes: 1, maxMessages: 8));
+        }
+    }
 }

@@ -24,7 +24,7 @@ public sealed class AnnouncementTests : IAsyncDisposable
     {
         _queue = new ProposalQueue(
             Options, (IConsensusEngine)(object)_engine, () => new CommandEvaluator(Options, new SettingsTable(), new(Options), _state.State),
-            _time.GetUtcNow, _common, _time, NullLogger.Instance);
+            _ => _time.GetUtcNow(), _common, _time, NullLogger.Instance);
         _queue.Start(new Loops("the test", NullLogger.Instance, TimeProvider.System));
     }
 
@@ -121,8 +121,12 @@ public sealed class AnnouncementTests : IAsyncDisposable
         {
             switch (targetMethod!.Name)
             {
-                case nameof(IConsensusEngine.AppendAsync):
-                    return new ValueTask<long>(Interlocked.Increment(ref _appended));
+                case nameof(IConsensusEngine.Append):
+                    return new EntryId(Interlocked.Increment(ref _appended), 1);
+                case "get_" + nameof(IConsensusEngine.Overlap):
+                    return default(Overlap);
+                case "get_" + nameof(IConsensusEngine.FlushTime):
+                    return TimeSpan.Zero;
                 case nameof(IConsensusEngine.WaitForApplyAsync):
                     return default(ValueTask);
                 case nameof(IConsensusEngine.SendCommitIndex):

@@ -8,7 +8,8 @@ namespace Orleans.Replication.Simulator;
 /// one place in one history, and checking it needs no search.
 /// </summary>
 /// <param name="isOther">Whether the replica that opens has another history, which no client may see.</param>
-internal sealed class LedgerTable(History history, Machine machine, Func<bool>? isOther = null) : IReplicatedTable, IGrainTable
+internal sealed class LedgerTable(History history, Machine machine, Func<bool>? isOther = null)
+    : IReplicatedTable, IGrainTable, IPipelinedTable
 {
     public const string TableName = "ledger";
 

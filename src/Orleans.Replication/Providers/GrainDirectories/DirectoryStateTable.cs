@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 
@@ -11,7 +12,7 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 /// The grain directories of a group: an entry for each grain, and a list of the grains on each silo. With this list, the entries of a dead silo are found without a search. A registration, with its
 /// condition, is one command. So when two silos activate a grain at the same time, both receive the same address.
 /// </summary>
-internal sealed class DirectoryStateTable() : ProviderTable<DirectoryCommand>(TableName), IRemoteTable
+internal sealed class DirectoryStateTable() : ProviderTable<DirectoryCommand>(TableName), IRemoteTable, IPipelinedTable
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "grain-directory";

@@ -9,7 +9,7 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 
 /// <summary>Stores a <see cref="LeaseRecord"/> for each silo, and runs the <see cref="LeaseKeeper"/> on the leader.</summary>
 internal sealed class LeaseTable(TimeProvider time)
-    : ProviderTable<LeaseRequest>(TableName), IRemoteTable, IVersionedTable, IUrgentTable
+    : ProviderTable<LeaseRequest>(TableName), IRemoteTable, IVersionedTable, IUrgentTable, IPipelinedTable
 {
     public const string TableName = "activation-leases";
 

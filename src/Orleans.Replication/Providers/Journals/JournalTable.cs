@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 
@@ -11,7 +12,8 @@ namespace Orleans.Replication.Providers.Journals;
 /// The journals of a group: a header for each journal, and a record for each event. An append writes only its events and the header, so its cost does not depend on the length of the journal. A journal
 /// is cleared in several steps, so that a long journal does not delay the group. After the first step, the journal is treated as empty.
 /// </summary>
-internal sealed class JournalTable(JournalFeed feed) : ProviderTable<JournalCommand>(TableName), IRemoteTable, IJournalTable
+internal sealed class JournalTable(JournalFeed feed)
+    : ProviderTable<JournalCommand>(TableName), IRemoteTable, IJournalTable, IPipelinedTable
 {
     /// <summary>The table's name.</summary>
     public const string TableName = IJournalTable.TableName;

@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 
@@ -11,7 +12,7 @@ namespace Orleans.Replication.Providers.Reminders;
 /// The reminders of all services, one record for each reminder. Keys sort by the hash of the grain. So a silo that owns a range of the hash ring reads only this range, and all reminders of a grain
 /// are next to each other.
 /// </summary>
-internal sealed class ReminderStateTable() : ProviderTable<ReminderRecord>(TableName), IRemoteTable
+internal sealed class ReminderStateTable() : ProviderTable<ReminderRecord>(TableName), IRemoteTable, IPipelinedTable
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "reminders";

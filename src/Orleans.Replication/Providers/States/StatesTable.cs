@@ -15,7 +15,8 @@ namespace Orleans.Replication.Providers.States;
 /// The replicated states of grains, one record for each state. Only the leader runs an operation, and the log contains the new state. So silos with different builds store the same bytes, and
 /// application code cannot stop a replica. If the leader is lost before the commit, the next leader may run the operation again.
 /// </summary>
-internal sealed class StatesTable(OperationRunner operations) : ProviderTable<StateCommand>(TableName), IStatesTable, IWatchedTable, IKeysInPayload
+internal sealed class StatesTable(OperationRunner operations)
+    : ProviderTable<StateCommand>(TableName), IStatesTable, IWatchedTable, IKeysInPayload, IPipelinedTable
 {
     /// <summary>The table's name.</summary>
     public const string TableName = IStatesTable.TableName;

@@ -12,7 +12,8 @@ namespace Orleans.Replication.Providers.Storage;
 /// The states of ordinary grains, one record for each state. One table serves all storage providers of a group, because all replicas must have the same tables, even while the configurations of the
 /// silos are different.
 /// </summary>
-internal sealed class GrainStorageTable() : ProviderTable<GrainRecord>(TableName), IRemoteTable, IBorrowingTable
+internal sealed class GrainStorageTable()
+    : ProviderTable<GrainRecord>(TableName), IRemoteTable, IBorrowingTable, IPipelinedTable
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "grain-storage";

@@ -3,6 +3,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 using Orleans.Streams;
@@ -51,7 +52,7 @@ internal sealed class StreamPositions(string provider, int queues, RaftGroup gro
 }
 
 /// <summary>The positions of the queues of stream providers, as versions. A position never decreases, so nothing is lost when two agents briefly have the same queue.</summary>
-internal sealed class StreamPositionTable() : ProviderTable<long>(TableName)
+internal sealed class StreamPositionTable() : ProviderTable<long>(TableName), IPipelinedTable
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "stream-positions";

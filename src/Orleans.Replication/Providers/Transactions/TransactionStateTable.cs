@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 using Orleans.Runtime;
 
@@ -11,7 +12,7 @@ namespace Orleans.Replication.Providers.Transactions;
 /// The transactional states of a group. Each state has a header, a record for the committed state, and a record for each prepared state. So a change writes only the changed records, and a commit moves
 /// the prepared state without sending it again.
 /// </summary>
-internal sealed class TransactionStateTable() : ProviderTable<TransactionalChange>(TableName), IRemoteTable
+internal sealed class TransactionStateTable() : ProviderTable<TransactionalChange>(TableName), IRemoteTable, IPipelinedTable
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "transactions";

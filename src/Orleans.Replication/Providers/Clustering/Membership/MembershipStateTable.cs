@@ -12,7 +12,8 @@ namespace Orleans.Replication.Providers.Clustering.Membership;
 /// The membership tables of all clusters that use a group. Each has the version of the table, and for each silo a row, a heartbeat and the peer id of its replicas. Each change, with all its
 /// conditions, is one command.
 /// </summary>
-internal sealed class MembershipStateTable() : ProviderTable<MembershipCommand>(TableName), IRemoteTable, IUrgentTable
+internal sealed class MembershipStateTable()
+    : ProviderTable<MembershipCommand>(TableName), IRemoteTable, IUrgentTable, IPipelinedTable
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "membership";

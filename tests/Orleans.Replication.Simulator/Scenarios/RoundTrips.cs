@@ -1,0 +1,68 @@
+namespace Orleans.Replication.Simulator.Scenarios;
+
+/// <summary>How many round trips in a row a call waits for, while others are under way.</summary>
+internal static class RoundTrips
+{
+    public static readonly TimeSpan Length = Ms(50);
+
+    [Scenario]
+    public static async Task A_write_or_a_read_waits_for_one_round_trip(Simulation sim)
+    {
+        var cluster = await StartAsync(sim);
+        foreach (var (role, member) in new[] { ("the leader", cluster.Leader), ("a follower", cluster.Followers[0]) })
+        {
+            var client = member.Client();
+            foreach (var callers in (int[])[1, 16, 100])
+            {
+                await RequireAsync(sim, $"A write on {role}", _ => client.WriteAsync(), member == cluster.Leader ? 1.2 : 2.2, callers);
+                await RequireAsync(sim, $"A read on {role}", _ => client.ReadAsync(), 1.2, callers);
+            }
+
+            await Task.WhenAll(
+                RequireAsync(sim, "A write beside reads", _ => cluster.Followers[1].Client().WriteAsync(256), 2.2),
+                RequireAsync(sim, $"A read on {role} beside writes", _ => client.ReadAsync(), 1.2));
+        }
+    }
+
+    [Scenario]
+    public static async Task With_five_voters_a_lost_one_adds_no_round_trip(Simulation sim)
+    {
+        var cluster = await StartAsync(sim, new() { Voters = 5 });
+        var (leader, follower, lost) = (cluster.Leader, cluster.Followers[0], cluster.Followers[1]);
+        sim.Network[leader.Machine, lost.Machine].RoundTrip = Ms(1);
+        await sim.Delay(Seconds(1));
+        sim.Network[leader.Machine, lost.Machine].Fault = LinkFault.Cut;
+        await RequireAsync(sim, "A read on the leader", _ => leader.Client().ReadAsync(), 1.2);
+        await RequireAsync(sim, "A write on the leader", _ => leader.Client().WriteAsync(), 1.2);
+        await RequireAsync(sim, "A write on a follower", _ => follower.Client().WriteAsync(), 2.2);
+    }
+
+    /// <summary>Starts a cluster whose members have measured long links.</summary>
+    public static async Task<Cluster> StartAsync(Simulation sim, Layout? layout = null)
+    {
+        var cluster = await Cluster.StartAsync(sim, layout);
+        sim.Network.RoundTrip = Length;
+        await sim.Delay(Seconds(3));
+        return cluster;
+    }
+
+    /// <summary>Lets each caller call with random pauses, and limits the median of the round trips.</summary>
+    public static async Task RequireAsync(Simulation sim, string what, Func<int, Task<bool>> call, double limit, int callers = 16)
+    {
+        List<double> waits = [];
+        await Task.WhenAll(Enumerable.Range(0, callers).Select(async caller =>
+        {
+            for (var i = 0; i < 12; i++)
+            {
+                await sim.Delay(Length * 4 * sim.Dice.NextDouble());
+                var began = sim.Now;
+                sim.Require(await call(caller), $"{what} has failed.");
+                waits.Add((sim.Now - began) / Length);
+            }
+        }));
+        var median = waits.Order().ElementAt(waits.Count / 2);
+        var text = $"{what}, {callers} callers: {median:F2} round trips.";
+        sim.Note(text);
+        sim.Require(median <= limit, text);
+    }
+}
