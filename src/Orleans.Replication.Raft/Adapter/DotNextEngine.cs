@@ -86,7 +86,7 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
     public long LeaseTime => Context.Setup.LeaseClock.GetTimestamp();
 
     public TimeSpan? Staleness =>
-        Term is var term && IsReadyToLead ? Context.Lease.SinceConfirmed(term, Context.Members) : _following.Staleness;
+        Term is var term && IsReadyToLead ? _leading.StalenessIn(term) : _following.Staleness;
 
     public TimeSpan RequestTimeout => _members.RequestTimeout;
 
@@ -214,7 +214,15 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public void OnCommandsLost() => _following.OnCommandsLost();
 
-    public void LearnCommit(EntryId entry) => _log.LearnCommit(entry);
+    public bool TryOffer(EntryId entry, string member) => _leading.TryOffer(entry, member);
+
+    public long Learn(GroupResponse answer)
+    {
+        _log.LearnCommit(new(answer.Index, answer.Term));
+        if (answer.OfferedIndex > 0 && IsAdmitted)
+            _log.LearnOffer(new(answer.OfferedIndex, answer.OfferedTerm));
+        return Math.Max(answer.Index, answer.OfferedIndex);
+    }
 
     public ValueTask WaitForApplyAsync(long index, CancellationToken cancellationToken) => _log.WaitForApplyAsync(index, cancellationToken);
 

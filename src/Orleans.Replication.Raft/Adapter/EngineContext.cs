@@ -53,6 +53,7 @@ internal sealed class EngineContext : IAsyncDisposable
         Elections = new Elections(Options, setup.LeaseClock);
         Silence = new MemberSilence(Options, setup.LeaseClock);
         Lease = new LeaderLease(Options, LocalId, setup.LeaseClock);
+        Offers = new OfferedEntries(setup.LeaseClock);
         Quiescence = new Quiescence(Options, setup.LeaseClock, setup.Heartbeats.OnChanged);
         StartsAsVoter = setup.IsAdmitted && Members.IsVoter(LocalId);
         Cluster = new DotNextCluster(new ClusterTiming(Options, standby: !StartsAsVoter), Log, Elections, Health, setup.DetailLogger);
@@ -75,6 +76,8 @@ internal sealed class EngineContext : IAsyncDisposable
     public MemberSilence Silence { get; }
 
     public LeaderLease Lease { get; }
+
+    public OfferedEntries Offers { get; }
 
     public Quiescence Quiescence { get; }
 
@@ -124,6 +127,9 @@ internal sealed class EngineContext : IAsyncDisposable
     /// <summary>True if this member may vote for a candidate (<see cref="VoteRule.MayVote"/>).</summary>
     public bool MayVoteFor(string candidate) =>
         VoteRule.MayVote(new VoterState(Participation.MayVote, Promise.Binds, Promise.ReservedFor), candidate);
+
+    /// <inheritdoc cref="OfferedEntries.ReadIndex"/>
+    public long ReadIndexIn(long term) => Offers.ReadIndex(term, Log.LastCommittedEntryIndex);
 
     public void OnLeadershipChanged()
     {

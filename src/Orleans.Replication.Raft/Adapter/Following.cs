@@ -86,7 +86,7 @@ internal sealed partial class Following(EngineContext engine, MemberSet members,
         }
 
         if (isAccepted)
-            _freshness.Heard(arrivedAt, append.CommitIndex, _log.LastAppliedIndex);
+            _freshness.Heard(arrivedAt, Math.Max(append.CommitIndex, append.ReadIndex), _log.LastAppliedIndex);
         if (isAccepted && clockOffset is { } offset)
             SetClockOffset(offset);
         return Answer(append, isAccepted, promise);

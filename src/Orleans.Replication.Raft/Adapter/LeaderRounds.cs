@@ -16,6 +16,9 @@ internal interface ILeader
     /// <summary>False if the leader's disk or link is too bad (<see cref="GiveWayRule"/>). Then it sends no heartbeats.</summary>
     bool MayLead { get; }
 
+    /// <inheritdoc cref="OfferedEntries.ReadIndex"/>
+    long ReadIndexIn(long term);
+
     /// <summary>Returns the group's part of the next <see cref="SharedHeartbeats"/>; null if the group is not quiescent any more.</summary>
     Heartbeat? NextSharedHeartbeat();
 
@@ -119,7 +122,9 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
             period.SettledIndex = last;
         else if (!isSettled)
             _shared.OnChanged();
-        return new Heartbeat { Group = engine.Options.Name, Term = period.Term, CommitIndex = engine.Log.LastCommittedEntryIndex };
+
+        // A follower commits nothing because of this index. It only measures the age of its state.
+        return new Heartbeat { Group = engine.Options.Name, Term = period.Term, CommitIndex = ReadIndexIn(period.Term) };
     }
 
     public async ValueTask QuiesceAsync(CancellationToken cancellationToken)
@@ -138,6 +143,8 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
             Wake();
         cancellationToken.ThrowIfCancellationRequested();
     }
+
+    public long ReadIndexIn(long term) => engine.ReadIndexIn(term);
 
     public void Wake() => _quiescence.Wake();
 

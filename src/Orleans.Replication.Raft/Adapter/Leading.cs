@@ -13,13 +13,14 @@ internal sealed partial class Leading(EngineContext engine, MemberSet members, L
     private readonly ReadConfirmations _confirmations = new(engine, members);
 
     /// <inheritdoc cref="IConsensusEngine.HoldsLease"/>
-    public bool HoldsLease => TryGetLeaseIndex(out _);
+    public bool HoldsLease => engine.Term is var term && engine.Cluster.IsReadyToLead && engine.Lease.IsHeld(term, engine.Members);
 
     /// <inheritdoc cref="IConsensusEngine.TryGetLeaseIndex"/>
     public bool TryGetLeaseIndex(out long index)
     {
         var (term, isReady) = (engine.Term, engine.Cluster.IsReadyToLead);
-        index = _log.LastCommittedEntryIndex;
+        engine.Offers.OnLeaseRead();
+        index = engine.ReadIndexIn(term);
         return isReady && engine.Lease.IsHeld(term, engine.Members);
     }
 
@@ -27,7 +28,7 @@ internal sealed partial class Leading(EngineContext engine, MemberSet members, L
     public bool TryGetReadIndex(string asker, long askerTerm, out long index)
     {
         var (term, isReady) = (engine.Term, engine.Cluster.IsReadyToLead);
-        index = _log.LastCommittedEntryIndex;
+        index = engine.ReadIndexIn(term);
         return isReady && ReadRule.IsConfirmedBy(engine.Members, engine.LocalId, term, asker, askerTerm) && engine.Term == term;
     }
 
@@ -59,6 +60,18 @@ internal sealed partial class Leading(EngineContext engine, MemberSet members, L
         return new(index, term);
     }
 
+    /// <inheritdoc cref="IConsensusEngine.TryOffer"/>
+    public bool TryOffer(EntryId entry, string member) =>
+        _log.HasFlushedAsLeader(entry) && _log.LastCommittedEntryIndex is var committed
+        && OfferRule.MayOffer(_log.Configuration, committed, engine.LocalId, member) && engine.Offers.TryAdd(entry, committed);
+
+    /// <summary>Returns the age of the leader's state.</summary>
+    public TimeSpan? StalenessIn(long term)
+    {
+        var (confirmed, offered) = (engine.Lease.SinceConfirmed(term, engine.Members), engine.Offers.Age(term, _log.LastCommittedEntryIndex));
+        return offered > confirmed ? offered : confirmed;
+    }
+
     /// <inheritdoc cref="IConsensusEngine.SendCommitIndex"/>
     public void SendCommitIndex()
     {
@@ -72,7 +85,7 @@ internal sealed partial class Leading(EngineContext engine, MemberSet members, L
     public async ValueTask<long> GetReadIndexAsync(CancellationToken cancellationToken)
     {
         var term = RequireLeadership();
-        var index = _log.LastCommittedEntryIndex;
+        var index = engine.ReadIndexIn(term);
         await _confirmations.ConfirmAsync(term, cancellationToken).ConfigureAwait(false);
         return index;
     }

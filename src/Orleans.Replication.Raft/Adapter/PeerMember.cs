@@ -272,6 +272,8 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
         RaftChannel channel, Append append, TimeSpan timeout, CancellationToken token, Turn turn = Turn.Alone)
     {
         append.LowDisk = _leader.IsGroupLow;
+        if (_leader.ReadIndexIn(append.Term) is var readIndex && readIndex > append.CommitIndex)
+            append.ReadIndex = readIndex;
 
         // Read the clock before sending, because the member's promise may start at any time after that (SAFETY S9).
         var sentAt = _leaseClock.GetTimestamp();

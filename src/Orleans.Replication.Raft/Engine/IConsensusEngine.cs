@@ -60,10 +60,14 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>On the leader: sends the commit index to the followers now, instead of with the next entry or heartbeat. Does nothing on a follower.</summary>
     void SendCommitIndex();
 
-    /// <summary>Called when a leader has reported that an entry is committed. The entry is committed here as soon as it is in this member's log.</summary>
-    void LearnCommit(EntryId entry);
+    /// <summary>On the leader: true if a member may commit this entry as soon as it has flushed it too (SAFETY 26).</summary>
+    bool TryOffer(EntryId entry, string member);
 
-    /// <summary>On the leader: returns the commit index from the start of the call. First, a quorum must confirm that this member is still the leader (SAFETY 6).</summary>
+    /// <summary>Takes the entries that a leader's answer reports as committed, or offers. They are committed after their flush.</summary>
+    /// <returns>The index of the last one.</returns>
+    long Learn(GroupResponse answer);
+
+    /// <summary>On the leader: returns the last committed or offered entry at the start of the call. First, a quorum must confirm that this member is still the leader (SAFETY 6).</summary>
     /// <exception cref="NotLeaderException">This member is not the leader.</exception>
     ValueTask<long> GetReadIndexAsync(CancellationToken cancellationToken);
 
@@ -78,7 +82,7 @@ internal interface IConsensusEngine : IAsyncDisposable
     bool HoldsLease { get; }
 
     /// <summary>
-    /// On a leader with a lease: returns the commit index. It is current at some moment during the call.
+    /// On a leader with a lease: returns the last committed or offered entry. It is current at some moment during the call.
     /// The lease is checked after reading it. Returns false if there is no lease.
     /// </summary>
     bool TryGetLeaseIndex(out long index);

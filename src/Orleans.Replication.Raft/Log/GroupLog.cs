@@ -65,6 +65,9 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     /// <summary>The last entry that a leader has reported as committed. The entry may not be in this log yet.</summary>
     private EntryId _learned;
 
+    /// <summary>The last entry that a leader has offered. It may not be in this log yet either.</summary>
+    private EntryId _offer;
+
     /// <summary>The current configuration. It may not be committed yet.</summary>
     public LoggedConfiguration Configuration => _configurations.Current;
 
@@ -333,6 +336,25 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         CommitKnown(0);
     }
 
+    /// <summary>True if this member leads in the term of an entry, and has the entry on its disk.</summary>
+    public bool HasFlushedAsLeader(EntryId entry)
+    {
+        lock (_log.Gate)
+            return IsLeading(entry.Term) && _records.Find(entry.Index)?.Term == entry.Term && FlushOf(entry.Index).IsCompletedSuccessfully;
+    }
+
+    /// <summary>Stores an offer, and commits its entries as soon as they are on disk here (SAFETY 26).</summary>
+    public void LearnOffer(EntryId entry)
+    {
+        lock (_log.Gate)
+        {
+            if ((entry.Term, entry.Index).CompareTo((_offer.Term, _offer.Index)) > 0)
+                _offer = entry;
+        }
+
+        CommitKnown(0);
+    }
+
     /// <summary>Commits the entries that are known to be committed, and are equal to the leader's.</summary>
     public void CommitKnown(long endIndex)
     {
@@ -343,9 +365,13 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
                 endIndex = _learned.Index;
 
             // Commit only entries that are on disk: the state must never be ahead of the log on disk.
-            endIndex = Math.Min(endIndex, _last);
-            while (endIndex > _committed && _records.Find(endIndex) is { Flushed.IsCompletedSuccessfully: false })
-                endIndex--;
+            endIndex = FindFlushed(endIndex);
+            if (FindFlushed(_offer.Index) is var offered && offered > Math.Max(endIndex, _committed) && _begun is null
+                && OfferRule.MayTake(_offer, new(offered, TermOf(offered)), _written!.Term))
+            {
+                endIndex = offered;
+            }
+
             if (endIndex <= _committed)
                 return;
             Commit(endIndex);
@@ -510,6 +536,15 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
         _base = start;
         Volatile.Write(ref _last, _records.Entries is [.., var last] ? last.Index : snapshot.Index);
         _lastTerm = TermOf(_last);
+    }
+
+    /// <summary>Returns the last entry up to this index that is on disk.</summary>
+    private long FindFlushed(long index)
+    {
+        index = Math.Min(index, _last);
+        while (index > _committed && _records.Find(index) is { Flushed.IsCompletedSuccessfully: false })
+            index--;
+        return index;
     }
 
     private long TermOf(long index)

@@ -379,10 +379,15 @@ internal sealed class ProposalRounds(
         queue.Pipeline.Add(entry);
         queue.Pipeline.Commit(engine.CommitIndex);
         var ended = FinishAsync(entry, evaluator, (gathered, began), cancellationToken);
-        if (entry.MayBeFollowed)
-            await Task.WhenAny(engine.FlushOf(id.Index), ended).ConfigureAwait(false);
-        else
+        if (!entry.MayBeFollowed)
+        {
             await ended.ConfigureAwait(false);
+            return;
+        }
+
+        await Task.WhenAny(engine.FlushOf(id.Index), ended).ConfigureAwait(false);
+        foreach (var proposal in entry.Commands)
+            proposal.Offer(id, engine);
     }
 
     /// <summary>Waits until an entry is applied, or until this member is not the leader any more.</summary>

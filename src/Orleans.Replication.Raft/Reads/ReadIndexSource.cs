@@ -8,7 +8,7 @@ using Orleans.Replication.Raft.Wire;
 namespace Orleans.Replication.Raft.Reads;
 
 /// <summary>
-/// Gets read indexes for this replica (SAFETY 6). A read index is the leader's commit index. A quorum must confirm the leader after the request was sent (SAFETY S4). All waiting
+/// Gets read indexes for this replica (SAFETY 6). A read index is the leader's last committed or offered entry. A quorum must confirm the leader after the request was sent (SAFETY S4). All waiting
 /// callers share one request. A caller never joins a request that was sent already. On a long link, several are under way.
 /// </summary>
 /// <param name="options">The group's options.</param>
@@ -55,6 +55,24 @@ internal sealed class ReadIndexSource(
         }
 
         return new ValueTask(cancellationToken.CanBeCanceled ? round.WaitAsync(cancellationToken) : round);
+    }
+
+    /// <summary>Waits until an entry is applied that may only be offered. The next leader may never have it.</summary>
+    /// <returns>False if the leader has changed.</returns>
+    public async ValueTask<bool> TryWaitForOfferedAsync(long index, CancellationToken leadership, CancellationToken cancellationToken)
+    {
+        if (index <= engine.AppliedIndex)
+            return true;
+        using var either = new Deadline(Timeout.InfiniteTimeSpan, time, leadership, cancellationToken);
+        try
+        {
+            await engine.WaitForApplyAsync(index, either.Token).ConfigureAwait(false);
+            return true;
+        }
+        catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
+        {
+            return false;
+        }
     }
 
     public async ValueTask DisposeAsync()
@@ -122,12 +140,15 @@ internal sealed class ReadIndexSource(
         {
             try
             {
-                confirmed = await TryGetIndexAsync(either.Token).ConfigureAwait(false);
-                if (confirmed is { } index)
+                var present = tenure.Token;
+                confirmed = await TryGetIndexAsync(present, either.Token).ConfigureAwait(false);
+                if (confirmed is { } index && await TryWaitForOfferedAsync(
+                    index, index > engine.CommitIndex ? present : default, either.Token).ConfigureAwait(false))
                 {
-                    await engine.WaitForApplyAsync(index, either.Token).ConfigureAwait(false);
                     return;
                 }
+
+                confirmed = null;
             }
             catch (Exception e) when (e is NotLeaderException or PeerUnavailableException)
             {
@@ -150,9 +171,8 @@ internal sealed class ReadIndexSource(
     }
 
     /// <returns>The read index; null if no leader is known, or if the leader did not confirm itself.</returns>
-    private async ValueTask<long?> TryGetIndexAsync(CancellationToken cancellationToken)
+    private async ValueTask<long?> TryGetIndexAsync(CancellationToken present, CancellationToken cancellationToken)
     {
-        var present = tenure.Token;
         if (engine.Leader is not { } leader)
             return null;
         if (leader == localId)
@@ -164,10 +184,7 @@ internal sealed class ReadIndexSource(
         try
         {
             var response = await channel.CallAsync(request, engine.RequestTimeout, either.Token).ConfigureAwait(false);
-            if (response.Answer != Answer.Ok)
-                return null;
-            engine.LearnCommit(new EntryId(response.Index, response.Term));
-            return response.Index;
+            return response.Answer == Answer.Ok ? engine.Learn(response) : null;
         }
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {

@@ -33,16 +33,9 @@ internal static class GroupRequests
             switch (request.KindCase)
             {
                 case GroupRequest.KindOneofCase.Propose:
-                    return await ForwardedProposals.EnqueueAsync(request.Propose, group.Queue, cancellationToken).ConfigureAwait(false);
+                    return await ForwardedProposals.EnqueueAsync(peer, request.Propose, group.Queue, cancellationToken).ConfigureAwait(false);
                 case GroupRequest.KindOneofCase.ReadIndex:
-                    if (group.Engine.TryGetReadIndex(peer, request.ReadIndex.Term, out var index)
-                        || (request.ReadIndex.ByLease && group.Engine.TryGetLeaseIndex(out index)))
-                    {
-                        group.Queue.AnnounceCommits();
-                        return new GroupResponse { Answer = Answer.Ok, Index = index };
-                    }
-
-                    return new GroupResponse { Answer = Answer.Ok, Index = await group.Engine.GetReadIndexAsync(cancellationToken).ConfigureAwait(false) };
+                    return await GiveReadIndexAsync(group, peer, request.ReadIndex, cancellationToken).ConfigureAwait(false);
                 case GroupRequest.KindOneofCase.Status:
                     if (request.Status.News)
                         group.OnFoundingNews();
@@ -78,6 +71,27 @@ internal static class GroupRequests
         {
             return new GroupResponse { Answer = Answer.Refused, Reason = e.Message };
         }
+    }
+
+    private static async ValueTask<GroupResponse> GiveReadIndexAsync(
+        GroupReplica group, string peer, ReadIndex request, CancellationToken cancellationToken)
+    {
+        var engine = group.Engine;
+        if (engine.TryGetReadIndex(peer, request.Term, out var index) || (request.ByLease && engine.TryGetLeaseIndex(out index)))
+            group.Queue.AnnounceCommits();
+        else
+            index = await engine.GetReadIndexAsync(cancellationToken).ConfigureAwait(false);
+
+        // SAFETY 26: the asker takes the index for committed. So an entry that is only offered must be named as such, or awaited.
+        if (engine.CommitIndex is var committed && index > committed)
+        {
+            if (engine.Term is var term && engine.TryOffer(new(index, term), peer))
+                return new GroupResponse { Answer = Answer.Ok, Index = committed, OfferedIndex = index, OfferedTerm = term };
+            if (!await group.Reads.TryWaitForOfferedAsync(index, engine.Leadership, cancellationToken).ConfigureAwait(false))
+                return new GroupResponse { Answer = Answer.NotLeader };
+        }
+
+        return new GroupResponse { Answer = Answer.Ok, Index = index };
     }
 
     private static GroupResponse DescribeStatus(GroupReplica group, string peer)

@@ -39,7 +39,7 @@ public sealed class AnnouncementTests : IAsyncDisposable
     public async Task A_member_gets_the_committed_entry_as_the_answer_to_its_commands()
     {
         var request = new Propose { Commands = { UnsafeByteOperations.UnsafeWrap(CommandFormat.EncodeOpenSession(1)) } };
-        var answer = await ForwardedProposals.EnqueueAsync(request, _queue, CancellationToken.None);
+        var answer = await ForwardedProposals.EnqueueAsync("sender", request, _queue, CancellationToken.None);
         Assert.Equal((Answer.Ok, 1), (answer.Answer, answer.Index));
         Assert.Equal(0, _engine.Rounds);
     }

@@ -14,12 +14,12 @@ internal static class RoundTrips
             var client = member.Client();
             foreach (var callers in (int[])[1, 16, 100])
             {
-                await RequireAsync(sim, $"A write on {role}", _ => client.WriteAsync(), member == cluster.Leader ? 1.2 : 2.2, callers);
+                await RequireAsync(sim, $"A write on {role}", _ => client.WriteAsync(), 1.2, callers);
                 await RequireAsync(sim, $"A read on {role}", _ => client.ReadAsync(), 1.2, callers);
             }
 
             await Task.WhenAll(
-                RequireAsync(sim, "A write beside reads", _ => cluster.Followers[1].Client().WriteAsync(256), 2.2),
+                RequireAsync(sim, "A write beside reads", _ => cluster.Followers[1].Client().WriteAsync(256), 1.2),
                 RequireAsync(sim, $"A read on {role} beside writes", _ => client.ReadAsync(), 1.2));
         }
     }

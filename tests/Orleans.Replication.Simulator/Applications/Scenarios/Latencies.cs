@@ -29,7 +29,7 @@ internal static class Latencies
         foreach (var (name, write) in kinds)
         {
             foreach (var silo in world.Deployment.Silos)
-                await RoundTrips.RequireAsync(sim, $"A write of {name} on {silo}", _ => silo.CallAsync(WriteAsync), 2.2);
+                await RoundTrips.RequireAsync(sim, $"A write of {name} on {silo}", _ => silo.CallAsync(WriteAsync), 1.2);
 
             async Task<bool> WriteAsync(IServiceProvider services)
             {
