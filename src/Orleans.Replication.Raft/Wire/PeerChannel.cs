@@ -34,7 +34,7 @@ internal sealed class PeerChannel(
     public int? Version => version?.Invoke();
 
     /// <inheritdoc cref="SharedConnection.RoundTrip"/>
-    public TimeSpan? RoundTrip => _current?.Connection.RoundTrip;
+    public TimeSpan? RoundTrip => link.RoundTrip;
 
     /// <summary>True while a request that did not fit into the link has no answer. Later ones could overtake it.</summary>
     public bool IsSendingPieces => Volatile.Read(ref _inPieces) > 0;

@@ -68,6 +68,9 @@ internal sealed class PeerLink(IConnectionFactory connections, RaftPeer peer, He
 
     public string PeerId => peer.Id;
 
+    /// <inheritdoc cref="SharedConnection.RoundTrip"/>
+    public TimeSpan? RoundTrip => _current?.RoundTrip;
+
     /// <summary>The pace of large messages. It outlives the connections.</summary>
     public LinkPace Pace { get; } = new(time);
 

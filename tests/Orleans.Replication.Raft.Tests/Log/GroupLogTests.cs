@@ -80,6 +80,21 @@ public sealed class GroupLogTests
         Assert.Equal(3, log.State.LastCommittedEntryIndex);
     }
 
+    [Theory]
+    [InlineData(3, 2, 2, 3)]
+    [InlineData(9, 2, 2, 4)]
+    [InlineData(2, 2, 2, 0)]
+    [InlineData(3, 2, 3, 0)]
+    [InlineData(3, 3, 3, 0)]
+    public async Task An_offer_commits_only_entries_of_its_term_and_only_in_that_term(long index, long term, long ownTerm, long committed)
+    {
+        await using var log = await TestLog.OpenAsync();
+        await log.AppendAsync(1, 1, 1, 2, 2);
+        await log.State.UpdateTermAsync(ownTerm, resetLastVote: true);
+        ((GroupLog)log.State).LearnOffer(new(index, term));
+        Assert.Equal(committed, log.State.LastCommittedEntryIndex);
+    }
+
     [Fact]
     public async Task An_old_leader_appends_no_entry_after_entries_of_a_newer_term()
     {

@@ -62,7 +62,7 @@ internal sealed class ApplicationWorld
             _ => sim.Chance(0.5) || (kind.Is(Traits.Portable) && settings.Store != StorePhase.Here),
         });
         var world = new ApplicationWorld(sim, settings, kinds);
-        sim.Network.RoundTrip = Ms(sim.Pick(0.3, 2, 10));
+        sim.Network.RoundTrip = Ms(sim.Pick(0.3, 4, 20));
         try
         {
             await world.StartAsync();

@@ -13,6 +13,8 @@ internal static class Latencies
         var world = new ApplicationWorld(sim, Settings.Default(sim), [Kind.Named("stored")]);
         await world.StartAsync();
         sim.Network.RoundTrip = RoundTrips.Length;
+        foreach (var machine in sim.Machines)
+            machine.Disk.FlushTime = Ms(1);
         await sim.Delay(Seconds(3));
         var number = 0;
         (string Name, Func<IServiceProvider, Task> Write)[] kinds =
