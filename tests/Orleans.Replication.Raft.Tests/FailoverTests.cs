@@ -80,7 +80,7 @@ public sealed class FailoverTests
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         var engine = (DotNextEngine)leader.Group.Replica!.Engine;
         await engine.Context.Log.UpdateTermAsync(engine.Term + 1, resetLastVote: true);
-        await Assert.ThrowsAsync<NotLeaderException>(() => engine.AppendAsync(new byte[10], CancellationToken.None).AsTask());
+        Assert.Throws<NotLeaderException>(() => engine.Append(new byte[10]));
     }
 
     [Fact]

@@ -58,7 +58,7 @@ public sealed class LeadershipTransferTests
         await Eventually.TrueAsync("the successor to answer", () => Engine(leader).HasHeardFrom(successor.Id));
         cluster.Network.Mute(successor.Id, "raft"); // Its election would end the leader's term.
         using var entry = new DelayedEntry(() => Engine(leader).TransferLeadershipAsync(successor.Id, CancellationToken.None));
-        await Assert.ThrowsAsync<NotLeaderException>(() => Task.Run(() => Engine(leader).AppendAsync(entry.Memory, CancellationToken.None).AsTask()));
+        await Assert.ThrowsAsync<NotLeaderException>(() => Task.Run(() => Engine(leader).Append(entry.Memory)));
         Assert.False(leader.IsLeader);
     }
 

@@ -25,6 +25,8 @@ internal sealed class TestOwner : ILogOwner, ICandidate, ILeader
     {
     }
 
+    public long ReadIndexIn(long term) => 0;
+
     public void Wake()
     {
     }
