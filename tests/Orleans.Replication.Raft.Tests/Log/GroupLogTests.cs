@@ -88,7 +88,7 @@ public sealed class GroupLogTests
     [InlineData(3, 3, 3, 0)]
     public async Task An_offer_commits_only_entries_of_its_term_and_only_in_that_term(long index, long term, long ownTerm, long committed)
     {
-        await using var log = await TestLog.OpenAsync();
+        await using var log = await TestLog.OpenAsync(term: 2);
         await log.AppendAsync(1, 1, 1, 2, 2);
         await log.State.UpdateTermAsync(ownTerm, resetLastVote: true);
         ((GroupLog)log.State).LearnOffer(new(index, term));
