@@ -228,6 +228,8 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public EntryId Append(ReadOnlyMemory<byte> entry) => _leading.Append(entry.Span);
 
+    public void ProbeDisk() => _log.ProbeDisk();
+
     public Task FlushOf(long index) => _log.FlushOf(index);
 
     public void SendCommitIndex() => _leading.SendCommitIndex();

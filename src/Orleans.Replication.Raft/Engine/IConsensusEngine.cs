@@ -51,6 +51,9 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>Returns a task that completes when an entry is on this member's disk.</summary>
     Task FlushOf(long index);
 
+    /// <summary>Tests the disk with a write to the log. If that hangs, a leader steps down (SAFETY S20).</summary>
+    void ProbeDisk();
+
     /// <summary>How long the recent flushes of this member's log took.</summary>
     TimeSpan FlushTime { get; }
 

@@ -56,6 +56,16 @@ internal abstract partial class GroupLog : IThreadPoolWorkItem
         }
     }
 
+    /// <summary>Writes a record, unless a write is under way. So <see cref="WriteTime"/> shows whether the disk hangs.</summary>
+    public void ProbeDisk()
+    {
+        lock (_log.Gate)
+        {
+            if (_ended is null && WriteTime == TimeSpan.Zero)
+                WriteCommitted();
+        }
+    }
+
     /// <summary>Stops applying entries. Written records are on disk only after the node's log is closed.</summary>
     public async ValueTask DisposeAsync()
     {

@@ -130,7 +130,7 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
                 else if (request.Piece is { } piece)
                     _outbox.Add(new() { Id = request.Id, Received = _server.Bodies.Add(_peer, piece) });
                 else if (request.HasAsk)
-                    _outbox.Add(new() { Id = request.Id, Working = _channels.GetValueOrDefault(request.Ask)?.IsWorking == true });
+                    _outbox.Add(new() { Id = request.Id, Working = _channels.GetValueOrDefault(request.Ask)?.CheckWorking() == true });
                 else if ((request.Body == 0 ? request : _server.Bodies.Complete(_peer, request)) is { } whole)
                     _ = AnswerAsync(channel ?? Open(request.Channel, request.Open), whole);
                 else

@@ -36,7 +36,13 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
     private int _singles;
 
     /// <summary>True if a request is being processed, and does not wait for a disk that hangs.</summary>
-    public bool IsWorking => Volatile.Read(ref _requests) > 0 && _replica?.LogWriteTime < HangingWrite;
+    public bool CheckWorking()
+    {
+        // Commands can wait for the disk before they reach the log, as in the check of their channel. Nothing else shows that hang.
+        if (open.Purpose == Purpose.Group)
+            _replica?.Engine.ProbeDisk();
+        return Volatile.Read(ref _requests) > 0 && _replica?.LogWriteTime < HangingWrite;
+    }
 
     /// <summary>Starts to check the channel. The check may wait for the disk, so it does not run on the thread that receives the messages of all groups.</summary>
     public void Start() => _refusal = Task.Run(Check);

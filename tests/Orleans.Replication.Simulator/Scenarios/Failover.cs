@@ -5,6 +5,18 @@ namespace Orleans.Replication.Simulator.Scenarios;
 /// <summary>The loss of a leader in a fast world.</summary>
 internal static class Failover
 {
+    /// <summary>The leader must store the epoch of the restarted member before it takes that member's commands.</summary>
+    [Scenario]
+    public static async Task A_leader_whose_disk_hangs_before_any_entry_is_replaced(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var writer = cluster.Followers[0];
+        cluster.Leader.Machine.Disk.Fault = DiskFault.Hangs;
+        await writer.StopAsync();
+        await writer.StartAsync();
+        await cluster.RequireWriteAsync([writer], Seconds(20));
+    }
+
     [Scenario]
     public static async Task Writes_continue_about_a_second_after_the_leader_is_killed(Simulation sim)
     {
