@@ -24,8 +24,18 @@ internal sealed class Deliveries(
     public CancellationToken Stopping { get; set; }
 
     /// <param name="reader">Null for the changes of a state.</param>
-    public async Task RunAsync(IOutgoingGrainCallContext call, GuidId subscription, IBatchContainer batch, EventReader? reader)
+    /// <param name="mayRewind">True if the unread part of the log may have the start of the subscription.</param>
+    public async Task RunAsync(
+        IOutgoingGrainCallContext call, GuidId subscription, IBatchContainer batch, EventReader? reader, bool mayRewind)
     {
+        long? excusedAt = null;
+        if (mayRewind && reader is not null)
+        {
+            var began = time.GetTimestamp();
+            await reader.WaitForEndAsync(Stopping).ConfigureAwait(true);
+            excusedAt = time.GetElapsedTime(began) > FirstPause ? time.GetTimestamp() : null;
+        }
+
         var (type, repeatable) = (call.TargetId.Type, new RepeatableCall(call));
         var first = (batch is IBatchContainerBatch several ? several.BatchContainers[0] : batch) as EventBatch;
         var interrupted = first is null ? null : reader?.BeginDelivery(subscription.Guid, first);
@@ -33,7 +43,6 @@ internal sealed class Deliveries(
         // In Orleans, an explicit subscription starts with the event of its token, and an implicit one after it.
         if (first is { StartsAtToken: true } && SubscriptionFilter.IsImplicit(subscription))
             first.StartAfterToken();
-        long? excusedAt = null;
         while (reader?.IsUnsaved(subscription.Guid) == true)
         {
             await Task.Delay(FirstPause, time, Stopping).ConfigureAwait(true);

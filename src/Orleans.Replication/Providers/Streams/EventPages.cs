@@ -22,7 +22,7 @@ internal sealed class EventPages(OffsetLog log, Serializer serializer, DeliveryS
     public async Task<long> ReadCheckpointAsync(CancellationToken cancellationToken)
     {
         var start = await log.ReadAsync(0, 0, 1, ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(true);
-        End = EventPack.PositionOf(start.Extent.NextOffset);
+        End = Math.Max(End, EventPack.PositionOf(start.Extent.NextOffset));
         return EventPack.PositionOf(Math.Max(start.Consumed, start.Extent.FirstOffset));
     }
 

@@ -19,6 +19,8 @@ internal sealed partial class EventReader(
     /// <summary>Maximum number of reads in one round for cursors that miss events.</summary>
     private const int MaxCatchUps = 32;
 
+    private static readonly TimeSpan EndPause = TimeSpan.FromMilliseconds(50);
+
     private readonly Dictionary<StreamId, List<EventCursor>> _cursors = [];
 
     /// <summary>The cursors that miss events, in the order in which they may read.</summary>
@@ -124,6 +126,25 @@ internal sealed partial class EventReader(
 
         cursors.Add(cursor);
         return cursor;
+    }
+
+    /// <summary>Waits until the agent has read all that was stored before the call, also through an outage.</summary>
+    public async Task WaitForEndAsync(CancellationToken cancellationToken)
+    {
+        for (long? end = null; ; await Task.Delay(end is null ? checkpointInterval : EndPause, time, cancellationToken).ConfigureAwait(true))
+        {
+            try
+            {
+                if (end is null)
+                    await pages.ReadCheckpointAsync(cancellationToken).ConfigureAwait(true);
+                if (_recent.To >= (end ??= pages.End))
+                    return;
+            }
+            catch (ReplicationException)
+            {
+                // The group's own alarms report this.
+            }
+        }
     }
 
     /// <summary>Notes the position of a subscription that rewinds.</summary>

@@ -29,6 +29,10 @@ internal sealed class Handshakes(TimeSpan checkpointInterval, TimeProvider time)
     /// <summary>True if the subscriber has told this agent where it continues.</summary>
     public bool KnowsStart(Guid subscription) => _asked.TryGetValue(GuidId.GetGuidId(subscription), out var asked) && asked.HasToken;
 
+    /// <summary>True, once, if an explicit subscriber has named no start. It may have lost one that only the log has.</summary>
+    public bool TakeDoubt(GuidId subscription) =>
+        _asked.TryGetValue(subscription, out var asked) && asked is { HasToken: false, IsTaken: false } && (asked.IsTaken = true);
+
     public async Task RunAsync(IOutgoingGrainCallContext call)
     {
         const ConfigureAwaitOptions Quietly = ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext;
@@ -59,5 +63,7 @@ internal sealed class Handshakes(TimeSpan checkpointInterval, TimeProvider time)
     private sealed record Asked(GuidId Interned)
     {
         public bool HasToken { get; set; }
+
+        public bool IsTaken { get; set; }
     }
 }

@@ -45,7 +45,8 @@ internal sealed partial class StreamQueue(
     private CheckpointHold StatesHold => field ??= new(_status);
 
     public Task DeliverAsync(IOutgoingGrainCallContext call, GuidId subscription, IBatchContainer batch) =>
-        Deliveries.RunAsync(call, subscription, batch, IsOfState(batch.StreamId) ? null : ReaderOf(batch.StreamId));
+        Deliveries.RunAsync(
+            call, subscription, batch, IsOfState(batch.StreamId) ? null : ReaderOf(batch.StreamId), Handshakes.TakeDoubt(subscription));
 
     /// <inheritdoc/>
     /// <remarks>Does nothing. Orleans calls this method only once, so the reads open the queue.</remarks>

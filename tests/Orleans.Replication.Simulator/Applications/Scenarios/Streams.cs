@@ -215,6 +215,20 @@ internal static class Streams
     }
 
     [Scenario]
+    public static async Task A_rewind_survives_a_kill_behind_a_backlog(Simulation sim)
+    {
+        var app = await StartAsync(new(sim, Settings.Default(sim) with { Silos = 1 }) { Rewinds = true });
+        await app.PublishAsync("users", 1);
+        await sim.Delay(Seconds(5));
+        await app.PublishAsync("users", 2);
+        for (var i = 0; i < 2; i++)
+            await app.PublishAsync($"large{i}", [.. Enumerable.Range(1 << 24, 220_000)]);
+        await app.SubscribeAsync("inbox", "users");
+        await app.Cluster.StartAsync();
+        await app.RequireAsync("inbox", [1, 2], seconds: 20);
+    }
+
+    [Scenario]
     public static async Task A_rewind_that_begins_on_a_full_disk_survives_a_kill(Simulation sim)
     {
         var app = await StartAsync(new(sim, Settings.Default(sim) with { Silos = 1 }));
