@@ -34,7 +34,8 @@ internal sealed class ReadIndexSource(
     /// <summary>The number of loops that ask. Each has one request under way at most.</summary>
     private int _asking;
 
-    private Overlap Overlap => engine.Leader is not { } leader ? default
+    /// <summary>What the link to the leader allows, or on the leader those to a majority.</summary>
+    public Overlap Overlap => engine.Leader is not { } leader ? default
         : peers.TryGetValue(leader, out var channel) ? new(channel.RoundTrip ?? default)
         : engine.Overlap;
 

@@ -22,6 +22,9 @@ internal interface IGroupClient
     /// <summary>True if the data has moved away from a group for which <see cref="HasReplica"/> holds. Callers may rely on that.</summary>
     bool WasLocal => false;
 
+    /// <summary>How many commands a caller that collects its writes should have under way.</summary>
+    int Depth => 1;
+
     /// <summary>False when this process already knows that the group is unavailable. Does not send a request.</summary>
     bool HasLeader { get; }
 

@@ -24,6 +24,9 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     public bool HasReplica => true;
 
     /// <inheritdoc/>
+    public int Depth => group.Started?.Reads.Overlap.Depth ?? 1;
+
+    /// <inheritdoc/>
     public bool HasLeader => group.GetStatus().Leader is not null;
 
     /// <inheritdoc/>

@@ -35,6 +35,8 @@ internal sealed class RoutedGroupClient : IGroupClient
 
     public bool HasReplica => Current.HasReplica;
 
+    public int Depth => Current.Depth;
+
     public bool WasLocal => _route.WasLocal;
 
     public bool HasLeader => Current.HasLeader;

@@ -42,6 +42,9 @@ internal sealed class ShardGroupClient(
     public bool HasReplica => false;
 
     /// <inheritdoc/>
+    public int Depth => FindLocal()?.Depth ?? 1;
+
+    /// <inheritdoc/>
     public bool HasLeader => Current.HasLeader;
 
     /// <inheritdoc/>

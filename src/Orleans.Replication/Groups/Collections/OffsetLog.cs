@@ -18,6 +18,9 @@ internal sealed class OffsetLog(CollectionClient client)
 
     private const long Missing = -1;
 
+    /// <inheritdoc cref="IGroupClient.Depth"/>
+    public int Depth => client.Group.Depth;
+
     /// <param name="group">The group; from a route, so that it follows a move.</param>
     /// <param name="owner">Decides the shard. The grain need not exist.</param>
     /// <param name="name">The name of the log; not empty.</param>

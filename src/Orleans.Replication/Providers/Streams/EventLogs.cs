@@ -110,13 +110,13 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
         var writer = _writers.GetOrAdd(NumberOf(stream, _count), static (number, logs) => logs.CreateWriter(number), this);
         try
         {
-            await writer.AppendAsync(item).ConfigureAwait(false);
+            await writer.AppendAsync(stream, item).ConfigureAwait(false);
         }
         catch (ReplicationUnavailableException error) when (error.Message == QueueKeys.TokensWouldRepeat)
         {
             if (!await TryRaiseVersionAsync().ConfigureAwait(false))
                 throw;
-            await writer.AppendAsync(item).ConfigureAwait(false);
+            await writer.AppendAsync(stream, item).ConfigureAwait(false);
         }
     }
 

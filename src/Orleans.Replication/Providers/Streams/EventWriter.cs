@@ -2,10 +2,14 @@ using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Collections;
+using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Streams;
 
 /// <summary>Appends the events of this silo to one log. Events that arrive during a command share the next item. Thread-safe.</summary>
+/// <remarks>
+/// On a long link, several commands are under way. A retry can change their order, so only one has events of a stream.
+/// </remarks>
 internal sealed class EventWriter(OffsetLog log, LogRules rules)
 {
     private const int CommandBytes = 256 << 10;
@@ -19,15 +23,17 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
 
     private readonly Lock _lock = new();
     private readonly Queue<Waiting> _waiting = [];
+    private readonly HashSet<StreamId> _underWay = [];
     private long _waitingBytes;
     private int _expected;
-    private bool _isWriting;
+    private int _loops;
+    private volatile int _depth = 1;
 
     /// <summary>Waits until a majority has an encoded <see cref="EventBatch"/>.</summary>
     /// <exception cref="ReplicationBusyException">Too many events wait. Nothing was written.</exception>
-    public Task AppendAsync(byte[] item)
+    public Task AppendAsync(StreamId stream, byte[] item)
     {
-        var waiting = new Waiting(item);
+        var waiting = new Waiting(stream, item);
         lock (_lock)
         {
             if (_waitingBytes >= MaxWaitingBytes)
@@ -38,9 +44,9 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
 
             _waiting.Enqueue(waiting);
             _waitingBytes += waiting.Bytes;
-            if (_isWriting)
+            if (_loops >= _depth || _underWay.Contains(_waiting.Peek().Stream))
                 return waiting.Task;
-            _isWriting = true;
+            _loops++;
         }
 
         // The producers own this loop: each failure goes to them, and it ends with the last one.
@@ -53,6 +59,8 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
         while (Take() is { Count: > 0 } batch)
         {
             await WriteAsync(batch).ConfigureAwait(false);
+            lock (_lock)
+                batch.ForEach(waiting => _underWay.Remove(waiting.Stream));
 
             // Lets the producers of this batch add their next events first. Otherwise each would wait for two commands.
             var began = Stopwatch.GetTimestamp();
@@ -71,7 +79,7 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
     private bool IsWorthWaiting()
     {
         lock (_lock)
-            return _expected > 1 && _waiting.Count < _expected && _waitingBytes < CommandBytes;
+            return _depth == 1 && _expected > 1 && _waiting.Count < _expected && _waitingBytes < CommandBytes;
     }
 
     private List<Waiting> Take()
@@ -81,13 +89,14 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
         {
             for (var bytes = 0L; _waiting.TryPeek(out var next) && (bytes == 0 || bytes + next.Bytes <= CommandBytes); bytes += next.Bytes)
             {
-                if (batch.Count == EventPack.MaxBatches)
+                if (batch.Count == EventPack.MaxBatches || _loops > _depth || _underWay.Contains(next.Stream))
                     break;
                 batch.Add(_waiting.Dequeue());
                 _waitingBytes -= next.Bytes;
             }
 
-            (_isWriting, _expected) = (batch.Count > 0, 0);
+            batch.ForEach(waiting => _underWay.Add(waiting.Stream));
+            (_loops, _expected) = (batch.Count > 0 ? _loops : _loops - 1, 0);
         }
 
         return batch;
@@ -98,6 +107,7 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
     {
         try
         {
+            _depth = log.Depth;
             var item = EventPack.Encode(batch.ConvertAll(waiting => waiting.Item));
             await log.AppendAsync([item], rules, CancellationToken.None).ConfigureAwait(false);
             Expect(batch);
@@ -124,8 +134,11 @@ internal sealed class EventWriter(OffsetLog log, LogRules rules)
         $"The queue of this stream is full: its undelivered events leave no room within MaxQueueBytes ({rules.MaxBytes}). Nothing was "
         + "published. Retry after a pause. Look for a slow or failing subscriber, or raise RaftStreamOptions.MaxQueueBytes.");
 
-    private sealed class Waiting(byte[] item) : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
+    private sealed class Waiting(StreamId stream, byte[] item)
+        : TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)
     {
+        public StreamId Stream => stream;
+
         public byte[] Item => item;
 
         public long Bytes => item.Length + OverheadBytes;

@@ -27,6 +27,7 @@ internal static class Latencies
                 .SetAsync(++number, 1).AsTask()),
             ("a queue", services => Group(services).GetQueue<int>(new(GrainId.Create("queue", "one"), "in"))
                 .EnqueueAsync(++number).AsTask()),
+            ("a stream", services => new Publisher(GrainId.Create("unheard", $"s{++number % 64}")).AddAsync(services, number)),
         ];
         foreach (var (name, write) in kinds)
         {
