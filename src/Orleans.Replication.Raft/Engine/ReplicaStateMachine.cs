@@ -21,6 +21,9 @@ internal sealed class ReplicaStateMachine(
     /// <summary>Sets the received snapshot that the log will install next.</summary>
     public void Expect(CheckpointSnapshot arriving) => Volatile.Write(ref _arriving, arriving);
 
+    public Task? Prefetch(long index, ReadOnlyMemory<byte> payload, IEnumerable<ReadOnlyMemory<byte>> following) =>
+        applier.Prefetch(index, payload, following);
+
     public void Apply(long index, long term, ReadOnlyMemory<byte> payload)
     {
         if (payload.IsEmpty)

@@ -89,7 +89,12 @@ internal abstract partial class GroupLog : IThreadPoolWorkItem
         try
         {
             while (TakeNext() is { } next)
-                Apply(next);
+            {
+                if (Apply(next) is not { } reading)
+                    continue;
+                reading.ConfigureAwait(false).GetAwaiter().UnsafeOnCompleted(() => ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false));
+                return;
+            }
         }
         catch (Exception e)
         {
@@ -100,23 +105,43 @@ internal abstract partial class GroupLog : IThreadPoolWorkItem
         }
     }
 
-    private void Apply(List<LogRecord> next)
+    /// <returns>The disk reads that the next entry waits for; null if there are none.</returns>
+    private Task? Apply(List<LogRecord> next)
     {
         if (next.Count == 0)
         {
             var snapshot = _base.Index;
             _stateMachine.Install(snapshot);
             Applied(snapshot);
-            return;
+            return null;
         }
 
         foreach (var record in next)
         {
             // If the entry is not in the log any more, a received snapshot has replaced it.
             if (_log.Read(record) is not { } payload)
-                return;
+                return null;
+            if (_stateMachine.Prefetch(record.Index, payload, ReadAfter(record.Index)) is { } reading)
+                return reading;
             _stateMachine.Apply(record.Index, record.Term, payload);
             Applied(record.Index);
+        }
+
+        return null;
+    }
+
+    /// <summary>Reads some of the entries that were taken together with this one, and that follow it.</summary>
+    private IEnumerable<ReadOnlyMemory<byte>> ReadAfter(long index)
+    {
+        const int MaxBytes = 1 << 20;
+        var bytes = 0L;
+        foreach (var record in _next)
+        {
+            if (record.Index <= index)
+                continue;
+            if ((bytes += record.Size) > MaxBytes || _log.Read(record) is not { } payload)
+                yield break;
+            yield return payload;
         }
     }
 
@@ -182,6 +207,9 @@ internal interface IStateMachine
 {
     /// <summary>The index and the term of the last entry in the newest snapshot on disk; 0 if there is no snapshot.</summary>
     (long Index, long Term) LastSnapshot { get; }
+
+    /// <summary>Starts the disk reads that an entry needs. Called before <see cref="Apply"/>, until it returns null.</summary>
+    Task? Prefetch(long index, ReadOnlyMemory<byte> payload, IEnumerable<ReadOnlyMemory<byte>> following) => null;
 
     void Apply(long index, long term, ReadOnlyMemory<byte> payload);
 

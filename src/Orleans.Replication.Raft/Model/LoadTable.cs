@@ -15,7 +15,7 @@ namespace Orleans.Replication.Raft.Model;
 /// raise:  no key. Payload and record: counter i64, time in ticks i64
 /// </code>
 /// </remarks>
-internal sealed class LoadTable : IVersionedTable
+internal sealed class LoadTable : IVersionedTable, IPrefetchedTable
 {
     public const string TableName = "raft-load";
 
@@ -130,6 +130,15 @@ internal sealed class LoadTable : IVersionedTable
             throw new ArgumentException($"The counter of a group can be raised to at most {MaxCounter}.");
         state.Put(context.Key, context.Payload.Span);
         return CommandOutcome.Ok();
+    }
+
+    public void NameRecords(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload, INeededRecords needed)
+    {
+        if (key.IsEmpty)
+            return;
+        var table = needed.Of(Encoding.UTF8.GetString(key));
+        foreach (var record in Decode(payload).Records)
+            table.Add(record.Key.Span);
     }
 
     public void Changed(in RecordChange change) => _raised = change.Value is { } value ? ReadRaise(value.ToArray()) : null;

@@ -1,4 +1,3 @@
-using System.Threading.Channels;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Replication.Raft.Engine;
@@ -32,7 +31,7 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
     private readonly GroupMetrics? _metrics;
-    private readonly Channel<IProposal> _waiting = Channel.CreateUnbounded<IProposal>(new() { SingleReader = true });
+    private readonly PrefetchQueue _waiting;
     private readonly QueueSpace _space;
     private readonly CancellationTokenSource _stopping = new();
     private readonly ITimer _announcement;
@@ -44,13 +43,14 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
     public ProposalQueue(
         RaftGroupOptions options, IConsensusEngine engine, Func<CommandEvaluator> createEvaluator,
         Func<DateTimeOffset, DateTimeOffset> groupTime, CommonRounds common, TimeProvider time, ILogger logger,
-        GroupMetrics? metrics = null)
+        GroupMetrics? metrics = null, CommandPrefetch? prefetch = null)
     {
         _options = options;
         _engine = engine;
         _createEvaluator = createEvaluator;
         _groupTime = groupTime;
         _common = common;
+        _waiting = new(prefetch, common.OnQueued);
         _time = time;
         _logger = logger;
         _metrics = metrics;
@@ -85,19 +85,15 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
         if (!_space.TryTake(proposal.Encoded.Length))
             return false;
         _metrics?.Stages.Queued(proposal);
-        if (_waiting.Writer.TryWrite(proposal))
-        {
-            _common.OnQueued();
+        if (_waiting.TryWrite(proposal))
             return true;
-        }
-
         _space.Free(proposal.Encoded.Length);
         return false;
     }
 
     public async ValueTask DisposeAsync()
     {
-        _waiting.Writer.TryComplete();
+        _waiting.Close();
         await _stopping.CancelAsync().ConfigureAwait(false);
         for (var ended = default(ProposalRounds); ended != _rounds;)
         {
@@ -106,7 +102,7 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
         }
 
         await Pipeline.WaitUntilEmptyAsync().ConfigureAwait(false);
-        while (Lanes.TryRead(out var left) || _waiting.Reader.TryRead(out left))
+        while (Lanes.TryRead(out var left) || _waiting.TryRead(out left))
             left.Refuse();
         await _announcement.DisposeAsync().ConfigureAwait(false);
         _stopping.Dispose();
@@ -146,7 +142,7 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
 
     private void Begin(IReadOnlyList<IProposal> taken, IProposal? poisoned)
     {
-        var rounds = new ProposalRounds(_options, _engine, _createEvaluator, _groupTime, this, _common, _waiting.Reader, _time, _metrics) { Stuck = Replace };
+        var rounds = new ProposalRounds(_options, _engine, _createEvaluator, _groupTime, this, _common, _waiting, _time, _metrics) { Stuck = Replace };
         _rounds = rounds;
         rounds.Start(_loops!, taken, poisoned, _stopping.Token);
     }

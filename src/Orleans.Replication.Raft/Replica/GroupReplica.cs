@@ -94,7 +94,8 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         var checks = CoalescedTime.Of(time);
         Clocks = new ClockWatch(options, Engine, clock, State, logger, checks);
         Queue = new ProposalQueue(
-            options, Engine, () => new CommandEvaluator(options, settings, versions, State), clock.Next, logs.Rounds, time, logger, Metrics);
+            options, Engine, () => new CommandEvaluator(options, settings, versions, State), clock.Next, logs.Rounds, time, logger, Metrics,
+            new CommandPrefetch(options.Tables, State, time));
         _tenure = new LeaderTenure(() => (Engine.Leader, Engine.Term));
         _router = new ProposalRouter(options, node.Local.Id, Engine, _tenure, Queue, Peers, time);
         Proposer = new Proposer(options, _router, logs.Refusals, logger, time, Metrics);
@@ -427,6 +428,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         await LeaseReads.DisposeAsync().ConfigureAwait(false);
         await _router.DisposeAsync().ConfigureAwait(false);
         await Peers.DisposeAsync().ConfigureAwait(false);
+        await State.Prefetcher.StopAsync().ConfigureAwait(false);
     }
 
     private GroupBackup NewBackup() => new(_folder, Voters(), Options.Tables, Versions.Table, State, _dataDirectory, _time);

@@ -9,6 +9,8 @@ namespace Orleans.Replication.Raft.Runtime;
 /// </summary>
 internal class Platform
 {
+    private readonly ReaderThreads _readers = new();
+
     public static Platform Current { get; set; } = new();
 
     /// <summary>Returns unpredictable bytes, for ids and salts.</summary>
@@ -20,6 +22,17 @@ internal class Platform
     /// <summary>Runs work that waits for the disk for a long time, on a thread of its own.</summary>
     public virtual Task<T> RunBlockingAsync<T>(Func<T> work) =>
         Task.Factory.StartNew(work, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+
+    /// <summary>Runs short reads from disk outside the thread pool, beside others. Continuations must not block.</summary>
+    public virtual Task RunReadAsync(Action read) => _readers.RunAsync(read);
+
+    /// <summary>Returns whether the database can look up a key without the disk; null if RocksDB decides.</summary>
+    public virtual bool? IsCached(ReadOnlySpan<byte> key) => null;
+
+    /// <summary>Called before the database looks up a key, if it may use the disk for that.</summary>
+    public virtual void BeforeRead(ReadOnlySpan<byte> key)
+    {
+    }
 
     /// <summary>Returns the files that a node's log uses, given the real ones.</summary>
     public virtual ILogDisk UseLogDisk(ILogDisk disk) => disk;

@@ -49,6 +49,11 @@ internal sealed class Database
     /// <summary>Reads only the files (<c>kPersistedTier</c>).</summary>
     private static readonly ReadOptions Persisted = new ReadOptions().SetReadTier(2);
 
+    /// <summary>Fails instead of reading a file (<c>kBlockCacheTier</c>).</summary>
+    private static readonly ReadOptions Cached = new ReadOptions().SetReadTier(1);
+
+    private static readonly ReadOptions Anywhere = new();
+
     private readonly RocksDb _rocks;
     private readonly string _folder;
     private readonly Action<Exception>? _failed;
@@ -181,6 +186,7 @@ internal sealed class Database
     /// <exception cref="IOException">The disk cannot be read.</exception>
     public byte[]? Get(ReadOnlySpan<byte> key, Snapshot? snapshot = null)
     {
+        Platform.Current.BeforeRead(key);
         try
         {
             if (snapshot is null)
@@ -196,6 +202,17 @@ internal sealed class Database
         {
             throw Report(Failed("The state on disk cannot be read", e));
         }
+    }
+
+    /// <summary>True if <see cref="Get"/> needs no file to find the key, or to know that it is missing.</summary>
+    public bool IsCached(ReadOnlySpan<byte> key) => Platform.Current.IsCached(key) ?? (Measure(key, Cached) is not null);
+
+    /// <summary>Brings what <see cref="Get"/> needs into the cache. Ignores errors: <see cref="Get"/> reports them.</summary>
+    /// <returns>The size of the value; 0 if none was found.</returns>
+    public long Prefetch(ReadOnlySpan<byte> key)
+    {
+        Platform.Current.BeforeRead(key);
+        return Measure(key, Anywhere) ?? 0;
     }
 
     public void Write(WriteBatch batch)
@@ -405,6 +422,27 @@ internal sealed class Database
             // The options own the memory of the bound.
             GC.KeepAlive(options);
         }
+    }
+
+    /// <summary>Looks up a key, without a copy in the heap and without the binding's exception.</summary>
+    /// <returns>The size of the value; 0 if there is none; null after an error.</returns>
+    private unsafe long? Measure(ReadOnlySpan<byte> key, ReadOptions options)
+    {
+        // RocksDB sets the error only if there is one.
+        IntPtr value, error = IntPtr.Zero;
+        fixed (byte* bytes = key)
+            value = Native.Instance.rocksdb_get_pinned(_rocks.Handle, options.Handle, bytes, (nuint)key.Length, out error);
+        if (error != IntPtr.Zero)
+        {
+            Native.Instance.rocksdb_free(error);
+            return null;
+        }
+
+        if (value == IntPtr.Zero)
+            return 0;
+        Native.Instance.rocksdb_pinnableslice_value(value, out nuint length);
+        Native.Instance.rocksdb_pinnableslice_destroy(value);
+        return (long)length;
     }
 
     private void BeginWrite(DiskAccess access)

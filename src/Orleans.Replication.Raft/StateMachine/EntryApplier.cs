@@ -37,6 +37,9 @@ internal sealed class EntryApplier
     private bool _isLent;
     private VersionGaps _gaps = VersionGaps.None;
 
+    /// <summary>The last entry that <see cref="Prefetch"/> has covered, and the keys that it has read.</summary>
+    private (long Index, ColdKeys Keys) _prefetched;
+
     public EntryApplier(RaftGroupOptions options, SettingsTable settings, VersionTable versions, StateStore store)
     {
         _group = Encoding.UTF8.GetBytes(options.Name);
@@ -106,6 +109,31 @@ internal sealed class EntryApplier
         NotifyProposer();
     }
 
+    /// <summary>Starts to read the old records that <see cref="Apply"/> needs, for differences and for the size of deletions.</summary>
+    /// <param name="entry">The next entry.</param>
+    /// <param name="following">The entries after it. Some are included if <paramref name="entry"/> has to wait anyway.</param>
+    /// <returns>Null if the entry can be applied at once.</returns>
+    public Task? Prefetch(long index, ReadOnlyMemory<byte> entry, IEnumerable<ReadOnlyMemory<byte>> following)
+    {
+        // The keys stay until the entries that they were collected for are applied, so that none is read twice.
+        var isNew = index > _prefetched.Index;
+        if (isNew)
+            _prefetched = (index, new(_store));
+        var cold = _prefetched.Keys;
+        Collect(entry, cold);
+        if (cold.Unread == 0)
+            return null;
+        foreach (var later in isNew ? following : [])
+        {
+            Collect(later, cold);
+            if (cold.IsFull)
+                break;
+            _prefetched.Index++;
+        }
+
+        return cold.ReadAsync();
+    }
+
     /// <summary>Replaces the state by a checkpoint that a peer has sent.</summary>
     public void Install(string checkpoint)
     {
@@ -114,6 +142,37 @@ internal sealed class EntryApplier
         ReloadTables();
         _store.Watches.SignalAll();
     }
+
+    private void Collect(ReadOnlyMemory<byte> entry, ColdKeys cold)
+    {
+        if (entry.IsEmpty || ConfigurationFormat.IsConfiguration(entry.Span))
+            return;
+        try
+        {
+            var cursor = new SpanCursor(entry);
+            EntryFormat.ReadHeader(ref cursor, _group);
+            for (var clears = 0; EffectFormat.Read(ref cursor) is { Kind: not EffectKind.Sessions } effect;)
+            {
+                for (var left = effect.Changes; left > 0; left--)
+                {
+                    var change = EffectFormat.ReadChange(ref cursor, effect.Kind);
+                    var isMeasured = Clears(change) && WeightOfClear(++clears) > 0 && _store.IsFlushed(change.PreviousVersion);
+                    if (isMeasured || change.Kind == EffectFormat.Difference)
+                        cold.Check(KeyOf(effect, change));
+                }
+            }
+        }
+        catch (LogFormatException)
+        {
+            // It is reported when the entry is applied, after all earlier ones.
+        }
+    }
+
+    private static byte[] KeyOf(in Effect effect, in EffectChange change) =>
+        StateKeys.Record((change.Table.IsEmpty ? effect.Table : change.Table).Span, change.Key.Span);
+
+    private static bool Clears(in EffectChange change) =>
+        change is { PreviousVersion: > 0, Kind: not EffectFormat.Difference, Bytes.Length: <= MaxClearedBytes };
 
     /// <returns>False at the end of the entry.</returns>
     private bool ReadEffect(ref SpanCursor cursor, long commandIndex, DateTimeOffset time)
@@ -148,7 +207,7 @@ internal sealed class EntryApplier
         for (var left = effect.Changes; left > 0; left--)
         {
             var change = EffectFormat.ReadChange(ref cursor, effect.Kind);
-            var key = StateKeys.Record((change.Table.IsEmpty ? effect.Table : change.Table).Span, change.Key.Span);
+            var key = KeyOf(effect, change);
             var owner = change.Table.IsEmpty ? table : _tablesByName.TryGetValue(change.Table.Span, out var other) ? other : null;
             var value = Store(change, key, change.KeptVersion == 0 ? commandIndex : change.KeptVersion, owner is IBorrowingTable);
             owner?.Changed(new RecordChange
@@ -169,8 +228,8 @@ internal sealed class EntryApplier
     /// <returns>The new record; null if it was deleted.</returns>
     private StoredValue? Store(in EffectChange change, byte[] key, long version, bool mayBorrow)
     {
-        if (change is { PreviousVersion: > 0, Kind: not EffectFormat.Difference, Bytes.Length: <= MaxClearedBytes })
-            NoteCleared(key, change.PreviousVersion);
+        if (Clears(change) && WeightOfClear(++_clears) is > 0 and var weight)
+            _store.NoteCleared(key, change.PreviousVersion, weight);
 
         var borrows = mayBorrow && change is { Kind: EffectFormat.Value, Bytes.Length: >= RecordFormat.MinBorrowedBytes };
         _isLent |= borrows;
@@ -232,11 +291,11 @@ internal sealed class EntryApplier
     /// Of many deletions in an entry, only a sample is read. Otherwise a follower would need as long as the leader, and could
     /// not catch up during a bulk deletion.
     /// </summary>
-    private void NoteCleared(byte[] key, long version)
+    /// <returns>How many deletions the one with this number stands for; 0 if it is not read.</returns>
+    private static int WeightOfClear(int number)
     {
         const int Sample = 32;
-        if (++_clears <= Sample || _clears % Sample == 0)
-            _store.NoteCleared(key, version, _clears <= Sample ? 1 : Sample);
+        return number <= Sample ? 1 : number % Sample == 0 ? Sample : 0;
     }
 
     private StoredValue? FindInMemory(byte[] key) => _batch.TryGet(key, out var value) || _store.TryGetFromMemory(key, out value) ? value : null;

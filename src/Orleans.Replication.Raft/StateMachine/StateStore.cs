@@ -43,6 +43,7 @@ internal sealed class StateStore : IDisposable
     {
         _folder = folder;
         _generation = generation;
+        Prefetcher = new(this);
         _database = Database.Open(GenerationFolder(folder, generation), OnFailed);
         try
         {
@@ -76,6 +77,9 @@ internal sealed class StateStore : IDisposable
 
     /// <summary>The callers that wait for changes of records.</summary>
     public RecordWatches Watches { get; } = new();
+
+    /// <summary>Reads records before they are needed. If it was used, stop it before the store is disposed.</summary>
+    public Prefetcher Prefetcher { get; }
 
     /// <exception cref="RaftStorageException">The folder cannot be used.</exception>
     public static StateStore Open(string folder)
@@ -158,6 +162,12 @@ internal sealed class StateStore : IDisposable
     public bool TryGetFromMemory(ReadOnlySpan<byte> key, out StoredValue? value) =>
         _pending.TryGet(key, out value) || (value = _large.Find(key)) is not null;
 
+    /// <summary>True if <see cref="Get"/> would not read the disk at present.</summary>
+    public bool IsInMemory(byte[] key) => TryGetFromMemory(key, out _) || Ask(key, static (database, key) => database.IsCached(key));
+
+    /// <inheritdoc cref="Database.Prefetch"/>
+    public long Prefetch(byte[] key) => Ask(key, static (database, key) => database.Prefetch(key));
+
     /// <summary>Returns all entries whose key starts with <paramref name="prefix"/>, sorted by key.</summary>
     public IEnumerable<KeyValuePair<byte[], byte[]>> Scan(ReadOnlyMemory<byte> prefix) => Read(database => database.Scan(prefix));
 
@@ -231,9 +241,12 @@ internal sealed class StateStore : IDisposable
     /// <param name="records">The number of records that this one stands for.</param>
     public void NoteCleared(byte[] key, long version, int records)
     {
-        if (version <= Volatile.Read(ref _flushedCommands) && Get(key) is { } stored && RecordFormat.VersionOf(stored) == version)
+        if (IsFlushed(version) && Get(key) is { } stored && RecordFormat.VersionOf(stored) == version)
             Interlocked.Add(ref _clearedBytes, records * (key.Length + stored.Length));
     }
+
+    /// <summary>True if the records with this version are known to be in the files.</summary>
+    public bool IsFlushed(long version) => version <= Volatile.Read(ref _flushedCommands);
 
     /// <summary>Finds out which records are in the files by now.</summary>
     public void NoteFlushed()
@@ -382,14 +395,16 @@ internal sealed class StateStore : IDisposable
     }
 
     /// <summary>Reads a property of the database. Returns the default value if the database is closed.</summary>
-    private T? Ask<T>(Func<Database, T> ask)
+    private T? Ask<T>(Func<Database, T> ask) => Ask(ask, static (database, ask) => ask(database));
+
+    private T? Ask<TArgument, T>(TArgument argument, Func<Database, TArgument, T> ask)
     {
         var database = _database;
         if (!database.TryAcquire())
             return default;
         try
         {
-            return ask(database);
+            return ask(database, argument);
         }
         finally
         {

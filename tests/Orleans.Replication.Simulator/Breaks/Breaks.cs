@@ -88,6 +88,10 @@ internal static class Breaks
         new("a cut keeps later writes", typeof(RewindPoint), nameof(RewindPoint.Note), nameof(Nothing), World: "backups") { Rule = CutCheck.OneCut },
         new("the holds of a cut have no limit", typeof(HoldExpiry), "EndAsync", nameof(Done),
             World: $"{nameof(BackupsWorld)}.{nameof(BackupsWorld.A_backup_delays_writes_by_less_than_a_second_and_a_lost_one_stops_no_group)}"),
+        new("the leader prefetches nothing", typeof(CommandPrefetch), "Collect", nameof(Zero),
+            World: "SlowReads.Slow_reads_for_writes_overlap"),
+        new("a follower prefetches nothing", typeof(EntryApplier), "Collect", nameof(Nothing),
+            World: "SlowReads.Slow_reads_for_differences_overlap_on_followers"),
         new("a move holds no writes", typeof(MoveGates), nameof(MoveGates.FindReason), nameof(Nothing), World: "moves"),
         new("a move switches before the last changes", typeof(MoveRules), nameof(MoveRules.MaySwitch), nameof(True), World: "moves"),
     ];

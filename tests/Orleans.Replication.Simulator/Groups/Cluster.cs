@@ -19,6 +19,9 @@ internal sealed record Layout
     /// <summary>True if all machines have proven a common secret to each other (<see cref="RaftNodeOptions.IsTrusted"/>).</summary>
     public bool SharesSecret { get; init; }
 
+    /// <summary>Tables besides the ledger. All replicas share them, so they must keep nothing in memory.</summary>
+    public IReadOnlyList<IReplicatedTable> MoreTables { get; init; } = [];
+
     public Action<RaftGroupOptions> Configure { get; init; } = _ => { };
 }
 

@@ -137,7 +137,7 @@ internal sealed class Member(Cluster cluster, Machine machine) : IHost
         {
             Name = history.Group,
             Voters = Voters,
-            Tables = [new LedgerTable(history, machine)],
+            Tables = [new LedgerTable(history, machine), .. cluster.Layout.MoreTables],
             LogSegmentBytes = 64 << 10,
             NewestVersion = Speaks,
         };

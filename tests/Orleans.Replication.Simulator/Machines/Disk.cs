@@ -10,12 +10,17 @@ internal sealed class Disk
     private readonly List<Action> _hanging = [];
     private DiskFault _fault;
 
-    public Disk(Simulation sim) => (_sim, Log) = (sim, new LogFiles(sim, this));
+    public Disk(Simulation sim) => (_sim, Log, Cache) = (sim, new LogFiles(sim, this), new RecordCache(sim, this));
 
     /// <summary>Raised in the middle of a step, before a flush outside the log.</summary>
     public event Action? Flushing;
 
     public LogFiles Log { get; }
+
+    public RecordCache Cache { get; }
+
+    /// <summary>The usual time of a read of the state; zero if all records are in the cache.</summary>
+    public TimeSpan ReadTime { get; set; }
 
     /// <summary>The usual time of a flush. Each flush differs from it by up to a fifth.</summary>
     public TimeSpan FlushTime { get; set; } = Ms(1);
@@ -43,9 +48,14 @@ internal sealed class Disk
         (SizeBytes, _fault switch { DiskFault.Full => 0, DiskFault.NearlyFull => 600L << 20, _ => FreeBytes });
 
     /// <summary>Calls back, in the simulator's own process, when a flush that starts now has ended.</summary>
-    public void Flush(long bytes, Action then)
+    public void Flush(long bytes, Action then) => Wait(FlushTime, bytes, then);
+
+    /// <summary>Like <see cref="Flush"/>, for a read.</summary>
+    public void Read(Action then) => Wait(ReadTime, 0, then);
+
+    private void Wait(TimeSpan usual, long bytes, Action then)
     {
-        var time = (FlushTime * (0.8 + (0.4 * _sim.Dice.NextDouble()))) + Seconds(bytes / BytesPerSecond);
+        var time = (usual * (0.8 + (0.4 * _sim.Dice.NextDouble()))) + Seconds(bytes / BytesPerSecond);
         _sim.Scheduler.After(time, _sim.Scheduler.Outside, () =>
         {
             if (_fault == DiskFault.Hangs)
@@ -74,7 +84,7 @@ internal enum DiskFault
 {
     None,
 
-    /// <summary>No flush ends.</summary>
+    /// <summary>No flush and no prefetch ends.</summary>
     Hangs,
 
     /// <summary>Half of all accesses fail.</summary>

@@ -12,6 +12,9 @@ internal sealed class SimulatedPlatform(Simulation sim) : Platform
     /// <summary>True while a log's own thread works. Its batch has waited for the disk already.</summary>
     private bool _isWritingLog;
 
+    /// <summary>True while a thread for reads works.</summary>
+    private bool _isReading;
+
     private Scheduler Scheduler => sim.Scheduler;
 
     public override byte[] RandomBytes(int count)
@@ -36,6 +39,24 @@ internal sealed class SimulatedPlatform(Simulation sim) : Platform
             await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         }
     }
+
+    public override Task RunReadAsync(Action read)
+    {
+        var (process, done) = (Scheduler.Running, new TaskCompletionSource());
+        sim.Count("prefetches");
+        process.Machine!.Disk.Read(() => Scheduler.After(TimeSpan.Zero, process, () =>
+        {
+            _isReading = true;
+            read();
+            _isReading = false;
+            done.SetResult();
+        }));
+        return done.Task;
+    }
+
+    public override bool? IsCached(ReadOnlySpan<byte> key) => Scheduler.Running.Machine?.Disk.Cache.Contains(key) ?? true;
+
+    public override void BeforeRead(ReadOnlySpan<byte> key) => Scheduler.Running.Machine?.Disk.Cache.Read(key, isBlocking: !_isReading);
 
     public override ILogDisk UseLogDisk(ILogDisk disk) => Scheduler.Running.Machine?.Disk.Log.Open(disk, Scheduler.Running) ?? disk;
 

@@ -53,7 +53,7 @@ internal sealed record Conditions(TimeSpan FlushTime, TimeSpan RoundTrip, double
     {
         (sim.Network.RoundTrip, sim.Network.Megabits) = (RoundTrip, Megabits);
         foreach (var machine in sim.Machines)
-            machine.Disk.FlushTime = FlushTime;
+            (machine.Disk.FlushTime, machine.Disk.ReadTime) = (FlushTime, FlushTime / 4);
     }
 
     public override string ToString() => string.Create(

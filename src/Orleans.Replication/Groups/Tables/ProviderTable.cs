@@ -1,4 +1,5 @@
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Groups.Tables;
@@ -31,7 +32,7 @@ namespace Orleans.Replication.Groups.Tables;
 /// </code>
 /// </remarks>
 /// <typeparam name="TCommand">The type of a decoded command.</typeparam>
-internal abstract class ProviderTable<TCommand>(string name) : IReplicatedTable
+internal abstract class ProviderTable<TCommand>(string name) : IReplicatedTable, IPrefetchedTable
 {
     /// <inheritdoc/>
     public string Name => name;
@@ -58,6 +59,11 @@ internal abstract class ProviderTable<TCommand>(string name) : IReplicatedTable
 
     /// <inheritdoc/>
     public virtual string Describe(in Command command) => $"key {Convert.ToHexString(command.Key.Span)}";
+
+    /// <inheritdoc/>
+    public virtual void NameRecords(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload, INeededRecords needed)
+    {
+    }
 
     /// <inheritdoc/>
     public virtual void Changed(in RecordChange change)

@@ -44,6 +44,16 @@ internal sealed class DirectoryStateTable() : ProviderTable<DirectoryCommand>(Ta
     public static byte[] OnSilo(ReadOnlySpan<byte> directory, SiloAddress silo) => FieldWriter.Key().Rest(directory).Byte(OnSiloKind).Silo(silo).ToArray();
 
     /// <inheritdoc/>
+    public override void NameRecords(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload, INeededRecords needed)
+    {
+        var reader = FieldReader.Record(payload);
+        if (Decode(ref reader) is DirectoryCommand.Register register)
+            needed.Add(OnSiloKey(key, register.Entry.Silo));
+        if (needed.TryGet(key, out var current))
+            needed.Add(OnSiloKey(key, DirectoryEntry.Decode(current.Value).Silo));
+    }
+
+    /// <inheritdoc/>
     protected override DirectoryCommand Decode(ref FieldReader payload) => DirectoryCommand.Decode(ref payload);
 
     /// <inheritdoc/>

@@ -74,6 +74,13 @@ internal sealed class JournalTable(JournalFeed feed)
     }
 
     /// <inheritdoc/>
+    public override void NameRecords(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload, INeededRecords needed)
+    {
+        if (needed.TryGet(key, out var header))
+            needed.Add(Event(key, JournalHeader.Decode(header.Value).Count));
+    }
+
+    /// <inheritdoc/>
     protected override JournalCommand Decode(ref FieldReader payload) => JournalCommand.Decode(ref payload);
 
     /// <inheritdoc/>

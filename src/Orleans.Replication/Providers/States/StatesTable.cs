@@ -70,6 +70,29 @@ internal sealed class StatesTable(OperationRunner operations)
     public override void Applied(long lastCommand) => History.Publish(lastCommand);
 
     /// <inheritdoc/>
+    public override void NameRecords(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload, INeededRecords needed)
+    {
+        if (StateCommand.Parse(payload) is not { IsTransaction: true } command)
+            return;
+        var (transaction, collections) = (TransactionBody.Parse(command.Body), needed.Of(ICollectionsTable.TableName));
+        foreach (var condition in transaction.Conditions)
+        {
+            if (StateKey.IsKey(FieldReader.Key(condition.Key.Span)))
+                needed.Add(condition.Key.Span);
+            else
+                CollectionChanges.VersionOf(condition.Key.Span, collections, now: default);
+        }
+
+        foreach (var step in transaction.Steps)
+        {
+            if (step.Kind == StateCommandKind.Collection)
+                CollectionChanges.NameRecords(step.Key.Span, step.Body, collections);
+            else
+                needed.Add(step.Key.Span);
+        }
+    }
+
+    /// <inheritdoc/>
     protected override StateCommand Decode(ref FieldReader payload) => StateCommand.Decode(ref payload);
 
     /// <inheritdoc/>

@@ -39,6 +39,19 @@ internal sealed class TransactionStateTable() : ProviderTable<TransactionalChang
     public static byte[] EndOfPrepared(ReadOnlySpan<byte> header) => FieldWriter.Key().Rest(header[..^1]).Byte(PreparedKind + 1).ToArray();
 
     /// <inheritdoc/>
+    public override void NameRecords(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload, INeededRecords needed)
+    {
+        var reader = FieldReader.Record(payload);
+        var command = Decode(ref reader);
+        foreach (var prepared in command.Prepare)
+            needed.Add(Prepared(key, prepared.Sequence));
+        if (command.CommitUpTo is not { } commit)
+            return;
+        needed.Add(Prepared(key, commit));
+        needed.Add(Committed(key));
+    }
+
+    /// <inheritdoc/>
     protected override TransactionalChange Decode(ref FieldReader payload) => TransactionalChange.Decode(ref payload);
 
     /// <inheritdoc/>

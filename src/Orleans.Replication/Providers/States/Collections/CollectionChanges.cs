@@ -3,6 +3,7 @@ using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Providers.States.Collections;
@@ -28,6 +29,36 @@ internal sealed class CollectionChanges(OperationRunner runner)
         return header[^1] == CollectionKeys.LogHeader
             ? new StoredLog(records, header, now).Extent.FirstOffset
             : new StoredDictionary(records, header, now).Find(key[header.Length..].ToArray())?.Version ?? 0;
+    }
+
+    /// <inheritdoc cref="IPrefetchedTable.NameRecords"/>
+    public static void NameRecords(ReadOnlySpan<byte> header, ReadOnlyMemory<byte> body, INeededRecords needed)
+    {
+        var change = FieldReader.Body(body);
+        var kind = (CollectionRequest)change.Byte();
+        if (header[^1] == CollectionKeys.LogHeader)
+        {
+            new StoredLog(needed, header.ToArray(), now: default).NameRecords(kind, needed);
+            return;
+        }
+
+        var dictionary = new StoredDictionary(needed, header.ToArray(), now: default);
+        if (dictionary.Version == 0 || kind is not (CollectionRequest.Set or CollectionRequest.Remove))
+            return;
+        change.Skip();
+        change.Int64();
+        if (kind == CollectionRequest.Remove)
+        {
+            dictionary.NameRecords(change.Span(), needed);
+            return;
+        }
+
+        change.Int64();
+        for (var left = change.Count(); left > 0; left--)
+        {
+            dictionary.NameRecords(change.Span(), needed);
+            change.Skip();
+        }
     }
 
     /// <summary>True for a change that is accepted when the disks are nearly full.</summary>

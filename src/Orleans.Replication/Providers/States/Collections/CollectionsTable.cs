@@ -81,6 +81,9 @@ internal sealed class CollectionsTable(OperationRunner operations, JournalFeed f
         _unreported.Clear();
     }
 
+    public override void NameRecords(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload, INeededRecords needed) =>
+        CollectionChanges.NameRecords(key, StateCommand.Parse(payload).Body, needed);
+
     protected override StateCommand Decode(ref FieldReader payload) => StateCommand.Decode(ref payload);
 
     protected override bool Validate(in StateCommand command, FieldReader key) => command.Kind == StateCommandKind.Collection;

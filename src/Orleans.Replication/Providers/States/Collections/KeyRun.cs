@@ -36,6 +36,8 @@ internal sealed class KeyRun(IStateReader records, byte[] prefix)
             header.Bytes(first).Bytes(end);
     }
 
+    public byte[] FullKeyOf(ReadOnlySpan<byte> key) => [.. prefix, .. key];
+
     public bool TryGet(ReadOnlySpan<byte> key, out StateRecord record) => records.TryGet([.. prefix, .. key], out record);
 
     public void Put(byte[] key, ReadOnlySpan<byte> value)

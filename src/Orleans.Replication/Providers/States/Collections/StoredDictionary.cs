@@ -2,6 +2,7 @@ using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Providers.States.Collections;
 
@@ -100,6 +101,15 @@ internal sealed class StoredDictionary
 
     /// <summary>Returns null if the item does not exist or has expired.</summary>
     public StoredItem? Find(byte[] key) => FindStored(key) is { } item && !IsExpired(item) ? item : null;
+
+    /// <summary>Names the records that a change of an item replaces.</summary>
+    public void NameRecords(ReadOnlySpan<byte> key, INeededRecords needed)
+    {
+        if (NextExpiry == SweepTime.Never)
+            needed.Add(_items.FullKeyOf(key));
+        else if (FindStored(key.ToArray()) is { Expiry: not SweepTime.Never } item)
+            needed.Add(_expiries.FullKeyOf(ExpiryKey(item.Expiry, key)));
+    }
 
     /// <summary>Reads the entries of the expired items that no sweep has removed yet.</summary>
     public long Count() => _count - Expired().LongCount();

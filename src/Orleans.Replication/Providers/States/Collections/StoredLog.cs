@@ -3,6 +3,7 @@ using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Providers.States.Collections;
@@ -155,6 +156,20 @@ internal sealed class StoredLog
 
         (_appended, _isDeleted, _isChanged) = (_appended + values.Count, false, true);
         return first;
+    }
+
+    /// <summary>Names the items at the ends that a change probably uses. With gaps, only a scan finds them.</summary>
+    public void NameRecords(CollectionRequest change, INeededRecords needed)
+    {
+        if (HasGaps || _tail == 0)
+            return;
+        if (change == CollectionRequest.Append)
+            needed.Add(KeyOf(_tail));
+        if (change is CollectionRequest.Take or CollectionRequest.Trim || (_head > 0 && _rules.Overflow == LogOverflow.DropOldest))
+        {
+            needed.Add(KeyOf(_head));
+            needed.Add(KeyOf(_head + 1));
+        }
     }
 
     /// <summary>Removes the oldest items. A negative argument is no condition.</summary>
