@@ -76,7 +76,10 @@ internal sealed class SimulatedPlatform(Simulation sim) : Platform
     /// <summary>RocksDB's own threads run in real time. So they only get the work that the product waits for.</summary>
     public override RocksDb OpenDatabase(DbOptions options, string folder)
     {
-        options.SetLevel0FileNumCompactionTrigger(int.MaxValue).SetWriteBufferSize(NeverFullBytes).SetStatsDumpPeriodSec(0);
+        // The product allows merges again after a full disk. So neither new files nor the end of a snapshot may start one.
+        options.SetDisableAutoCompactions(1).SetLevel0FileNumCompactionTrigger(int.MaxValue);
+        Native.Instance.rocksdb_options_set_bottommost_file_compaction_delay(options.Handle, int.MaxValue);
+        options.SetWriteBufferSize(NeverFullBytes).SetStatsDumpPeriodSec(0);
         Native.Instance.rocksdb_options_set_write_buffer_manager(options.Handle, WriteBuffers);
 
         // Closing the database of a killed process must lose what is only in memory.

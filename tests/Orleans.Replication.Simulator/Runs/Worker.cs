@@ -1,6 +1,8 @@
 using System.Reflection;
 using System.Text.Json;
+using HarmonyLib;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Wire;
 using Orleans.Replication.Simulator.Applications;
 
 namespace Orleans.Replication.Simulator;
@@ -85,6 +87,9 @@ internal static class Worker
     {
         var (name, main) = found;
         Directory.CreateDirectory(folder);
+
+        // The numbers of channels decide the order in which a connection closes them.
+        AccessTools.Field(typeof(PeerChannel), "_lastNumber").SetValue(null, DateTime.UnixEpoch.Ticks);
         var sim = new Simulation(job.Seed, folder)
         {
             LogLevel = job.Log ?? LogLevel.Information,

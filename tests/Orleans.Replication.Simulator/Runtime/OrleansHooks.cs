@@ -44,6 +44,9 @@ internal static class OrleansHooks
     {
         AccessTools.Field(typeof(SiloAddress), "LastGeneration").SetValue(null, 0L);
         AccessTools.Field(Find("Runtime.MessageFactory", "Core"), "_nextId").SetValue(null, 0UL);
+
+        // Two silos that dial each other at the same time have two connections. This counter chooses one for each message.
+        AccessTools.Field(Find("Runtime.Messaging.ConnectionManager", "Core"), "nextConnection").SetValue(null, 0U);
     }
 
     private static Type Find(string type, string assembly) =>
