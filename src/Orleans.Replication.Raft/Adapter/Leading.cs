@@ -68,7 +68,8 @@ internal sealed partial class Leading(EngineContext engine, MemberSet members, L
     /// <summary>Returns the age of the leader's state.</summary>
     public TimeSpan? StalenessIn(long term)
     {
-        var (confirmed, offered) = (engine.Lease.SinceConfirmed(term, engine.Members), engine.Offers.Age(term, _log.LastCommittedEntryIndex));
+        var confirmed = engine.Lease.SinceConfirmed(term, engine.Members);
+        var offered = engine.Offers.Age(term, _log.LastCommittedEntryIndex);
         return offered > confirmed ? offered : confirmed;
     }
 

@@ -134,7 +134,8 @@ internal sealed class LogSender(PeerMember member, PeerProgress progress, GroupL
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
-    private async ValueTask ExchangeAsync(NextMessage message, (EntryId Previous, long Committed) read, IReadOnlyList<ReceivedEntry> entries)
+    private async ValueTask ExchangeAsync(
+        NextMessage message, (EntryId Previous, long Committed) read, IReadOnlyList<ReceivedEntry> entries)
     {
         var (reason, term, _, _, isProbe, isBehind) = message;
         var response = await member.AppendAsync(

@@ -66,11 +66,16 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>On the leader: true if a member may commit this entry as soon as it has flushed it too (SAFETY 26).</summary>
     bool TryOffer(EntryId entry, string member);
 
-    /// <summary>Takes the entries that a leader's answer reports as committed, or offers. They are committed after their flush.</summary>
+    /// <summary>
+    /// Takes the entries that a leader's answer reports as committed, or offers. They are committed after their flush.
+    /// </summary>
     /// <returns>The index of the last one.</returns>
     long Learn(GroupResponse answer);
 
-    /// <summary>On the leader: returns the last committed or offered entry at the start of the call. First, a quorum must confirm that this member is still the leader (SAFETY 6).</summary>
+    /// <summary>
+    /// On the leader: returns the last committed or offered entry at the start of the call. First, a quorum must
+    /// confirm that this member is still the leader (SAFETY 6).
+    /// </summary>
     /// <exception cref="NotLeaderException">This member is not the leader.</exception>
     ValueTask<long> GetReadIndexAsync(CancellationToken cancellationToken);
 

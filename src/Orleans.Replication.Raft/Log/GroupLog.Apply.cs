@@ -92,7 +92,8 @@ internal abstract partial class GroupLog : IThreadPoolWorkItem
             {
                 if (Apply(next) is not { } reading)
                     continue;
-                reading.ConfigureAwait(false).GetAwaiter().UnsafeOnCompleted(() => ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false));
+                reading.ConfigureAwait(false).GetAwaiter()
+                    .UnsafeOnCompleted(() => ThreadPool.UnsafeQueueUserWorkItem(this, preferLocal: false));
                 return;
             }
         }

@@ -340,7 +340,10 @@ internal abstract partial class GroupLog(GroupLogOptions options, ILogOwner owne
     public bool HasFlushedAsLeader(EntryId entry)
     {
         lock (_log.Gate)
-            return IsLeading(entry.Term) && _records.Find(entry.Index)?.Term == entry.Term && FlushOf(entry.Index).IsCompletedSuccessfully;
+        {
+            return IsLeading(entry.Term) && _records.Find(entry.Index)?.Term == entry.Term
+                && FlushOf(entry.Index).IsCompletedSuccessfully;
+        }
     }
 
     /// <summary>Stores an offer, and commits its entries as soon as they are on disk here (SAFETY 26).</summary>

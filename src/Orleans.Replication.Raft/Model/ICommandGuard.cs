@@ -3,7 +3,9 @@ namespace Orleans.Replication.Raft.Model;
 /// <summary>A table that can refuse the commands of all tables of its group. A group has at most one.</summary>
 internal interface ICommandGuard
 {
-    /// <summary>Called on the leader before each command runs, and after all earlier entries that change the guard were applied.</summary>
+    /// <summary>
+    /// Called on the leader before each command runs, and after all earlier entries that change the guard were applied.
+    /// </summary>
     /// <returns>The reason for the caller; null to run the command.</returns>
     CommandRefusal? Refuse(IReplicatedTable table, ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload);
 

@@ -5,8 +5,9 @@ using Orleans.Replication.Raft.Model;
 namespace Orleans.Replication.Raft.Proposals;
 
 /// <summary>
-/// Commands that another member has sent to this leader. They get one answer, when all of them are committed or offered. The other member has the log entries already. With this answer, it
-/// can apply them at once, and does not have to wait for the leader's next message.
+/// Commands that another member has sent to this leader. They get one answer, when all of them are committed or
+/// offered. The other member has the log entries already. With this answer, it can apply them at once, and does not
+/// have to wait for the leader's next message.
 /// </summary>
 internal sealed class ForwardedProposals
 {
@@ -18,7 +19,9 @@ internal sealed class ForwardedProposals
     private int _accepted;
     private long _committed;
 
-    /// <summary>The last entry that was offered to the sender. Only the leader's loop writes it, before it settles a command.</summary>
+    /// <summary>
+    /// The last entry that was offered to the sender. Only the leader's loop writes it, before it settles a command.
+    /// </summary>
     private EntryId _offer;
 
     /// <summary>The commands that did not fit into the queue. They are the last ones of the request.</summary>
@@ -41,8 +44,9 @@ internal sealed class ForwardedProposals
 
     /// <summary>Adds commands to the queue.</summary>
     /// <returns>
-    /// <c>NOT_LEADER</c> or <c>BUSY</c> if no command was written to the log. <c>OK</c> if all commands were processed and at least one was written; this answer contains the last
-    /// committed entry. The sender repeats commands without a result, which is harmless.
+    /// <c>NOT_LEADER</c> or <c>BUSY</c> if no command was written to the log. <c>OK</c> if all commands were processed
+    /// and at least one was written; this answer contains the last committed entry. The sender repeats commands without
+    /// a result, which is harmless.
     /// </returns>
     /// <exception cref="LogFormatException">One of the commands is invalid. No command was added.</exception>
     public static async Task<GroupResponse> EnqueueAsync(

@@ -19,7 +19,9 @@ internal sealed class PrefetchQueue(CommandPrefetch? prefetch, Action onReady) :
     private readonly Channel<(IProposal Proposal, int Records)> _ready =
         Channel.CreateUnbounded<(IProposal, int)>(new() { SingleReader = true });
 
-    /// <summary>The records of the commands in the last two queues. Their limit keeps a backlog from overrunning the cache.</summary>
+    /// <summary>
+    /// The records of the commands in the last two queues. Their limit keeps a backlog from overrunning the cache.
+    /// </summary>
     private int _recordsAhead;
     private bool _isClosed;
 

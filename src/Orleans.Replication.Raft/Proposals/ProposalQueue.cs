@@ -185,7 +185,9 @@ internal interface IProposal
     /// <param name="committed">The index of the committed entry with this command; 0 if it is unknown whether the entry will be committed.</param>
     void End(long committed);
 
-    /// <summary>Called when the leader has flushed the command's entry. Another member may get its answer now (SAFETY 26).</summary>
+    /// <summary>
+    /// Called when the leader has flushed the command's entry. Another member may get its answer now (SAFETY 26).
+    /// </summary>
     void Offer(EntryId entry, IConsensusEngine engine)
     {
     }

@@ -8,8 +8,9 @@ using Orleans.Replication.Raft.Wire;
 namespace Orleans.Replication.Raft.Reads;
 
 /// <summary>
-/// Gets read indexes for this replica (SAFETY 6). A read index is the leader's last committed or offered entry. A quorum must confirm the leader after the request was sent (SAFETY S4). All waiting
-/// callers share one request. A caller never joins a request that was sent already. On a long link, several are under way.
+/// Gets read indexes for this replica (SAFETY 6). A read index is the leader's last committed or offered entry. A
+/// quorum must confirm the leader after the request was sent (SAFETY S4). All waiting callers share one request. A
+/// caller never joins a request that was sent already. On a long link, several are under way.
 /// </summary>
 /// <param name="options">The group's options.</param>
 /// <param name="localId">This member.</param>

@@ -12,7 +12,9 @@ internal sealed class CommandPrefetch(IEnumerable<IReplicatedTable> tables, Stat
     /// </summary>
     public static readonly TimeSpan MaxTime = TimeSpan.FromSeconds(1);
 
-    /// <summary>A header can lead to an item, and that to its entry in an index. Earlier commands may change them meanwhile.</summary>
+    /// <summary>
+    /// A header can lead to an item, and that to its entry in an index. Earlier commands may change them meanwhile.
+    /// </summary>
     private const int MaxPasses = 4;
 
     private readonly Dictionary<byte[], IPrefetchedTable?>.AlternateLookup<ReadOnlySpan<byte>> _tables = tables.Append(new LoadTable())

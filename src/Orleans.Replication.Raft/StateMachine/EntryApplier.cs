@@ -109,7 +109,9 @@ internal sealed class EntryApplier
         NotifyProposer();
     }
 
-    /// <summary>Starts to read the old records that <see cref="Apply"/> needs, for differences and for the size of deletions.</summary>
+    /// <summary>
+    /// Starts to read the old records that <see cref="Apply"/> needs, for differences and for the size of deletions.
+    /// </summary>
     /// <param name="entry">The next entry.</param>
     /// <param name="following">The entries after it. Some are included if <paramref name="entry"/> has to wait anyway.</param>
     /// <returns>Null if the entry can be applied at once.</returns>

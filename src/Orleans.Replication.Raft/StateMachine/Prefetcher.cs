@@ -8,7 +8,9 @@ namespace Orleans.Replication.Raft.StateMachine;
 /// </summary>
 internal sealed class Prefetcher(StateStore store)
 {
-    /// <summary>Half of the smallest cache (<see cref="DatabaseMemory"/>). More could push out records before they are used.</summary>
+    /// <summary>
+    /// Half of the smallest cache (<see cref="DatabaseMemory"/>). More could push out records before they are used.
+    /// </summary>
     private const int MaxBytes = 8 << 20;
 
     /// <summary>A small record brings its whole block into the cache, and often one of an index or a filter.</summary>

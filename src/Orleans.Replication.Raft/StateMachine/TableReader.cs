@@ -109,7 +109,10 @@ internal sealed class TableSnapshot : IStateSnapshot
     }
 }
 
-/// <summary>The records of one table while the leader runs commands: the store's records, with the changes that are not applied yet.</summary>
+/// <summary>
+/// The records of one table while the leader runs commands: the store's records, with the changes that are not applied
+/// yet.
+/// </summary>
 internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[] prefix, UnappliedChanges? unapplied = null)
     : IStateTransaction
 {

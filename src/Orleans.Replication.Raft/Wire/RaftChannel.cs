@@ -29,7 +29,9 @@ internal sealed class RaftChannel(PeerChannel channel) : IAsyncDisposable
     /// <summary>Never disposed, because callers that still wait for it would wait forever.</summary>
     private readonly SemaphoreSlim _turn = new(1, 1);
 
-    /// <summary>The round trip to the peer. Null if it is unknown, or if the peer may know only <see cref="Turn.Alone"/>.</summary>
+    /// <summary>
+    /// The round trip to the peer. Null if it is unknown, or if the peer may know only <see cref="Turn.Alone"/>.
+    /// </summary>
     public TimeSpan? RoundTrip => channel.Version >= Overlap.SinceVersion ? channel.RoundTrip : null;
 
     /// <inheritdoc cref="PeerChannel.IsSendingPieces"/>
@@ -50,7 +52,9 @@ internal sealed class RaftChannel(PeerChannel channel) : IAsyncDisposable
                 ? channel.CallBehindAsync(whole, timeout, cancellationToken)
                 : channel.CallAsync(whole, timeout, cancellationToken);
             var response = (await call.ConfigureAwait(false)).Raft;
-            return response.Refused.Length == 0 ? response : throw new PeerUnavailableException($"Peer {channel.PeerId} refuses: {response.Refused}");
+            return response.Refused.Length == 0
+                ? response
+                : throw new PeerUnavailableException($"Peer {channel.PeerId} refuses: {response.Refused}");
         }
         catch when (turn != Turn.Beside)
         {

@@ -75,7 +75,9 @@ internal sealed class Delays(IReadOnlyDictionary<DelayKind, double> wantedMs)
         kind => kind,
         kind => new DelayTotal(Interlocked.Exchange(ref Cells(kind)[1], 0), Interlocked.Exchange(ref Cells(kind)[2], 0)));
 
-    /// <summary>Makes each delay long in turn, and checks that the writes of a system wait for it. The delays must be off.</summary>
+    /// <summary>
+    /// Makes each delay long in turn, and checks that the writes of a system wait for it. The delays must be off.
+    /// </summary>
     /// <exception cref="InvalidOperationException">The system escapes a delay, so a comparison would be unequal.</exception>
     public async Task CheckAsync(ILoadedSystem writes, TextWriter progress, CancellationToken cancellationToken)
     {

@@ -8,7 +8,8 @@ internal static class Offers
     {
         var (cluster, leader, writer, third) = await WriteUnnoticedAsync(sim);
         var acknowledged = sim.Now;
-        var reads = new[] { leader, third }.SelectMany(one => new[] { one.Client().ReadByLeaseAsync(), one.Client().ReadAsync() }).ToList();
+        var reads = new[] { leader, third }
+            .SelectMany(one => new[] { one.Client().ReadByLeaseAsync(), one.Client().ReadAsync() }).ToList();
         await sim.Delay(Ms(600));
         foreach (var member in new[] { leader, third })
             sim.Require(member.Read(group => group.GetStaleness()) >= sim.Now - acknowledged, $"{member} takes its state for too fresh.");

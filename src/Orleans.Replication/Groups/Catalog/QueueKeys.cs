@@ -12,7 +12,9 @@ internal static class QueueKeys
     /// <summary>The cluster version from which streams have their own route and fence.</summary>
     public const int OwnRouteSince = 4;
 
-    /// <summary>Added to a version. It puts new events above the tokens of providers that count from 0. Do not lower it.</summary>
+    /// <summary>
+    /// Added to a version. It puts new events above the tokens of providers that count from 0. Do not lower it.
+    /// </summary>
     public const long FirstEventOffset = 1L << 32;
 
     /// <summary>The reason for which a log refuses events. The publishing silo recognizes it.</summary>

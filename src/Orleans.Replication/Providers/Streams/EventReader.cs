@@ -131,7 +131,7 @@ internal sealed partial class EventReader(
     /// <summary>Waits until the agent has read all that was stored before the call, also through an outage.</summary>
     public async Task WaitForEndAsync(CancellationToken cancellationToken)
     {
-        for (long? end = null; ; await Task.Delay(end is null ? checkpointInterval : EndPause, time, cancellationToken).ConfigureAwait(true))
+        for (long? end = null; ;)
         {
             try
             {
@@ -144,6 +144,8 @@ internal sealed partial class EventReader(
             {
                 // The group's own alarms report this.
             }
+
+            await Task.Delay(end is null ? checkpointInterval : EndPause, time, cancellationToken).ConfigureAwait(true);
         }
     }
 

@@ -13,7 +13,9 @@ internal sealed class MissedSubscriptions(Handshakes handshakes)
 {
     private const string Key = "Orleans.Replication.Subscriptions";
 
-    /// <summary>No subscription has this id. Its removal is the only way to make the registry call its agents without a write.</summary>
+    /// <summary>
+    /// No subscription has this id. Its removal is the only way to make the registry call its agents without a write.
+    /// </summary>
     private static readonly GuidId Carrier = GuidId.GetGuidId(Guid.Empty);
 
     private readonly List<(IInvokable Call, object Agent, PubSubSubscriptionState State)> _waiting = [];

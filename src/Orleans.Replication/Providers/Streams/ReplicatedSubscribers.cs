@@ -94,7 +94,9 @@ internal sealed class ReplicatedSubscribers(IServiceProvider services)
         return false;
     }
 
-    /// <summary>Orleans reports success for a batch without an observer. Only the table in its extension tells the difference.</summary>
+    /// <summary>
+    /// Orleans reports success for a batch without an observer. Only the table in its extension tells the difference.
+    /// </summary>
     private static bool HasObserver(object extension, GuidId subscription) => extension.GetType()
         .GetFields(BindingFlags.Instance | BindingFlags.NonPublic)
         .Any(field => field.GetValue(extension) is IDictionary observers && observers.Contains(subscription));

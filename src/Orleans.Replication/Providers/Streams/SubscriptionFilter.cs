@@ -57,7 +57,9 @@ internal sealed class SubscriptionFilter(SubscriptionStarter starter, Replicated
                 replicated.OnUnsubscribing(source, (GuidId)request.GetArgument(0)!);
         }
 
-        return context is { InterfaceName: Registry, MethodName: "RegisterConsumer" } ? starter.SubscribeAsync(context) : context.Invoke();
+        return context is { InterfaceName: Registry, MethodName: "RegisterConsumer" }
+            ? starter.SubscribeAsync(context)
+            : context.Invoke();
     }
 
     private async Task RegisterAsync(IIncomingGrainCallContext call)

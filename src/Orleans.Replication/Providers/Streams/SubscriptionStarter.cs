@@ -36,7 +36,10 @@ internal sealed partial class SubscriptionStarter(IServiceProvider services, ILo
         }
     }
 
-    /// <summary>Runs the call with which a grain subscribes. If it rewinds, its start is stored first: Orleans has it only in memory.</summary>
+    /// <summary>
+    /// Runs the call with which a grain subscribes. If it rewinds, its start is stored first: Orleans has it only in
+    /// memory.
+    /// </summary>
     public async Task SubscribeAsync(IOutgoingGrainCallContext call)
     {
         var (subscription, stream) = ((GuidId)call.Request.GetArgument(0)!, (QualifiedStreamId)call.Request.GetArgument(1)!);
@@ -52,7 +55,8 @@ internal sealed partial class SubscriptionStarter(IServiceProvider services, ILo
             {
                 // The queue may be waiting for this grain. The next event sets the limit again.
                 await logs.Open(EventLogs.NumberOf(stream.StreamId, count))
-                    .AppendAsync([EventPack.Encode([batch])], logs.Rules with { MaxBytes = 0 }, CancellationToken.None).ConfigureAwait(true);
+                    .AppendAsync([EventPack.Encode([batch])], logs.Rules with { MaxBytes = 0 }, CancellationToken.None)
+                    .ConfigureAwait(true);
             }
         }
 

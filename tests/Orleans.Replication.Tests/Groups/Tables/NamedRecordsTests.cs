@@ -12,7 +12,9 @@ using Orleans.Serialization;
 
 namespace Orleans.Replication.Tests.Groups.Tables;
 
-/// <summary>A table names each stored record that its command then replaces or deletes, so that the leader can prefetch it.</summary>
+/// <summary>
+/// A table names each stored record that its command then replaces or deletes, so that the leader can prefetch it.
+/// </summary>
 public sealed class NamedRecordsTests : IDisposable
 {
     private static readonly byte[] Dictionary = CollectionKeys.OfDictionary(CommandSamples.Grain, "d");

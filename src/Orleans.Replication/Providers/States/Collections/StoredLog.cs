@@ -119,7 +119,9 @@ internal sealed class StoredLog
         ? cursor.Stamp == 0 && !isRestored && !_isImported
         : cursor.Stamp == 0 || cursor.Offset <= _head || Get(cursor.Offset - 1).Time == cursor.Stamp;
 
-    /// <summary>Keeps the tokens of events rising before <see cref="GapsSince"/>, when only an empty log can skip offsets.</summary>
+    /// <summary>
+    /// Keeps the tokens of events rising before <see cref="GapsSince"/>, when only an empty log can skip offsets.
+    /// </summary>
     /// <param name="version">The version of the command that appends.</param>
     /// <param name="lostAfter">The last version before the latest restore or recovery; -1 without one.</param>
     /// <exception cref="InvalidOperationException">A lost event may have had the next offset.</exception>
