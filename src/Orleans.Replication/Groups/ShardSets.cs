@@ -23,6 +23,10 @@ internal static class ShardSets
     /// <summary>The name of a shard's group, which is also the name of its folder.</summary>
     public static string GroupOf(string set, int shard) => string.Create(CultureInfo.InvariantCulture, $"{set}.{shard}");
 
+    /// <summary>True if a name has the form of <see cref="GroupOf"/>.</summary>
+    public static bool MayBeShard(string group) => group.LastIndexOf('.') is > 0 and var end
+        && int.TryParse(group.AsSpan(end + 1), NumberStyles.None, CultureInfo.InvariantCulture, out _);
+
     /// <summary>Uses all groups of a provider. Starts again if the data has moved meanwhile.</summary>
     /// <param name="groups">Returns the groups that have the data now.</param>
     /// <param name="use">Uses them.</param>

@@ -57,7 +57,9 @@ internal sealed partial class ReplicationHost(
         var running = Started();
         if (running.Node.Groups.TryGetValue(name, out var found))
             return found;
-        if (sets.IsShard(name))
+
+        // A silo that starts has not learned the sets of moves yet.
+        if (sets.IsShard(name) || (_shards is null && ShardSets.MayBeShard(name)))
             throw (_shards ?? throw new ReplicationUnavailableException("This silo is starting, and does not know the silos of the shards yet. Nothing was written.")).Elsewhere(name);
         throw new ReplicationConfigurationException(
             $"This silo has no replication group '{name}', only {string.Join(", ", running.Groups.Select(group => $"'{group.Name}'"))}. "
