@@ -127,7 +127,7 @@ internal sealed class FenceTable : IVersionedTable, ICommandGuard
         return null;
     }
 
-    private static byte[] KeyOf(Fence fence) => FieldWriter.Key().Text(fence.Provider).Text(fence.GrainType).Text(fence.StateName).ToKey();
+    public static byte[] KeyOf(Fence fence) => FieldWriter.Key().Text(fence.Provider).Text(fence.GrainType).Text(fence.StateName).ToKey();
 
     private static (Fence Fence, DataRange? Range) Decode(ReadOnlyMemory<byte> record)
     {

@@ -97,6 +97,10 @@ internal sealed class MoveGates
             || (!isFirst && Ticket.Parser.ParseFrom(Body(last.Value)).Epoch > ticket.Epoch) || !context.Key.SequenceEqual(KeyOf(ticket)))
             return CommandOutcome.Rejected();
         state.Put(context.Key, context.Payload.Span);
+
+        // Data may be returning to this group. The gate takes over from its fence, which could outlast a quick move.
+        if (gate.State == GateState.Receiving)
+            state.Delete(FenceTable.KeyOf(new() { Provider = gate.Provider }));
         return CommandOutcome.Ok(new[] { (byte)(isFirst ? 1 : 0) });
     }
 
