@@ -49,6 +49,7 @@ internal sealed class Deliveries(
             excusedAt = time.GetTimestamp();
         }
 
+        var wasLong = false;
         for (var pause = FirstPause; ; pause = pause < MaxPause ? 2 * pause : MaxPause)
         {
             if (IsAway(type))
@@ -62,7 +63,7 @@ internal sealed class Deliveries(
                 excusedAt = time.GetTimestamp();
             }
 
-            var silos = classes.Current.Version;
+            var (silos, calledAt) = (classes.Current.Version, time.GetTimestamp());
             try
             {
                 if (interrupted is null || !await TryRewindAsync(call, repeatable, interrupted).ConfigureAwait(true))
@@ -75,7 +76,12 @@ internal sealed class Deliveries(
             {
                 if (await outages.ExplainAsync(error).ConfigureAwait(true) || silos != classes.Current.Version)
                 {
-                    excusedAt = time.GetTimestamp();
+                    (excusedAt, wasLong) = (time.GetTimestamp(), false);
+                }
+                else if (!wasLong && time.GetElapsedTime(calledAt) > maxTime / 2)
+                {
+                    // An outage, or a pause of this silo, may have begun and ended within the call. So it is never the last one.
+                    wasLong = true;
                 }
                 else if (excusedAt is not { } since || time.GetElapsedTime(since) > maxTime + pause)
                 {

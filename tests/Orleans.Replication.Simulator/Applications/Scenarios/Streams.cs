@@ -229,6 +229,21 @@ internal static class Streams
     }
 
     [Scenario]
+    public static async Task An_outage_that_ends_within_one_call_skips_no_event(Simulation sim)
+    {
+        var app = await StartAsync(new(sim, Settings.Default(sim) with { Silos = 1 }));
+        app.Before = async _ =>
+        {
+            await Task.Delay(Seconds(20));
+            throw new InvalidOperationException("The storage has not answered.");
+        };
+        await app.PublishAsync("inbox", 1);
+        await sim.Delay(Seconds(15));
+        app.Before = _ => Task.CompletedTask;
+        await app.RequireAsync("inbox", [1], seconds: 30);
+    }
+
+    [Scenario]
     public static async Task A_rewind_that_begins_on_a_full_disk_survives_a_kill(Simulation sim)
     {
         var app = await StartAsync(new(sim, Settings.Default(sim) with { Silos = 1 }));
