@@ -37,11 +37,15 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     /// <summary>Reads states whose classes were renamed; null to use only the serializer.</summary>
     public RenamedTypes? Renamed { get; init; }
 
+    /// <summary>Shared by all activations on this silo.</summary>
+    public WritesInDoubt InDoubt { get => field ??= new(); init; }
+
     /// <summary>Reads the state, linearizably, from one snapshot of a replica.</summary>
     /// <exception cref="UnreadableRecordException">The state exists, but cannot be deserialized.</exception>
     /// <exception cref="ReplicationException">The group did not answer.</exception>
     public async Task<TransactionalStorageLoadResponse<TState>> Load()
     {
+        await InDoubt.SettleAsync(group(), key).ConfigureAwait(false);
         using var snapshot = await group().ReadAsync(TransactionStateTable.TableName, _all, CancellationToken.None).ConfigureAwait(false);
         if (!snapshot.TryGet(key, out var record))
             return new TransactionalStorageLoadResponse<TState>();
@@ -73,7 +77,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
         // Must be encoded before the first await, because the caller may change its metadata afterwards.
         var change = new TransactionalChange(serializer.SerializeToArray(metadata), [.. (statesToPrepare ?? []).Select(ToPrepared)], commitUpTo, abortAfter);
         var command = new Command(TransactionStateTable.TableName, key, change.Encode(), expected);
-        var result = await group().ProposeAsync(command, CancellationToken.None).ConfigureAwait(false);
+        var result = await InDoubt.ProposeAsync(group(), key, command).ConfigureAwait(false);
         return result.Status switch
         {
             CommandStatus.Ok => VersionETag.Format(result.Version),
@@ -127,6 +131,8 @@ internal sealed class RaftTransactionalStateStorage<TState>(
 internal sealed class RaftTransactionalStateStorageFactory(
     string name, RaftTransactionalStateOptions options, Func<GrainId, IGroupClient> group, Serializer serializer) : ITransactionalStateStorageFactory
 {
+    private readonly WritesInDoubt _inDoubt = new();
+
     /// <inheritdoc cref="RaftTransactionalStateStorage{TState}.Renamed"/>
     public RenamedTypes? Renamed { get; init; }
 
@@ -163,6 +169,7 @@ internal sealed class RaftTransactionalStateStorageFactory(
             serializer)
         {
             Renamed = Renamed,
+            InDoubt = _inDoubt,
         };
 }
 
