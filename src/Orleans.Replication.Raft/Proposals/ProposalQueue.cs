@@ -142,7 +142,10 @@ internal sealed partial class ProposalQueue : IAsyncDisposable
 
     private void Begin(IReadOnlyList<IProposal> taken, IProposal? poisoned)
     {
-        var rounds = new ProposalRounds(_options, _engine, _createEvaluator, _groupTime, this, _common, _waiting, _time, _metrics) { Stuck = Replace };
+        var rounds = new ProposalRounds(_options, _engine, _createEvaluator, _groupTime, this, _common, _waiting, _time, _metrics)
+        {
+            Stuck = Replace,
+        };
         _rounds = rounds;
         rounds.Start(_loops!, taken, poisoned, _stopping.Token);
     }

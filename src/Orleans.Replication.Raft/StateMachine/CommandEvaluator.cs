@@ -56,7 +56,10 @@ internal sealed class CommandEvaluator : IOtherTables
         _sessions.Load();
         _tablesByName = _tables.GetAlternateLookup<ReadOnlySpan<byte>>();
         foreach (var table in options.Tables.Append(settings).Append(versions).Append(new LoadTable()))
-            _tables.Add(Encoding.UTF8.GetBytes(table.Name), (table, new TableTransaction(store, _batch, StateKeys.Table(table.Name), _unapplied), []));
+        {
+            var state = new TableTransaction(store, _batch, StateKeys.Table(table.Name), _unapplied);
+            _tables.Add(Encoding.UTF8.GetBytes(table.Name), (table, state, []));
+        }
     }
 
     /// <summary>

@@ -35,7 +35,8 @@ internal sealed class EtcdCluster : IAsyncDisposable
         try
         {
             for (var i = 0; i < 3; i++)
-                cluster._members.Add(ChildProcess.Start(program, Arguments(i, folder, clients, peers, ports[3 + i]), Path.Combine(folder, $"member{i}.log")));
+                cluster._members.Add(ChildProcess.Start(
+                    program, Arguments(i, folder, clients, peers, ports[3 + i]), Path.Combine(folder, $"member{i}.log")));
             for (var i = 0; i < 3; i++)
                 await cluster.WaitForLeaderAsync(i, cancellationToken);
             return cluster;

@@ -11,7 +11,9 @@ namespace Orleans.Replication.Providers.Streams;
 /// The events of one call of a producer: a part of an <see cref="EventPack"/>, and one call of a subscriber. Only the subscriber
 /// deserializes the events, so a silo need not know their types.
 /// </summary>
-/// <remarks><code>format | namespace | key | request context, or nothing | events, or nothing | only for a rewind: subscription, position</code></remarks>
+/// <remarks><code>
+/// format | namespace | key | request context, or nothing | events, or nothing | only for a rewind: subscription, position
+/// </code></remarks>
 [GenerateSerializer, Immutable, SerializationCallbacks(typeof(OnDeserializedCallbacks))]
 [Alias("Orleans.Replication.EventBatch")]
 internal sealed class EventBatch : IBatchContainer, IOnDeserialized
