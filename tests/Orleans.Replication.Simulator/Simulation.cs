@@ -109,9 +109,10 @@ internal sealed class Simulation
     }
 
     /// <summary>Waits until a condition holds. Returns false after the time limit.</summary>
-    public async Task<bool> UntilAsync(TimeSpan limit, Func<bool> condition)
+    /// <param name="step">The time between two checks; null for 100 ms.</param>
+    public async Task<bool> UntilAsync(TimeSpan limit, Func<bool> condition, TimeSpan? step = null)
     {
-        for (var end = Now + limit; !condition(); await Delay(Ms(100)))
+        for (var end = Now + limit; !condition(); await Delay(step ?? Ms(100)))
         {
             if (Now >= end)
                 return false;

@@ -20,17 +20,25 @@ using Orleans.Replication.Simulator.Silos;
 
 namespace Orleans.Replication.Simulator;
 
-/// <summary>A deliberate break of one rule: a method of <see cref="Breaks"/> runs before, or in place of, one of the product.</summary>
+/// <summary>A deliberate break of one rule: a replacement runs before, or in place of, a method of the product.</summary>
 internal sealed record Break(string Name, Type Type, string Method, string Replacement, string World = "groups")
 {
     /// <summary>The rule whose check must find the break; null for any.</summary>
     public string? Rule { get; init; }
 
+    /// <summary>The break of a second guard, which would prevent the harm of this one.</summary>
+    public Break? With { get; init; }
+
     /// <summary>Changes the product in this process.</summary>
-    public void Apply() => new Harmony("break").Patch(
-        AccessTools.DeclaredMethod(Type, Method) ?? AccessTools.DeclaredPropertyGetter(Type, Method)
-            ?? throw new MissingMethodException(Type.Name, Method),
-        prefix: new HarmonyMethod(typeof(Breaks), Replacement));
+    public void Apply()
+    {
+        With?.Apply();
+        new Harmony("break").Patch(
+            AccessTools.DeclaredMethod(Type, Method) ?? AccessTools.DeclaredPropertyGetter(Type, Method)
+                ?? throw new MissingMethodException(Type.Name, Method),
+            prefix: new HarmonyMethod(AccessTools.DeclaredMethod(typeof(Breaks), Replacement)
+                ?? AccessTools.DeclaredMethod(typeof(PipelineBreaks), Replacement)));
+    }
 }
 
 /// <summary>The test of the simulator itself: random seeds must find each of these breaks. Only they patch the product.</summary>
@@ -48,22 +56,7 @@ internal static class Breaks
         new("a lease needs no majority", typeof(LeaseRule), nameof(LeaseRule.IsHeld), nameof(True)),
         new("a lease outlasts its promises", typeof(LeaseRule), nameof(LeaseRule.LengthOf), nameof(TenSeconds)),
         new("sessions keep no results", typeof(SessionTable), nameof(SessionTable.Record), nameof(Nothing)),
-        new("pipeline: commands miss the entries under way", typeof(UnappliedChanges), nameof(UnappliedChanges.Add), nameof(Nothing)),
-        new("pipeline: changes are forgotten early", typeof(UnappliedChanges), nameof(UnappliedChanges.ForgetThrough), nameof(Highest)),
-        new("pipeline: an answer comes before the commit", typeof(EntryPipeline), nameof(EntryPipeline.Commit), nameof(Highest)),
-        new("pipeline: a hold is overtaken", typeof(CommandEvaluator), nameof(CommandEvaluator.IsPipelined), nameof(True),
-            World: "backups"),
-        new("pipeline: a leader confirms itself", typeof(LeaderLease), nameof(LeaderLease.IsConfirmedSince), nameof(True)),
-        new("pipeline: an offer comes before the flush", typeof(GroupLog), nameof(GroupLog.FlushOf), nameof(Done)) { Rule = Rules.Flushed },
-        new("pipeline: an offer is taken before the flush", typeof(GroupLog), "FindFlushed", nameof(AnyEntry)) { Rule = Rules.Flushed },
-        new("pipeline: any entry takes an offer", typeof(OfferRule), nameof(OfferRule.MayTake), nameof(True)),
-        new("pipeline: reads miss the offers", typeof(OfferedEntries), nameof(OfferedEntries.TryAdd), nameof(True)),
-        new("pipeline: any member gets offers", typeof(OfferRule), nameof(OfferRule.MayOffer), nameof(True),
-            World: "Offers.A_leader_and_a_learner_or_a_minority_commit_nothing"),
-        new("pipeline: an offer passes as committed", typeof(ReadIndexSource), nameof(ReadIndexSource.TryWaitForOfferedAsync),
-            nameof(Granted), World: "Offers.A_leader_and_a_learner_or_a_minority_commit_nothing"),
-        new("pipeline: offers do not age a leader", typeof(OfferedEntries), nameof(OfferedEntries.Age), nameof(Nothing),
-            World: "Offers.No_read_misses_a_write_that_only_its_follower_has_committed"),
+        .. PipelineBreaks.All,
         new("an unknown outcome is a refusal", typeof(PendingCommand), nameof(PendingCommand.InDoubt), nameof(Zero)),
         new("watches get no signal", typeof(RecordWatches), nameof(RecordWatches.Signal), nameof(Nothing)),
         new("the version rises without all", typeof(VersionKeeper), "FindObstacles", nameof(NoReports)),
@@ -98,9 +91,9 @@ internal static class Breaks
     ];
 
     // Harmony finds its arguments by these names. A replacement that returns false skips the product's method.
-    private static bool Nothing() => false;
+    public static bool Nothing() => false;
 
-    private static bool True(out bool __result) => Return(true, out __result);
+    public static bool True(out bool __result) => Return(true, out __result);
 
     private static bool False(out bool __result) => Return(false, out __result);
 
@@ -108,14 +101,7 @@ internal static class Breaks
 
     private static bool Completed(out ValueTask __result) => Return(default, out __result);
 
-    private static bool Done(out Task __result) => Return(Task.CompletedTask, out __result);
-
-    private static bool Granted(out ValueTask<bool> __result) => Return(new(true), out __result);
-
-    private static void Highest(out long __0) => __0 = long.MaxValue;
-
-    private static bool AnyEntry(GroupLog __instance, long index, out long __result) =>
-        Return(Math.Min(index, __instance.LastEntryIndex), out __result);
+    public static bool Done(out Task __result) => Return(Task.CompletedTask, out __result);
 
     private static bool TenSeconds(out TimeSpan __result) => Return(Seconds(10), out __result);
 
@@ -142,7 +128,7 @@ internal static class Breaks
         flushed.Fill(flushed[^1]);
     }
 
-    private static bool Return<T>(T value, out T result)
+    public static bool Return<T>(T value, out T result)
     {
         result = value;
         return false;

@@ -11,8 +11,13 @@ internal static class Offers
         var reads = new[] { leader, third }
             .SelectMany(one => new[] { one.Client().ReadByLeaseAsync(), one.Client().ReadAsync() }).ToList();
         await sim.Delay(Ms(600));
-        foreach (var member in new[] { leader, third })
-            sim.Require(member.Read(group => group.GetStaleness()) >= sim.Now - acknowledged, $"{member} takes its state for too fresh.");
+
+        // The age of a follower leaves out the time that the leader's message has needed.
+        foreach (var (member, transit) in new[] { (leader, TimeSpan.Zero), (third, RoundTrips.Length / 2) })
+        {
+            var age = member.Read(group => group.GetStaleness()) + transit;
+            sim.Require(age >= sim.Now - acknowledged, $"{member} takes its state for too fresh.");
+        }
 
         third.Machine.Disk.Fault = DiskFault.None;
         sim.Require((await Task.WhenAll(reads)).All(hasRead => hasRead), "A read has failed.");
@@ -25,15 +30,34 @@ internal static class Offers
     {
         var (cluster, leader, writer, third) = await WriteUnnoticedAsync(sim);
         var lost = sim.Pick(leader, writer);
+        var holder = (lost == leader ? writer : leader).Machine.Process!;
+        holder.Pause();
         lost.Wipe();
-        third.Machine.Kill();
+        third.Machine.LosePower();
         third.Machine.Disk.Fault = DiskFault.None;
         sim.Network[writer.Machine, leader.Machine].Fault = LinkFault.None;
         await Task.WhenAll(lost.StartAsync(), third.StartAsync());
 
+        // The other two may be alone long enough for an election.
+        await sim.Delay(Seconds(sim.Pick(0, 5)));
+        holder.Resume();
+
         // Each write is checked against the history, which has the first one.
         foreach (var member in cluster.Members)
             await cluster.RequireWriteAsync([member], cluster.Bound());
+    }
+
+    [Scenario]
+    public static async Task The_next_leader_reads_such_a_write(Simulation sim)
+    {
+        var (cluster, leader, writer, third) = await WriteUnnoticedAsync(sim);
+        writer.Machine.LosePower();
+        leader.Machine.Kill();
+        third.Machine.Disk.Fault = DiskFault.None;
+        await leader.StartAsync();
+        await Task.WhenAll(leader.Client().ReadAsync(), third.Client().ReadAsync());
+        await cluster.RequireWriteAsync([third], cluster.Bound());
+        sim.Require(await leader.Client().ReadAsync(), "A read has failed.");
     }
 
     [Scenario]
@@ -63,7 +87,7 @@ internal static class Offers
     }
 
     /// <summary>The writer's acknowledgement does not reach the leader, and the third voter cannot flush.</summary>
-    private static async Task<(Cluster Cluster, Member Leader, Member Writer, Member Third)> WriteUnnoticedAsync(Simulation sim)
+    public static async Task<(Cluster Cluster, Member Leader, Member Writer, Member Third)> WriteUnnoticedAsync(Simulation sim)
     {
         var cluster = await RoundTrips.StartAsync(sim);
         var (leader, writer, third) = (cluster.Leader, cluster.Followers[0], cluster.Followers[1]);
