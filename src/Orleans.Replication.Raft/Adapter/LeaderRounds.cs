@@ -206,6 +206,8 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
     private bool LacksMajorityWithRoom()
     {
         var (voters, own) = (engine.Members.Voters, engine.Setup.Disk);
+        if (!own.IsLow && Array.TrueForAll(members.Others, one => one.Contact.Disk == default))
+            return false;
         var (low, withRoom) = (0, 0);
         foreach (var voter in voters)
         {

@@ -44,8 +44,17 @@ internal sealed class MemberSet(EngineContext engine, Func<(ICandidate Candidate
     {
         get
         {
-            var all = Voters.Select(member => member.Contact.Measure(pace => pace.RoundTrip)).Order().ToList();
-            return all.ElementAtOrDefault(all.Count / 2);
+            // The first place is this member's, which has no round trip.
+            var (others, count) = (_others, 1);
+            Span<TimeSpan> all = stackalloc TimeSpan[others.Length + 1];
+            foreach (var member in others)
+            {
+                if (member.IsVoter)
+                    all[count++] = member.Contact.Measure(pace => pace.RoundTrip);
+            }
+
+            all[..count].Sort();
+            return all[count / 2];
         }
     }
 

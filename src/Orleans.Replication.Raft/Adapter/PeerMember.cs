@@ -267,38 +267,34 @@ internal sealed class PeerMember : IRaftClusterMember, IDisposable
         return heartbeat;
     }
 
-    [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-    private async ValueTask<RaftResponse> AppendAsync(
+    private ValueTask<RaftResponse> AppendAsync(
         RaftChannel channel, Append append, TimeSpan timeout, CancellationToken token, Turn turn = Turn.Alone)
     {
         append.LowDisk = _leader.IsGroupLow;
         if (_leader.ReadIndexIn(append.Term) is var readIndex && readIndex > append.CommitIndex)
             append.ReadIndex = readIndex;
-
-        // Read the clock before sending, because the member's promise may start at any time after that (SAFETY S9).
-        var sentAt = _leaseClock.GetTimestamp();
-        var response = await CallAsync(channel, new RaftRequest { Append = append }, timeout, token, turn).ConfigureAwait(false);
-        if (response.Result != 0)
-            _lease?.Confirm(append.Term, sentAt, new TimeSpan(response.PromiseTicks));
-        return response;
+        return CallAsync(channel, new RaftRequest { Append = append }, timeout, token, turn);
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<RaftResponse> CallAsync(
         RaftChannel channel, RaftRequest request, TimeSpan timeout, CancellationToken token, Turn turn = Turn.Alone)
     {
-        var began = _leaseClock.GetTimestamp();
+        // Read the clock before sending, because the member's promise may start at any time after that (SAFETY S9).
+        var sentAt = _leaseClock.GetTimestamp();
         try
         {
             var response = await channel.CallAsync(request, timeout, token, turn).ConfigureAwait(false);
             var isPrompt = channel == _channels.Elections && request.Vote is null && request.Append is not { Entries.Count: > 0 };
-            Contact.OnAnswer(request, response, isPrompt ? _leaseClock.GetElapsedTime(began) : null);
+            Contact.OnAnswer(request, response, isPrompt ? _leaseClock.GetElapsedTime(sentAt) : null);
+            if (request.Append is { } append && response.Result != 0)
+                _lease?.Confirm(append.Term, sentAt, new TimeSpan(response.PromiseTicks));
             return response;
         }
         catch (PeerUnavailableException e)
         {
             Contact.OnLate();
-            if (turn == Turn.Alone && channel == _channels.Elections && _leaseClock.GetElapsedTime(began) > timeout / 2)
+            if (turn == Turn.Alone && channel == _channels.Elections && _leaseClock.GetElapsedTime(sentAt) > timeout / 2)
                 Contact.OnTimeout();
             if (channel == _channels.Replication)
                 _channels.Snapshots.OnUnavailable();

@@ -49,7 +49,7 @@ internal sealed class ForwardedProposals
     /// a result, which is harmless.
     /// </returns>
     /// <exception cref="LogFormatException">One of the commands is invalid. No command was added.</exception>
-    public static async Task<GroupResponse> EnqueueAsync(
+    public static Task<GroupResponse> EnqueueAsync(
         string sender, Propose request, ProposalQueue queue, CancellationToken cancellationToken)
     {
         var commands = request.Commands;
@@ -61,9 +61,9 @@ internal sealed class ForwardedProposals
         while (queued < commands.Count && queue.TryEnqueue(new Item(all, commands[queued].Memory, queued, commands.Count - queued - 1)))
             queued++;
         if (queued == 0)
-            return new GroupResponse { Answer = commands.Count == 0 ? Answer.Ok : Answer.Busy };
+            return Task.FromResult(new GroupResponse { Answer = commands.Count == 0 ? Answer.Ok : Answer.Busy });
         all.Settle(all._unqueued = commands.Count - queued);
-        return await all._answer.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
+        return all._answer.Task.WaitAsync(cancellationToken);
     }
 
     private void Settle(int count)

@@ -100,12 +100,9 @@ internal sealed class PeerChannel(
             cancellationToken.ThrowIfCancellationRequested();
             var opening = Open();
             var hasWorked = opening.Connection.HasAnswered;
-            var pending = Send(request, largeBytes, opening);
-            var first = pending.MayTakeLong ? left / 2 : left;
-            for (var wait = first; wait > TimeSpan.Zero; wait = NextWait(pending, opening, left, cancellationToken))
-                await ((Task)pending.Task).WaitAsync(wait, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-
-            var response = pending.Task.IsCompleted ? await pending.Task.ConfigureAwait(false) : null;
+            var pending = Send(request, largeBytes, opening, left);
+            using var cancelling = pending.EndWhen(cancellationToken);
+            var response = await pending.Task.ConfigureAwait(false);
             if (response is null)
                 opening.Connection.Withdraw(pending, timeout);
             else
@@ -200,10 +197,9 @@ internal sealed class PeerChannel(
     private async Task<uint> SendPieceAsync(Piece piece, Opening opening, TimeSpan timeout, CancellationToken cancellationToken)
     {
         cancellationToken.ThrowIfCancellationRequested();
-        var pending = Send(new ChannelRequest { Piece = piece }, piece.Content.Length, opening);
-        for (var wait = timeout; wait > TimeSpan.Zero; wait = NextWait(pending, opening, timeout, cancellationToken))
-            await ((Task)pending.Task).WaitAsync(wait, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        var response = pending.Task.IsCompleted ? await pending.Task.ConfigureAwait(false) : null;
+        var pending = Send(new ChannelRequest { Piece = piece }, piece.Content.Length, opening, timeout);
+        using var cancelling = pending.EndWhen(cancellationToken);
+        var response = await pending.Task.ConfigureAwait(false);
         if (response is { HasReceived: true })
             return response.Received;
         opening.Connection.Withdraw(pending, timeout);
@@ -212,9 +208,6 @@ internal sealed class PeerChannel(
         // Pieces alone have no effect.
         throw new PeerUnavailableException(Unavailable(pending, response, timeout).Message, pending.Failure) { NothingSent = true };
     }
-
-    private static TimeSpan NextWait(PendingRequest pending, Opening opening, TimeSpan timeout, CancellationToken cancellationToken) =>
-        pending.Task.IsCompleted || cancellationToken.IsCancellationRequested ? TimeSpan.Zero : opening.Connection.Watch(pending, timeout);
 
     /// <summary>Records whether the peer has accepted the channel.</summary>
     /// <exception cref="PeerUnavailableException">
@@ -240,11 +233,16 @@ internal sealed class PeerChannel(
         }
     }
 
-    private PendingRequest Send(ChannelRequest request, int largeBytes, Opening opening)
+    private PendingRequest Send(ChannelRequest request, int largeBytes, Opening opening, TimeSpan limit)
     {
         (request.Channel, request.Open) = (opening.Number, opening.IsAccepted || request.Piece is not null ? null : describe());
         request.Open?.Purpose = purpose;
-        var pending = new PendingRequest(request) { IsLarge = largeBytes > 0, UnreportedBytes = largeBytes > 0 && MayBeOld ? largeBytes : 0 };
+        var pending = new PendingRequest(request)
+        {
+            Limit = limit,
+            IsLarge = largeBytes > 0,
+            UnreportedBytes = largeBytes > 0 && MayBeOld ? largeBytes : 0,
+        };
         opening.Connection.Send(pending);
 
         // Another thread may have closed the channel just before the request was added.

@@ -14,6 +14,12 @@ internal sealed class PendingRequest(ChannelRequest request) : TaskCompletionSou
 {
     public ChannelRequest Request => request;
 
+    /// <summary>The longest time without progress (<see cref="ConnectionProgress"/>); null for no limit.</summary>
+    public TimeSpan? Limit { get; init; }
+
+    /// <summary>When the <see cref="RequestTimer"/> checks the limit next.</summary>
+    public long CheckAt { get; set; } = long.MaxValue;
+
     /// <summary>True if smaller requests may overtake this one.</summary>
     public bool IsLarge { get; init; }
 
@@ -55,9 +61,17 @@ internal sealed class PendingRequest(ChannelRequest request) : TaskCompletionSou
     /// <summary>
     /// Ends the request without an answer. The caller continues on the thread pool, because the engine closes channels under its lock.
     /// </summary>
+    public void End() =>
+        ThreadPool.UnsafeQueueUserWorkItem(static pending => pending.TrySetResult(null), this, preferLocal: false);
+
+    /// <inheritdoc cref="End"/>
     public void Fail(Exception reason)
     {
         Failure = reason;
-        ThreadPool.UnsafeQueueUserWorkItem(static pending => pending.TrySetResult(null), this, preferLocal: false);
+        End();
     }
+
+    /// <summary>Ends the request without an answer when the token is cancelled.</summary>
+    public CancellationTokenRegistration EndWhen(CancellationToken cancellationToken) =>
+        cancellationToken.UnsafeRegister(static pending => ((PendingRequest)pending!).TrySetResult(null), this);
 }

@@ -27,6 +27,7 @@ internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
     private readonly Dictionary<ulong, PendingRequest> _pending = [];
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Outbox<ChannelRequest> _outbox = null!;
+    private RequestTimer _timer = null!;
     private ulong _lastId;
 
     /// <summary>When the last answer has arrived; null before the first one.</summary>
@@ -60,6 +61,7 @@ internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
     public async Task RunAsync(IConnectionFactory connections, EndPoint peer, Hello hello)
     {
         _outbox = new(() => _pending.Count > 1, MarkAsSent);
+        using var timer = _timer = new(time, CheckRequests);
         using var closing = new CancellationTokenSource();
         var running = WatchAsync(ExchangeAsync(connections, peer, hello, closing.Token));
         await _closed.Task.ConfigureAwait(false);
@@ -67,7 +69,7 @@ internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
         await running.ConfigureAwait(false);
     }
 
-    /// <summary>Sends a request. A caller that stops waiting for the answer must call <see cref="Withdraw"/>.</summary>
+    /// <summary>Sends a request. If it ends without an answer, the caller must call <see cref="Withdraw"/>.</summary>
     public void Send(PendingRequest pending)
     {
         Exception? failure;
@@ -76,38 +78,14 @@ internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
             pending.ProgressedAt = pending.AddedAt = time.GetTimestamp();
             if ((failure = _failure) is null)
                 _pending.Add(pending.Request.Id = ++_lastId, pending);
+            if (failure is null && pending.Limit is { } limit)
+                _timer.Schedule(pending, pending.AddedAt, pending.MayTakeLong ? limit / 2 : limit);
         }
 
         if (failure is null)
             _outbox.Add(pending.Request, pending.IsLarge);
         else
             pending.Fail(failure);
-    }
-
-    /// <summary>
-    /// Returns how long to wait for an answer before calling this again; zero if the request has had no progress for its limit. After
-    /// half of the limit, asks the peer whether it still works on a request that may take long.
-    /// </summary>
-    public TimeSpan Watch(PendingRequest pending, TimeSpan limit)
-    {
-        TimeSpan left;
-        var asks = false;
-        lock (_gate)
-        {
-            left = _progress.TimeLeft(pending, limit);
-            if (left <= TimeSpan.Zero)
-                return TimeSpan.Zero;
-            if (pending.MayTakeLong && left > limit / 2)
-                left -= limit / 2;
-            else if (pending is { MayTakeLong: true, IsSent: true, IsAskedFor: false } && pending.Questions++ < MaxQuestions)
-                asks = pending.IsAskedFor = true;
-        }
-
-        if (asks)
-            Send(new PendingRequest(new() { Ask = pending.Request.Channel }) { Subject = pending });
-
-        // Timers count whole milliseconds.
-        return TimeSpan.FromMilliseconds(Math.Ceiling(left.TotalMilliseconds));
     }
 
     /// <summary>Stops waiting for an answer. A request that was not sent yet is dropped, so <see cref="PendingRequest.IsSent"/> does not change after this call.</summary>
@@ -198,6 +176,39 @@ internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
         return pending;
     }
 
+    private void CheckRequests()
+    {
+        List<PendingRequest> slow;
+        lock (_gate)
+        {
+            var now = time.GetTimestamp();
+            slow = IsOpen ? _timer.TakeDue(_pending.Values, now).FindAll(pending => Check(pending, now)) : [];
+        }
+
+        foreach (var pending in slow)
+            Send(new PendingRequest(new() { Ask = pending.Request.Channel }) { Subject = pending });
+    }
+
+    /// <summary>Ends a request that has had no progress for its limit, or orders its next check.</summary>
+    /// <returns>True to ask the peer whether it still works on the request. That is due after half of the limit.</returns>
+    private bool Check(PendingRequest pending, long now)
+    {
+        var limit = pending.Limit!.Value;
+        var left = _progress.TimeLeft(pending, limit);
+        if (left <= TimeSpan.Zero)
+        {
+            pending.End();
+            return false;
+        }
+
+        var isEarly = pending.MayTakeLong && left > limit / 2;
+        _timer.Schedule(pending, now, isEarly ? left - (limit / 2) : left);
+        var asks = !isEarly && pending is { MayTakeLong: true, IsSent: true, IsAskedFor: false }
+            && pending.Questions++ < MaxQuestions;
+        pending.IsAskedFor |= asks;
+        return asks;
+    }
+
     private void OnNotice()
     {
         lock (_gate)
@@ -215,10 +226,9 @@ internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
     private async Task ProbeAsync(TimeSpan limit)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        var probe = new PendingRequest(new());
+        var probe = new PendingRequest(new()) { Limit = limit };
         Send(probe);
-        for (var wait = limit; wait > TimeSpan.Zero && !probe.Task.IsCompleted; wait = Watch(probe, limit))
-            await ((Task)probe.Task).WaitAsync(wait, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await probe.Task.ConfigureAwait(false);
         lock (_gate)
         {
             _isProbing = false;
