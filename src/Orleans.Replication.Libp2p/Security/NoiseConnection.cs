@@ -39,32 +39,28 @@ internal sealed class NoiseConnection : SecureConnection
         _receive.Dispose();
     }
 
-    private sealed class Reader(PipeReader raw, NoiseCipherState cipher) : ContiguousPipeReader(PlaintextBufferBytes)
+    private sealed class Reader(PipeReader raw, NoiseCipherState cipher)
+        : ContiguousPipeReader<ReadResult>(PlaintextBufferBytes)
     {
+        protected override ValueTask<ReadResult> ReceiveAsync(CancellationToken cancellationToken) =>
+            raw.ReadAsync(cancellationToken);
+
         /// <summary>Decrypts all frames that have already arrived. A frame without plaintext is valid and adds no data.</summary>
-        [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-        protected override async ValueTask<bool> FillAsync(CancellationToken cancellationToken)
+        protected override bool Take(ReadResult received)
         {
-            while (true)
-            {
-                var result = await raw.ReadAsync(cancellationToken).ConfigureAwait(false);
-                if (result.IsCanceled)
-                    throw new OperationCanceledException("The read of the underlying connection was cancelled.");
+            if (received.IsCanceled)
+                throw new OperationCanceledException("The read of the underlying connection was cancelled.");
 
-                var buffer = result.Buffer;
-                var count = 0;
-                while (NoiseFrame.TryRead(ref buffer, out var message))
-                    count += Decrypt(message);
+            var buffer = received.Buffer;
+            var count = 0;
+            while (NoiseFrame.TryRead(ref buffer, out var message))
+                count += Decrypt(message);
 
-                var truncated = result.IsCompleted && !buffer.IsEmpty;
-                raw.AdvanceTo(buffer.Start, buffer.End);
-                if (count > 0)
-                    return true;
-                if (truncated)
-                    throw new EndOfStreamException("The connection ended within a Noise frame.");
-                if (result.IsCompleted)
-                    return false;
-            }
+            var truncated = received.IsCompleted && !buffer.IsEmpty;
+            raw.AdvanceTo(buffer.Start, buffer.End);
+            if (count == 0 && truncated)
+                throw new EndOfStreamException("The connection ended within a Noise frame.");
+            return count > 0 || !received.IsCompleted;
         }
 
         private int Decrypt(in ReadOnlySequence<byte> message)

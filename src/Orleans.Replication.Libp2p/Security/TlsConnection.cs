@@ -41,23 +41,19 @@ internal sealed class TlsConnection : SecureConnection
     /// </summary>
     private static ConnectionResetException Broken(IOException error) => new($"The TLS connection was lost: {error.Message}", error);
 
-    private sealed class Reader(SslStream ssl) : ContiguousPipeReader(PlaintextBufferBytes)
+    private sealed class Reader(SslStream ssl) : ContiguousPipeReader<int>(PlaintextBufferBytes)
     {
-        [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-        protected override async ValueTask<bool> FillAsync(CancellationToken cancellationToken)
+        protected override ValueTask<int> ReceiveAsync(CancellationToken cancellationToken) =>
+            ssl.ReadAsync(GetFree(MaxRecordBytes), cancellationToken);
+
+        protected override bool Take(int received)
         {
-            try
-            {
-                var count = await ssl.ReadAsync(GetFree(MaxRecordBytes), cancellationToken).ConfigureAwait(false);
-                if (count > 0)
-                    Commit(count);
-                return count > 0;
-            }
-            catch (IOException error) when (error is not ConnectionResetException)
-            {
-                throw Broken(error);
-            }
+            Commit(received);
+            return received > 0;
         }
+
+        protected override Exception? Translate(Exception error) =>
+            error is IOException broken and not ConnectionResetException ? Broken(broken) : null;
     }
 
     private sealed class Writer(SslStream ssl, PipeStream below) : ContiguousPipeWriter(PlaintextBufferBytes)

@@ -12,8 +12,9 @@ namespace Orleans.Replication.Libp2p.Transport;
 /// <remarks>
 /// The array grows only when the consumer has examined all data and consumed nothing. Its size is therefore limited by the consumer's longest frame.
 /// </remarks>
+/// <typeparam name="TReceived">The result of one read from the layer below.</typeparam>
 [SuppressMessage("Design", "CA1001", Justification = "Complete disposes the fields.")]
-internal abstract class ContiguousPipeReader(int initialBytes) : PipeReader
+internal abstract class ContiguousPipeReader<TReceived>(int initialBytes) : PipeReader
 {
     private byte[]? _array;
     private int _start;
@@ -89,8 +90,14 @@ internal abstract class ContiguousPipeReader(int initialBytes) : PipeReader
         _array = null;
     }
 
-    /// <summary>Adds at least one byte with <see cref="GetFree"/> and <see cref="Commit"/>. Returns false at the end of the data.</summary>
-    protected abstract ValueTask<bool> FillAsync(CancellationToken cancellationToken);
+    /// <summary>Starts one read from the layer below.</summary>
+    protected abstract ValueTask<TReceived> ReceiveAsync(CancellationToken cancellationToken);
+
+    /// <summary>Adds the received data with <see cref="Commit"/>. Returns false at the end of the data.</summary>
+    protected abstract bool Take(TReceived received);
+
+    /// <summary>Returns the exception to throw for a failed read; null to throw the original one.</summary>
+    protected virtual Exception? Translate(Exception error) => null;
 
     /// <summary>Returns free space after the unconsumed data, at least <paramref name="minimum"/> bytes.</summary>
     protected Memory<byte> GetFree(int minimum)
@@ -112,7 +119,7 @@ internal abstract class ContiguousPipeReader(int initialBytes) : PipeReader
     protected void Commit(int count)
     {
         _end += count;
-        _needsMore = false;
+        _needsMore &= count == 0;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -123,12 +130,16 @@ internal abstract class ContiguousPipeReader(int initialBytes) : PipeReader
         try
         {
             while (!TryGetResult(out result))
-                _ended = !await FillAsync(_cancelPending.Token).ConfigureAwait(false);
+                _ended = !Take(await ReceiveAsync(_cancelPending.Token).ConfigureAwait(false));
         }
         catch (OperationCanceledException) when (_cancelPending.IsCancellationRequested)
         {
             cancellationToken.ThrowIfCancellationRequested();
             TryGetResult(out result); // CancelPendingRead was called, so this returns a cancelled result.
+        }
+        catch (Exception error) when (Translate(error) is { } translated)
+        {
+            throw translated;
         }
         finally
         {

@@ -107,29 +107,25 @@ internal sealed class SocketConnection : ITransportConnection
 
     private static ConnectionResetException Lost(Exception error) => new("The TCP connection was lost.", error);
 
-    private sealed class Reader(Socket socket, TransferCount transferred) : ContiguousPipeReader(ReceiveBufferBytes)
+    private sealed class Reader(Socket socket, TransferCount transferred) : ContiguousPipeReader<int>(ReceiveBufferBytes)
     {
         private long _receivedBytes;
 
         public long ReceivedBytes => Volatile.Read(ref _receivedBytes);
 
-        [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
-        protected override async ValueTask<bool> FillAsync(CancellationToken cancellationToken)
+        protected override ValueTask<int> ReceiveAsync(CancellationToken cancellationToken) =>
+            socket.ReceiveAsync(GetFree(MinReceiveBytes), SocketFlags.None, cancellationToken);
+
+        protected override bool Take(int received)
         {
-            try
-            {
-                var count = await socket.ReceiveAsync(GetFree(MinReceiveBytes), SocketFlags.None, cancellationToken).ConfigureAwait(false);
-                if (count > 0)
-                    Commit(count);
-                transferred.AddReceived(count);
-                Volatile.Write(ref _receivedBytes, _receivedBytes + count);
-                return count > 0;
-            }
-            catch (Exception error) when (error is SocketException or ObjectDisposedException)
-            {
-                throw Lost(error);
-            }
+            Commit(received);
+            transferred.AddReceived(received);
+            Volatile.Write(ref _receivedBytes, _receivedBytes + received);
+            return received > 0;
         }
+
+        protected override Exception? Translate(Exception error) =>
+            error is SocketException or ObjectDisposedException ? Lost(error) : null;
     }
 
     private sealed class Writer(Socket socket, TransferCount transferred) : ContiguousPipeWriter(SendBufferBytes)

@@ -107,9 +107,18 @@ internal sealed class ReadIndexSource(
                 _gathering = null;
             }
 
+            var began = time.GetTimestamp();
             try
             {
-                await AskDespitePauseAsync().ConfigureAwait(false);
+                try
+                {
+                    await AskAsync().ConfigureAwait(false);
+                }
+                catch (GroupUnavailableException) when (WasPausedSince(began))
+                {
+                    await AskAsync().ConfigureAwait(false);
+                }
+
                 round.SetResult();
             }
             catch (Exception e)
@@ -119,19 +128,8 @@ internal sealed class ReadIndexSource(
         }
     }
 
-    /// <summary>Asks once more if the time limit has passed while this process was paused.</summary>
-    private async Task AskDespitePauseAsync()
-    {
-        var began = time.GetTimestamp();
-        try
-        {
-            await AskAsync().ConfigureAwait(false);
-        }
-        catch (GroupUnavailableException) when (time.GetElapsedTime(began) > options.ReadTimeout + Deadline.MaxTimerDelay)
-        {
-            await AskAsync().ConfigureAwait(false);
-        }
-    }
+    /// <summary>True if the time limit has passed while this process was paused.</summary>
+    private bool WasPausedSince(long began) => time.GetElapsedTime(began) > options.ReadTimeout + Deadline.MaxTimerDelay;
 
     private async Task AskAsync()
     {
