@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
@@ -6,14 +5,12 @@ using Orleans.Configuration;
 using Orleans.Providers;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
-using Orleans.Serialization.Buffers.Adaptors;
 using Orleans.Serialization.Serializers;
 using Orleans.Storage;
 
@@ -250,55 +247,4 @@ internal sealed partial class RaftGrainStorage(
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "Conflict: cannot {Operation} state {StateName} of {GrainId} in storage {Storage}: stored etag {Stored}, activation's etag {ETag}")]
     private partial void LogConflict(string operation, string stateName, GrainId grainId, string storage, string? stored, string? etag);
-}
-
-/// <summary>
-/// Serializes grain states to records, and deserializes them, with the serializer of a provider. If it supports streams, it writes large states to a pooled buffer, so that they are not also held in
-/// memory as text. For small states, a stream costs more than it saves. The resulting bytes are the same.
-/// </summary>
-internal static class GrainStateSerializer
-{
-    private const int LargeBytes = 16 << 10;
-
-    /// <summary>Encodes the record of a state.</summary>
-    public static async ValueTask<ReadOnlyMemory<byte>> WriteAsync<T>(IGrainStorageSerializer serializer, T state, CancellationToken cancellationToken)
-    {
-        // The states of one type usually have similar sizes.
-        if (serializer is not IGrainStorageStreamingSerializer streaming || Volatile.Read(ref Last<T>.Bytes) < LargeBytes)
-        {
-            var encoded = GrainRecord.Encode(Nesting.Serialize(serializer, state, "The state").ToMemory().Span);
-            Volatile.Write(ref Last<T>.Bytes, encoded.Length);
-            return encoded;
-        }
-
-        var stream = PooledBufferStream.Rent();
-        try
-        {
-            stream.Write(GrainRecord.StateHeader);
-            await streaming.SerializeAsync(state, stream, cancellationToken).ConfigureAwait(false);
-            var record = stream.ToArray();
-            Volatile.Write(ref Last<T>.Bytes, record.Length);
-            Nesting.Check(serializer, record.AsSpan(GrainRecord.HeaderBytes), "The state");
-            return record;
-        }
-        finally
-        {
-            PooledBufferStream.Return(stream);
-        }
-    }
-
-    /// <summary>Deserializes the state of a record.</summary>
-    public static async ValueTask<T?> ReadAsync<T>(IGrainStorageSerializer serializer, ReadOnlyMemory<byte> state, CancellationToken cancellationToken)
-    {
-        if (serializer is not IGrainStorageStreamingSerializer streaming || !MemoryMarshal.TryGetArray(state, out var bytes))
-            return serializer.Deserialize<T>(new BinaryData(state));
-        using var stream = new MemoryStream(bytes.Array!, bytes.Offset, bytes.Count, writable: false);
-        return await streaming.DeserializeAsync<T>(stream, cancellationToken).ConfigureAwait(false);
-    }
-
-    /// <summary>The size of the last record of a type.</summary>
-    private static class Last<T>
-    {
-        public static int Bytes;
-    }
 }
