@@ -33,7 +33,6 @@ internal sealed class CommandEvaluator : IOtherTables
     private readonly Dictionary<byte[], (IReplicatedTable Table, TableTransaction State, Dictionary<string, object> Cache)>.AlternateLookup<ReadOnlySpan<byte>> _tablesByName;
     private readonly HeapBudget.Share _buffers = HeapBudget.Buffers.Join();
     private ArrayBufferWriter<byte> _entry = new();
-    private ArrayBufferWriter<byte> _effect = new();
     private long _builtBytes;
     private DateTimeOffset _time;
     private long _commands;
@@ -122,9 +121,9 @@ internal sealed class CommandEvaluator : IOtherTables
         _sessions.EndEntry();
         foreach (var table in _tables.Values)
             table.State.Begin(_commands);
-        if (_entry.Capacity + (long)_effect.Capacity > _buffers.Limit)
-            (_entry, _effect) = (new(), new());
-        _buffers.Set(_entry.Capacity + (long)_effect.Capacity);
+        if (_entry.Capacity > _buffers.Limit)
+            _entry = new();
+        _buffers.Set(_entry.Capacity);
     }
 
     /// <summary>Runs a command, and adds its effect to the entry.</summary>
@@ -191,17 +190,22 @@ internal sealed class CommandEvaluator : IOtherTables
         }
 
         var (result, note) = refusal is null ? Evaluate(command) : Failed(refusal);
-        if (!TryWriteEffect(command, result, note))
+        var start = _entry.WrittenCount;
+        WriteEffect(command, result, note);
+        if (_entry.WrittenCount - start is var bytes && bytes > _options.MaxCommandBytes + (WireVersion.OverheadBytes / 2))
         {
+            // This keeps the bytes of the earlier commands.
+            _entry.ResetWrittenCount();
+            _entry.Advance(start);
             _batch.Undo();
 
             // The table has accepted the command, so its cache may contain the changes that were just dropped.
             _tablesByName[ChangedBy(command)].Cache.Clear();
-            (result, note) = Failed($"It changes {_effect.WrittenCount} bytes, but only {_options.MaxCommandBytes} are allowed ({nameof(RaftGroupOptions.MaxCommandBytes)}).");
-            TryWriteEffect(command, result, note);
+            (result, note) = Failed($"It changes {bytes} bytes, but only {_options.MaxCommandBytes} are allowed "
+                + $"({nameof(RaftGroupOptions.MaxCommandBytes)}).");
+            WriteEffect(command, result, note);
         }
 
-        _entry.Write(_effect.WrittenSpan);
         _batch.Accept();
         SessionTable.RaiseFloor(command.Session, session, command.Floor, _sessionRecords);
         _sessions.Record(command.Session, session, command.Sequence, result, _time, _sessionRecords);
@@ -301,31 +305,29 @@ internal sealed class CommandEvaluator : IOtherTables
     private long KeptVersionOf(StoredValue? record) =>
         record is not null && RecordFormat.VersionOf(record) is var version && version != _commands ? version : 0;
 
-    /// <returns>False if the effect is too large for the log.</returns>
-    private bool TryWriteEffect(in CommandFormat command, in CommandResult result, ReadOnlyMemory<byte> note)
+    private void WriteEffect(in CommandFormat command, in CommandResult result, ReadOnlyMemory<byte> note)
     {
-        _effect.ResetWrittenCount();
         var name = ChangedBy(command);
         var changes = result.Status == CommandStatus.Ok && _tablesByName.TryGetValue(name, out var table) ? table.State.Changes : [];
         var others = result.Status == CommandStatus.Ok && _other is { } other ? other.State.Changes : [];
         EffectFormat.WriteResult(
-            _effect, command.Session, command.Sequence, StoredResult.Encode(result), name, note.Span, changes.Count + others.Count);
+            _entry, command.Session, command.Sequence, StoredResult.Encode(result), name, note.Span, changes.Count + others.Count);
         foreach (var (key, before) in others)
         {
             _batch.TryGet(key, out var after);
             _builtBytes += after?.Length ?? 0;
             var elsewhere = _other!.Value.Name;
-            EffectFormat.WriteChange(_effect, key.AsSpan(StateKeys.TablePrefixBytes(elsewhere.Length)), before, after, KeptVersionOf(after), elsewhere);
+            EffectFormat.WriteChange(
+                _entry, key.AsSpan(StateKeys.TablePrefixBytes(elsewhere.Length)), before, after, KeptVersionOf(after), elsewhere);
         }
 
         foreach (var (key, before) in changes)
         {
             _batch.TryGet(key, out var after);
             _builtBytes += after?.Length ?? 0;
-            EffectFormat.WriteChange(_effect, key.AsSpan(StateKeys.TablePrefixBytes(name.Length)), before, after, KeptVersionOf(after));
+            EffectFormat.WriteChange(
+                _entry, key.AsSpan(StateKeys.TablePrefixBytes(name.Length)), before, after, KeptVersionOf(after));
         }
-
-        return _effect.WrittenCount <= _options.MaxCommandBytes + (WireVersion.OverheadBytes / 2);
     }
 }
 
