@@ -28,6 +28,9 @@ internal sealed class Database
     /// <summary>New files are merged when there are this many. With RocksDB's default of 4, that happens twice as often.</summary>
     public const int FilesBeforeMerge = 8;
 
+    /// <summary>A new file goes to the disk in steps of this size. Otherwise the log's flushes wait behind all of it.</summary>
+    private const ulong WriteBackBytes = 1 << 20;
+
     /// <summary>The files that one database keeps open. They hold about 16 GiB; others are opened when they are read.</summary>
     private const int MaxOpenFiles = 256;
 
@@ -77,6 +80,7 @@ internal sealed class Database
             .SetMaxOpenFiles(MaxOpenFiles)
             .SetLevel0FileNumCompactionTrigger(FilesBeforeMerge)
             .SetKeepLogFileNum(2)
+            .SetBytesPerSync(WriteBackBytes)
             .SetDisableAutoCompactions(mayCompact ? 0 : 1)
 
             // By default, RocksDB delays writes until files are merged. On a full disk, a merge may have to wait for space. Then the replica would stop, and also the deletions that free space.
