@@ -83,6 +83,7 @@ public static partial class RaftReplicationExtensions
             services.AddReplicatedGrains();
             services.AddMissingClusteringError();
             ShutdownLimit.AddTo(services);
+            SiloPings.AddTo(services);
             ClaimSource.AddCatalog(services);
             services.AddOptions<RaftAccessOptions>()
                 .PostConfigure<IOptions<ClusterOptions>>((options, cluster) => options.ServiceId = cluster.Value.ServiceId ?? "");
@@ -162,6 +163,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<StallWatch>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<StallWatch>());
         SameSettings.AddTo(services);
+        SiloPings.AddTo(services);
         services.AddSingleton<ProvenPeers>();
         services.AddSingleton<ClusterCompaction>();
         services.AddSingleton<ISiloOverview, LocalOverview>();

@@ -82,6 +82,9 @@ internal sealed partial class ShardReplicas(
     /// <summary>The writes that this silo sends to other silos, by shard; null while it starts.</summary>
     public IReadOnlyDictionary<string, RemoteWrites>? RemoteWrites => _access?.Writes;
 
+    /// <inheritdoc cref="AccessClient.Unserved"/>
+    public IEnumerable<string> Unserved => _access?.Unserved ?? [];
+
     /// <summary>Starts to follow the maps. Waits until the shards are founded, and the replicas of this silo are up to date, but not longer than <see cref="RaftReplicationOptions.CatchUpTimeout"/>.</summary>
     public async Task StartAsync(CancellationToken cancellationToken)
     {

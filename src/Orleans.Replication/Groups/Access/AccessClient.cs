@@ -45,6 +45,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
     private readonly string _cluster;
     private readonly TimeProvider _time;
     private readonly ILogger _logger;
+    private readonly UnservedGroups _unserved;
     private readonly ConcurrentDictionary<string, KnownMembers> _members = new(StringComparer.Ordinal);
 
     /// <summary>Null on a silo with replicas, which has <see cref="_silo"/>.</summary>
@@ -87,6 +88,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
         (_options, _cluster, _maxRequests, _time) = (options, cluster, maxRequests, time);
         _requests = new(maxRequests);
         _logger = loggers.CreateLogger(LogCategories.AccessClient);
+        _unserved = new(time, _logger);
     }
 
     /// <summary>The identity of this process.</summary>
@@ -112,6 +114,9 @@ internal sealed partial class AccessClient : IAsyncDisposable
 
     /// <summary>The writes of this process, by group.</summary>
     public IReadOnlyDictionary<string, RemoteWrites> Writes => _writes;
+
+    /// <summary>Describes the groups for which all requests have failed for some time.</summary>
+    public IEnumerable<string> Unserved => _unserved.All.Where(one => !IsHere(one.Group)).Select(one => one.Problem);
 
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()
@@ -453,6 +458,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
 
             if (failures.Doubt is null && !call.Cancelled.IsCancellationRequested && IsHere(call.Group))
                 throw new ReplicationUnavailableException($"Group '{call.Group}' has moved to this silo. Nothing was written.");
+            _unserved.OnFailed(call.Group, request.Propose is not null, failures.Reasons);
             if (!failures.IsFinal && !IsOver())
             {
                 _ = Search();
@@ -487,6 +493,8 @@ internal sealed partial class AccessClient : IAsyncDisposable
             {
                 members.Fail(peer);
                 members.Learn(failure.Members);
+                if (failure.Kind == FailureKind.Rejected)
+                    _unserved.OnServed(call.Group, request.Propose is not null);
                 OnRefused(peer, request, failure, failures);
                 return null;
             }
@@ -496,6 +504,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
                 members.ToldAt = _time.GetTimestamp();
             answer = response;
             Problem = null;
+            _unserved.OnServed(call.Group, request.Propose is not null);
             return (exchange, response);
         }
         catch (Exception error) when (error is IOException or InvalidDataException or OperationCanceledException or ObjectDisposedException)
@@ -503,6 +512,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
             members.Fail(peer);
             members.ToldAt = null;
             _ = Search(); // All known addresses may be old, and each one costs a ConnectTimeout.
+            _unserved.OnFailed(call.Group, request.Propose is not null, $"{peer}: {Explain(error)}");
             call.Cancelled.ThrowIfCancellationRequested();
             if (exchange is { MayBeReceived: true } && request.Propose is { } write)
                 OnAnswerLost(peer, write, error, failures);

@@ -51,6 +51,9 @@ internal sealed class AccessFailureList
     /// <summary>True when all failures are caused by the configuration of the caller or of the silos, so that a retry cannot succeed.</summary>
     public bool IsFinal => _last.Count > 0 && _last.Values.All(failure => AccessFailures.IsOfTheSilo(failure.Kind));
 
+    /// <summary>The last failure of each silo.</summary>
+    public string Reasons => string.Join(" ", _last.Select(failure => $"{failure.Key}: {failure.Value.Reason}"));
+
     /// <summary>True if an earlier attempt on the silo has failed.</summary>
     public bool Has(string peer) => _last.ContainsKey(peer);
 
@@ -67,7 +70,7 @@ internal sealed class AccessFailureList
     /// <summary>Creates the exception for the caller. Without a <see cref="Doubt"/>, nothing was written.</summary>
     public ReplicationException ToError(string group)
     {
-        var reasons = string.Join(" ", _last.Select(failure => $"{failure.Key}: {failure.Value.Reason}"));
+        var reasons = Reasons;
         if (Doubt is not null)
             return ToUnknown($"no silo served it in time. {reasons}");
         var message = $"No silo served the request for group '{group}'. Nothing was written. {(reasons.Length > 0 ? reasons : "The time limit was reached before a silo was asked.")}";

@@ -15,6 +15,8 @@ public static partial class RaftReplicationExtensions
     /// <c>raft-replication-disk</c>, tagged <c>live</c> and <c>ready</c>, fails while a flush on this silo's own disk has hung for
     /// <see cref="Configuration.RaftReplicationOptions.DiskStallTimeout"/>.
     /// <c>raft-replication-progress</c>, tagged <c>progress</c>, fails while a group commits nothing although writes wait.
+    /// <c>raft-replication-reach</c>, tagged <c>reach</c>, is degraded while this process cannot use a group or shard through
+    /// other silos, or cannot call an active silo. It asks all silos.
     /// <c>raft-replication-threads</c>, tagged <c>threads</c>, is degraded while the thread pool is starved, which causes elections.
     /// <c>raft-replication-serving</c>, tagged <c>ready</c>, fails until the silo serves grain calls.
     /// <c>raft-replication-ready</c>, tagged <c>ready</c>, fails while a replica knows no leader, has many committed entries to apply, or is new and a lost voter is not replaced yet.
@@ -46,6 +48,7 @@ public static partial class RaftReplicationExtensions
         ArgumentNullException.ThrowIfNull(builder);
         return builder
             .AddCheck<SiloServesCheck>("raft-replication-serving", failureStatus, ["ready"])
+            .AddCheck<ReachCheck>("raft-replication-reach", HealthStatus.Degraded, ["reach"])
             .AddCheck<BackupsCheck>("raft-replication-backups", failureStatus, ["backups"])
             .AddCheck<CatalogHealthCheck>("raft-replication-catalog", failureStatus, ["catalog"])
             .AddCheck<StoreMovesCheck>("raft-replication-stores", failureStatus, ["stores"])

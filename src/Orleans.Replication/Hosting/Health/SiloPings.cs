@@ -1,0 +1,70 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
+using Orleans.Hosting;
+using Orleans.Metadata;
+using Orleans.Runtime;
+using Orleans.Runtime.Services;
+using Orleans.Services;
+
+namespace Orleans.Replication.Hosting.Health;
+
+/// <summary>
+/// Calls the other silos over the connections of grain calls. Orleans keeps a silo active while a third silo reaches it.
+/// So a cut between two silos can last, and all calls between them time out.
+/// </summary>
+internal sealed class SiloPings(
+    IServiceProvider services, ISiloStatusOracle silos, IClusterManifestProvider manifests, TimeProvider time)
+    : GrainServiceClient<IPingTarget>(services)
+{
+    private const string Property = "replication-answers-pings";
+
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
+
+    public static void AddTo(IServiceCollection services) =>
+        services.AddSingleton<SiloPings>().AddSingleton<IGrainPropertiesProvider, Announcement>().AddGrainService<PingTarget>();
+
+    /// <summary>Names the active silos that do not answer; null if there are none.</summary>
+    public async Task<string?> FindProblemAsync(CancellationToken cancellationToken)
+    {
+        if (silos.CurrentStatus != SiloStatus.Active)
+            return null;
+        var pings = silos.GetApproximateSiloStatuses(onlyActive: true).Keys
+            .Where(silo => !silo.Equals(silos.SiloAddress) && MayAnswer(silo)).Order()
+            .Select(silo => (Silo: silo, Answer: GetGrainService(silo).Ping())).ToList();
+        var all = Task.WhenAll(pings.Select(ping => ping.Answer));
+        all.Ignore();
+        await all.WaitAsync(Patience, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        cancellationToken.ThrowIfCancellationRequested();
+        var silent = string.Join(", ", pings.Where(ping => !ping.Answer.IsCompletedSuccessfully).Select(ping => ping.Silo));
+        return silent.Length == 0 ? null : $"Active silos do not answer the calls of this silo within {Patience}: {silent}.";
+    }
+
+    /// <summary>Older silos cannot answer. The manifest of a silo may be missing because that silo was never reached.</summary>
+    private bool MayAnswer(SiloAddress silo) => !manifests.Current.Silos.TryGetValue(silo, out var manifest)
+        || manifest.Grains.Values.Any(grain => grain.Properties.ContainsKey(Property));
+
+    /// <summary>A manifest has properties only for grain classes. Every silo has the management grain.</summary>
+    private sealed class Announcement : IGrainPropertiesProvider
+    {
+        public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
+        {
+            if (grainClass.IsAssignableTo(typeof(IManagementGrain)))
+                properties[Property] = "true";
+        }
+    }
+}
+
+/// <summary>Answers <see cref="SiloPings"/> of other silos. Its full name is its address, so it must not change.</summary>
+[Alias("Orleans.Replication.IPingTarget")]
+internal interface IPingTarget : IGrainService
+{
+    [Alias("Ping")]
+    Task Ping();
+}
+
+/// <inheritdoc cref="IPingTarget"/>
+[Alias("Orleans.Replication.PingTarget")]
+internal sealed class PingTarget(GrainId id, Silo silo, ILoggerFactory loggers) : GrainService(id, silo, loggers), IPingTarget
+{
+    public Task Ping() => Task.CompletedTask;
+}
