@@ -8,6 +8,9 @@ namespace Orleans.Replication.Releases.Tests;
 /// <summary>A temporary copy of the data that a release has written. The writer's Program.cs describes the folders.</summary>
 internal sealed class ReleaseData : IDisposable
 {
+    // Each load of a transactional state raises its etag.
+    private const string Fenced = "transactions/undecided";
+
     private static readonly string Archives = Path.Combine(AppContext.BaseDirectory, "Stored");
 
     private readonly string _root;
@@ -56,13 +59,13 @@ internal sealed class ReleaseData : IDisposable
 
         await using var silos = await Silos.StartAsync(this[folder], _format, FreePorts.Take(Silos.PortCount));
         var found = await Records.ReadAsync(silos);
-        AssertNone(expected.Where(old => found[old.Key] != old.Value), found);
+        AssertNone(expected.Where(old => !IsKept(old, found[old.Key])), found);
 
         if (folder == "killed" && _format >= 3)
         {
             Assert.Contains("has moved from", await AskAsync(silos, "move", $"storage/{Silos.Moving}"), StringComparison.Ordinal);
             found = await Records.ReadAsync(silos);
-            AssertNone(expected.Where(old => found[old.Key] != old.Value), found);
+            AssertNone(expected.Where(old => !IsKept(old, found[old.Key])), found);
         }
 
         await WriteOnAsync(silos, expected);
@@ -96,8 +99,12 @@ internal sealed class ReleaseData : IDisposable
         var changed = await Records.ReadAsync(silos, expected.Keys);
         var written = expected.Where(old => !old.Key.StartsWith(Records.Constant, StringComparison.Ordinal));
         AssertNone(written.Where(old => !HasGrown(old.Value, changed[old.Key])), changed);
+        AssertNone(written.Where(old => IsKept(old, changed[old.Key])), changed);
         TestContext.Current.TestOutputHelper?.WriteLine($"{expected.Count} records compared and written.");
     }
+
+    private static bool IsKept(KeyValuePair<string, Stored> old, Stored found) =>
+        old.Key == Fenced ? found.Value == old.Value.Value && found.Version > old.Value.Version : found == old.Value;
 
     private static bool HasGrown(Stored before, Stored after) => after != before && (before.Version == 0 || after.Version > before.Version);
 

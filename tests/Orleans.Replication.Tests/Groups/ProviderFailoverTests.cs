@@ -36,7 +36,8 @@ public sealed class ProviderFailoverTests
         Assert.Equal(reminder, (await reader.CreateReminderTable("s").ReadRow(Grain, "r"))!.ETag);
         Assert.Equal(address, await reader.CreateGrainDirectory("d").Lookup(Grain));
         var loaded = await reader.CreateTransactionalStorage("t").Create<Vault>("s", Grain).Load();
-        Assert.Equal((etag, 5), (loaded.ETag, loaded.CommittedState.Amount));
+        Assert.Equal((1, 5), (loaded.CommittedSequenceId, loaded.CommittedState.Amount));
+        Assert.NotEqual(etag, loaded.ETag);
         using var journal = await reader.CreateJournal(Grain).OpenAsync(default);
         Assert.Equal(position, journal.Position);
     }

@@ -9,6 +9,8 @@ namespace Orleans.Replication.Providers.Journals;
 /// <param name="group">Returns the group.</param>
 internal sealed class Journal(byte[] key, Func<IGroupClient> group)
 {
+    private const int MaxClearConflicts = 100;
+
     private readonly RecordRange _header = RecordRange.Key(key);
 
     /// <summary>The key of the journal's header.</summary>
@@ -27,7 +29,7 @@ internal sealed class Journal(byte[] key, Func<IGroupClient> group)
         {
             if (await TryOpenAsync(known, cancellationToken).ConfigureAwait(false) is { } reading)
                 return reading;
-            await ClearAsync(cancellationToken).ConfigureAwait(false);
+            await ClearAsync(hasBegun: true, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -54,16 +56,7 @@ internal sealed class Journal(byte[] key, Func<IGroupClient> group)
     /// <exception cref="ReplicationException">
     /// The group did not answer. Either the journal is unchanged, or it is treated as empty and the next reader completes the clearing.
     /// </exception>
-    public async Task ClearAsync(CancellationToken cancellationToken = default)
-    {
-        long left;
-        do
-        {
-            var result = await ProposeAsync(JournalCommand.Clear, null, cancellationToken).ConfigureAwait(false);
-            left = FieldReader.Record(result.Payload).Int64();
-        }
-        while (left > 0);
-    }
+    public Task ClearAsync(CancellationToken cancellationToken = default) => ClearAsync(hasBegun: false, cancellationToken);
 
     /// <summary>Reads the record of the <see cref="JournalView"/>; null if there is none.</summary>
     public async Task<ReadOnlyMemory<byte>?> ReadViewAsync() =>
@@ -88,6 +81,26 @@ internal sealed class Journal(byte[] key, Func<IGroupClient> group)
         if (Find(snapshot) is not { Header: { Clearing: false } header } || header.Incarnation != known.Incarnation)
             throw new InvalidOperationException("Another instance cleared the journal. The requested events no longer exist.");
         return [.. snapshot.ScanRange(events.First, events.End).Select(pair => JournalEvent.Decode(pair.Value.Value))];
+    }
+
+    // Each step expects a version. Otherwise a late step would remove events that were confirmed in the meantime.
+    private async Task ClearAsync(bool hasBegun, CancellationToken cancellationToken)
+    {
+        for (var conflicts = 0; conflicts < MaxClearConflicts;)
+        {
+            if (await group().FindAsync(JournalTable.TableName, key, cancellationToken).ConfigureAwait(false) is not { } header)
+                return;
+            var isClearing = JournalHeader.Decode(header.Value).Clearing;
+            if (hasBegun && !isClearing)
+                return;
+            var result = await ProposeAsync(JournalCommand.Clear, header.Version, cancellationToken).ConfigureAwait(false);
+            if (result.Status == CommandStatus.Ok && FieldReader.Record(result.Payload).Int64() == 0)
+                return;
+            hasBegun = isClearing || result.Status == CommandStatus.Ok;
+            conflicts += hasBegun ? 0 : 1;
+        }
+
+        throw new ReplicationUnavailableException("The journal was not cleared: other activations keep appending. Retry later.");
     }
 
     // Returns null if the journal is being cleared.

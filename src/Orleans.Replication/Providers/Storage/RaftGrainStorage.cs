@@ -40,10 +40,14 @@ internal sealed partial class RaftGrainStorage(
     /// <summary>Takes part in moves from and to other stores; null to ignore them.</summary>
     public StateMoves? Moves { get; init; }
 
+    /// <summary>Returns the grain whose code is running, if any.</summary>
+    public Func<GrainId?>? Caller { get; init; }
+
     /// <summary>Creates the provider with a name.</summary>
     public static RaftGrainStorage Create(IServiceProvider services, string name)
     {
         var options = services.GetRequiredService<IOptionsMonitor<RaftGrainStorageOptions>>().Get(name);
+        var contexts = services.GetService<IGrainContextAccessor>();
         return new RaftGrainStorage(
             name,
             options,
@@ -54,6 +58,7 @@ internal sealed partial class RaftGrainStorage(
         {
             Renamed = services.GetService<RenamedTypes>(),
             Moves = new(services, name),
+            Caller = () => contexts?.GrainContext?.GrainId,
         };
     }
 
@@ -76,9 +81,17 @@ internal sealed partial class RaftGrainStorage(
     {
         try
         {
+            // Only the grain decides transactions. Another reader must not invalidate the grain's etag.
+            var fences = TransactionFence.Guards(typeof(T)) && Caller?.Invoke() == grainId;
             var record = await FindAsync(grainId, stateName, cancellationToken).ConfigureAwait(false);
             if (record is null && Moves is { Exist: true })
                 record = await FindMovedAsync<T>(Moves, new(grainId, stateName), cancellationToken).ConfigureAwait(false);
+            if (fences)
+            {
+                var key = GrainStorageTable.Key(name, grainId, stateName);
+                record = await TransactionFence.RewriteAsync(group(grainId), key, record, cancellationToken).ConfigureAwait(false);
+            }
+
             if (record is { } found && GrainRecord.Decode(found.Value) is { Kind: GrainRecordKind.State, State: var bytes })
             {
                 grainState.State = await DeserializeAsync<T>(stateName, grainId, bytes, found.Version, cancellationToken).ConfigureAwait(false);

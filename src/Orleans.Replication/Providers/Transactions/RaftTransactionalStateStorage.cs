@@ -34,31 +34,40 @@ internal sealed class RaftTransactionalStateStorage<TState>(
         RecordRange.Key(key), RecordRange.Key(TransactionStateTable.Committed(key)), new(TransactionStateTable.Prepared(key, 0), TransactionStateTable.EndOfPrepared(key)),
     ];
 
+    // The version that this instance wrote last, and its etag. Null while a write may be under way.
+    private (long Version, string? ETag)? _own;
+
+    // The version of the blank header that a missing etag stands for, or 0. Null before the first load.
+    private long? _blank;
+
     /// <summary>Reads states whose classes were renamed; null to use only the serializer.</summary>
     public RenamedTypes? Renamed { get; init; }
 
-    /// <summary>Shared by all activations on this silo.</summary>
-    public WritesInDoubt InDoubt { get => field ??= new(); init; }
-
-    /// <summary>Reads the state, linearizably, from one snapshot of a replica.</summary>
+    /// <summary>Reads the state. No write that began earlier, on any silo, can take effect afterwards.</summary>
+    /// <remarks>
+    /// Orleans aborts a transaction whose commit it does not find here. So a load is a fence: it writes the header
+    /// unchanged, and the new version refuses late writes. A new state gets a blank header, but no etag.
+    /// </remarks>
     /// <exception cref="UnreadableRecordException">The state exists, but cannot be deserialized.</exception>
-    /// <exception cref="ReplicationException">The group did not answer.</exception>
+    /// <exception cref="ReplicationException">The group did not answer. Orleans loads again with the next call.</exception>
     public async Task<TransactionalStorageLoadResponse<TState>> Load()
     {
-        await InDoubt.SettleAsync(group(), key).ConfigureAwait(false);
-        using var snapshot = await group().ReadAsync(TransactionStateTable.TableName, _all, CancellationToken.None).ConfigureAwait(false);
-        if (!snapshot.TryGet(key, out var record))
-            return new TransactionalStorageLoadResponse<TState>();
+        for (var attempt = 0; attempt < LoadFence.MaxAttempts; attempt++)
+        {
+            var (state, version, metadata) = await ReadAllAsync().ConfigureAwait(false);
+            if (_own is not { } own || own.Version != version)
+            {
+                var fence = CommandOf(new(metadata, [], null, null), version);
+                if (await LoadFence.TryWriteAsync(group(), fence, CancellationToken.None).ConfigureAwait(false) is not { } fenced)
+                    continue;
+                _own = own = (fenced, IsBlank(state) ? null : VersionETag.Format(fenced));
+            }
 
-        var header = TransactionalHeader.Decode(record.Value);
-        var committed = snapshot.TryGet(TransactionStateTable.Committed(key), out var stored)
-            ? await ReadAsync(FieldReader.Record(stored.Value).Rest()).ConfigureAwait(false)
-            : new TState();
-        var metadata = serializer.Deserialize<TransactionalStateMetaData>(header.Metadata.Span) ?? throw new InvalidDataException($"The metadata of {name} is null.");
-        var pending = new List<PendingTransactionState<TState>>();
-        foreach (var prepared in snapshot.ScanRange(TransactionStateTable.Prepared(key, header.Committed), TransactionStateTable.EndOfPrepared(key)))
-            pending.Add(await ToPendingAsync(prepared).ConfigureAwait(false));
-        return new(VersionETag.Format(record.Version), committed, header.Committed, metadata, pending);
+            _blank = own.ETag is null ? own.Version : 0;
+            return new(own.ETag, state.CommittedState, state.CommittedSequenceId, state.Metadata, state.PendingStates);
+        }
+
+        throw new ReplicationUnavailableException($"Cannot load {name}: another activation keeps changing it. Retry later.");
     }
 
     /// <summary>Makes all changes, atomically.</summary>
@@ -70,20 +79,56 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     public async Task<string> Store(
         string? expectedETag, TransactionalStateMetaData metadata, List<PendingTransactionState<TState>>? statesToPrepare, long? commitUpTo, long? abortAfter)
     {
-        var expected = 0L;
+        var expected = _blank ?? 0;
         if (expectedETag is not null && (!VersionETag.TryParse(expectedETag, out expected) || expected == 0))
             throw Conflict(expectedETag, null);
 
         // Must be encoded before the first await, because the caller may change its metadata afterwards.
         var change = new TransactionalChange(serializer.SerializeToArray(metadata), [.. (statesToPrepare ?? []).Select(ToPrepared)], commitUpTo, abortAfter);
-        var command = new Command(TransactionStateTable.TableName, key, change.Encode(), expected);
-        var result = await InDoubt.ProposeAsync(group(), key, command).ConfigureAwait(false);
+        var result = await ProposeAsync(change, expected).ConfigureAwait(false);
+
+        // Orleans loads before it stores. Other callers may have loaded a new state through another instance.
+        if (result.Status == CommandStatus.VersionMismatch && expectedETag is null && _blank is null
+            && await ReadAllAsync().ConfigureAwait(false) is var found && IsBlank(found.State))
+            result = await ProposeAsync(change, found.Version).ConfigureAwait(false);
         return result.Status switch
         {
             CommandStatus.Ok => VersionETag.Format(result.Version),
             CommandStatus.VersionMismatch => throw Conflict(expectedETag, result.Version == 0 ? null : VersionETag.Format(result.Version)),
             _ => throw new InvalidOperationException($"Cannot commit {name} up to {commitUpTo}: no state with this sequence number was prepared."),
         };
+    }
+
+    private static bool IsBlank(TransactionalStorageLoadResponse<TState> state) =>
+        state is { CommittedSequenceId: 0, PendingStates.Count: 0, Metadata: { TimeStamp.Ticks: 0, CommitRecords.Count: 0 } };
+
+    private Command CommandOf(TransactionalChange change, long expected) =>
+        new(TransactionStateTable.TableName, key, change.Encode(), expected);
+
+    private async ValueTask<CommandResult> ProposeAsync(TransactionalChange change, long expected)
+    {
+        (var before, _own) = (_own, null);
+        var result = await group().ProposeAsync(CommandOf(change, expected), CancellationToken.None).ConfigureAwait(false);
+        _own = result.Status == CommandStatus.Ok ? (result.Version, VersionETag.Format(result.Version)) : before;
+        return result;
+    }
+
+    /// <summary>Reads the state, linearizably, from one snapshot of a replica.</summary>
+    private async Task<(TransactionalStorageLoadResponse<TState> State, long Version, byte[] Metadata)> ReadAllAsync()
+    {
+        using var snapshot = await group().ReadAsync(TransactionStateTable.TableName, _all, CancellationToken.None).ConfigureAwait(false);
+        if (!snapshot.TryGet(key, out var record))
+            return (new(), 0, serializer.SerializeToArray(new TransactionalStateMetaData()));
+
+        var header = TransactionalHeader.Decode(record.Value);
+        var committed = snapshot.TryGet(TransactionStateTable.Committed(key), out var stored)
+            ? await ReadAsync(FieldReader.Record(stored.Value).Rest()).ConfigureAwait(false)
+            : new TState();
+        var metadata = serializer.Deserialize<TransactionalStateMetaData>(header.Metadata.Span) ?? throw new InvalidDataException($"The metadata of {name} is null.");
+        var pending = new List<PendingTransactionState<TState>>();
+        foreach (var prepared in snapshot.ScanRange(TransactionStateTable.Prepared(key, header.Committed), TransactionStateTable.EndOfPrepared(key)))
+            pending.Add(await ToPendingAsync(prepared).ConfigureAwait(false));
+        return (new(null, committed, header.Committed, metadata, pending), record.Version, header.Metadata.ToArray());
     }
 
     private PreparedState ToPrepared(PendingTransactionState<TState> pending) => new(
@@ -131,8 +176,6 @@ internal sealed class RaftTransactionalStateStorage<TState>(
 internal sealed class RaftTransactionalStateStorageFactory(
     string name, RaftTransactionalStateOptions options, Func<GrainId, IGroupClient> group, Serializer serializer) : ITransactionalStateStorageFactory
 {
-    private readonly WritesInDoubt _inDoubt = new();
-
     /// <inheritdoc cref="RaftTransactionalStateStorage{TState}.Renamed"/>
     public RenamedTypes? Renamed { get; init; }
 
@@ -169,7 +212,6 @@ internal sealed class RaftTransactionalStateStorageFactory(
             serializer)
         {
             Renamed = Renamed,
-            InDoubt = _inDoubt,
         };
 }
 

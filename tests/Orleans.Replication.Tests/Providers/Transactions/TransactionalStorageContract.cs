@@ -100,7 +100,7 @@ public abstract class TransactionalStorageContract
     {
         var etag = await StoreAsync(null, [Pending(1, 10)]);
         await Assert.ThrowsAsync<InvalidOperationException>(() => StoreAsync(etag, [Pending(3, 30)], commitUpTo: 2));
-        var loaded = await _reader.Load();
+        var loaded = await _writer.Load();
         Assert.Equal((etag, 0L), (loaded.ETag, loaded.CommittedSequenceId));
         Assert.Equal([(1, 10)], Amounts(loaded));
     }
@@ -126,11 +126,11 @@ public abstract class TransactionalStorageContract
     {
         var transaction = Guid.NewGuid();
         var metadata = new TransactionalStateMetaData { TimeStamp = Time, CommitRecords = { [transaction] = new() { Timestamp = Time, WriteParticipants = [] } } };
-        var etag = await _writer.Store(null, metadata, null, null, null);
-        var loaded = (await _reader.Load()).Metadata;
-        Assert.Equal((Time, Time), (loaded.TimeStamp, loaded.CommitRecords[transaction].Timestamp));
+        await _writer.Store(null, metadata, null, null, null);
+        var loaded = await _reader.Load();
+        Assert.Equal((Time, Time), (loaded.Metadata.TimeStamp, loaded.Metadata.CommitRecords[transaction].Timestamp));
 
-        await _writer.Store(etag, new(), [], null, null);
+        await _writer.Store(loaded.ETag, new(), [], null, null);
         Assert.Empty((await _reader.Load()).Metadata.CommitRecords);
     }
 
@@ -140,7 +140,7 @@ public abstract class TransactionalStorageContract
         var first = await StoreAsync(null);
         var second = await StoreAsync(first);
         Assert.NotEqual(first, second);
-        Assert.Equal(second, (await _reader.Load()).ETag);
+        Assert.Equal(second, (await _writer.Load()).ETag);
     }
 
     [Theory]
@@ -153,7 +153,7 @@ public abstract class TransactionalStorageContract
     {
         var stored = await StoreAsync(null, [Pending(1, 10)]);
         await Assert.ThrowsAsync<InconsistentStateException>(() => StoreAsync(etag, [Pending(1, 11)], commitUpTo: 1));
-        var loaded = await _reader.Load();
+        var loaded = await _writer.Load();
         Assert.Equal((stored, 0L), (loaded.ETag, loaded.CommittedSequenceId));
         Assert.Equal([(1, 10)], Amounts(loaded));
     }

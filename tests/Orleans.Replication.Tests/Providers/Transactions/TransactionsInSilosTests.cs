@@ -1,6 +1,10 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Core.Internal;
 using Orleans.Hosting;
+using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
+using Orleans.Storage;
 using Orleans.Transactions;
 using Orleans.Transactions.Abstractions;
 
@@ -36,6 +40,22 @@ public sealed class TransactionsInSilosTests
         foreach (var account in Accounts)
             sum += await ReadAsync(Account(cluster, 1, account));
         Assert.Equal(300, sum);
+    }
+
+    [Fact]
+    public async Task An_activation_on_grain_storage_refuses_the_write_of_a_former_one()
+    {
+        await using var cluster = await TestSilos.CreateAsync(1, silo => silo.UseTransactions().AddRaftGrainStorageAsDefault());
+        var (account, stop) = (Account(cluster, 0, "Ада"), TestContext.Current.CancellationToken);
+        var storage = cluster.Services(0).GetRequiredService<IGrainStorage>();
+        var former = new GrainState<TransactionalStateRecord<Vault>>(new() { CommittedState = new() { Amount = 7 } });
+        await storage.WriteStateAsync("balance", account.GetGrainId(), former, stop);
+
+        // This call activates the grain without a transaction.
+        await account.AsReference<IGrainManagementExtension>().DeactivateOnIdle();
+
+        await Assert.ThrowsAsync<InconsistentStateException>(() => storage.WriteStateAsync("balance", account.GetGrainId(), former, stop));
+        Assert.Equal(7, await account.GetAsync());
     }
 
     /// <summary>If an activation ended while it still writes, the next one would meet a conflict, and Orleans would end it while a call runs on it, which then waits for 30 s.</summary>
