@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using Microsoft.AspNetCore.Connections;
 using Orleans.Replication.Raft.Messages;
@@ -8,6 +9,7 @@ namespace Orleans.Replication.Raft.Wire;
 /// The sending side of one connection to a peer. It carries the channels of many groups. Many requests can wait at the same time, and answers are matched to them by id. So a late answer is
 /// never used for another request. A connection that has ended stays closed: <see cref="PeerLink"/> opens a new one.
 /// </summary>
+[SuppressMessage("Design", "CA1001", Justification = "RunAsync creates and disposes the timer.")]
 internal sealed class SharedConnection(LinkPace pace, TimeProvider time)
 {
     /// <summary>
