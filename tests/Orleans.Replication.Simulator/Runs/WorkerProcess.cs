@@ -7,6 +7,9 @@ namespace Orleans.Replication.Simulator;
 /// <summary>Starts a <see cref="Worker"/> with the shim, and gives it jobs. Replaces a worker that has crashed or hangs.</summary>
 internal sealed class WorkerProcess(string shim, Break? broken = null) : IDisposable
 {
+    /// <summary>Each seed leaves some memory behind. A larger worker is replaced, so that a run can have any length.</summary>
+    private const long MaxMemoryBytes = 3L << 30;
+
     /// <summary>In real time. A seed takes seconds, and a hundred times as long at a low priority on a busy machine.</summary>
     private static readonly TimeSpan JobTimeout = TimeSpan.FromMinutes(20);
 
@@ -38,6 +41,9 @@ internal sealed class WorkerProcess(string shim, Break? broken = null) : IDispos
 
     public async Task<Outcome> RunAsync(Job job)
     {
+        _process?.Refresh();
+        if (_process is { HasExited: false, WorkingSet64: > MaxMemoryBytes })
+            Dispose();
         var process = _process ??= Start();
         try
         {
