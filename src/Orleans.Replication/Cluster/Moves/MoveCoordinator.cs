@@ -118,7 +118,10 @@ internal sealed partial class MoveCoordinator(
             await SetGatesAsync(_layout.Sources, MoveRules.SourceGate(name, move), either.Token).ConfigureAwait(false);
             var reports = await AwaitReportsAsync(MoveRules.MaySwitch, either.Token).ConfigureAwait(false);
             var floor = reports.Max(report => MoveRules.CounterAbove(report!.Counter, report.TimeTicks));
-            var raise = LoadTable.Raise(floor, new(reports.Max(report => report!.TimeTicks), TimeSpan.Zero));
+            var timeTicks = reports.Max(report => report!.TimeTicks);
+            var wait = MoveRules.WaitBeforeRaise(floor, timeTicks, time.GetUtcNow());
+            await Task.Delay(wait, time, either.Token).ConfigureAwait(false);
+            var raise = LoadTable.Raise(floor, new(timeTicks, TimeSpan.Zero));
             await ForEachAsync(_layout.Targets, group => group.ProposeAsync(raise, either.Token).AsTask(), either.Token)
                 .ConfigureAwait(false);
             return new(move) { Phase = MovePhase.Cleaning, Floor = floor, HoldTicks = time.GetElapsedTime(began).Ticks };

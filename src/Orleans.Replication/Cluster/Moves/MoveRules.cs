@@ -36,12 +36,25 @@ internal static class MoveRules
     /// </summary>
     /// <remarks>
     /// The margin does not pass the microseconds since 1970, where a restore continues (SAFETY 21). The counter of a group that
-    /// was restored a short time ago is close to them.
+    /// was restored a short time ago is close to them, so its move waits (<see cref="WaitBeforeRaise"/>).
     /// </remarks>
     /// <param name="counter">The counter of a source.</param>
     /// <param name="timeTicks">Its time.</param>
     public static long CounterAbove(long counter, long timeTicks) => Math.Clamp(
         (timeTicks - DateTime.UnixEpoch.Ticks) / TimeSpan.TicksPerMicrosecond, counter + SmallestMargin, counter + LargestMargin);
+
+    /// <summary>
+    /// Returns the time until the clock has passed a counter. A restore before that would repeat versions. A counter that
+    /// is far ahead comes from a wrong clock, and a restore keeps that lead.
+    /// </summary>
+    /// <param name="counter">The new counter of the targets.</param>
+    /// <param name="timeTicks">The time of the sources. It counts if this silo's clock is behind.</param>
+    /// <param name="now">This silo's clock. It counts if the sources are idle.</param>
+    public static TimeSpan WaitBeforeRaise(long counter, long timeTicks, DateTimeOffset now)
+    {
+        var lead = counter - ((Math.Max(timeTicks, now.UtcTicks) - DateTime.UnixEpoch.Ticks) / TimeSpan.TicksPerMicrosecond);
+        return lead is > 0 and <= 2 * SmallestMargin ? TimeSpan.FromMicroseconds(lead) : TimeSpan.Zero;
+    }
 
     /// <summary>Returns the gate of the source groups; null while the move does not control it.</summary>
     public static Gate? SourceGate(string name, DataMove move) => move.Phase switch

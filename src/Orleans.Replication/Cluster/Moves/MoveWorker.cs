@@ -183,6 +183,8 @@ internal sealed class MoveWorker(MoveLayout layout, int source, RaftGroup replic
         if (pin.Position.Commands > _raisedTo)
         {
             var counter = MoveRules.CounterAbove(pin.Position.Commands, pin.Position.Time.UtcTicks);
+            var wait = MoveRules.WaitBeforeRaise(counter, pin.Position.Time.UtcTicks, time.GetUtcNow());
+            await Task.Delay(wait, time, cancellationToken).ConfigureAwait(false);
             await Task.WhenAll(loads.Select(load => load.RaiseAsync(counter, pin.Position.Time, cancellationToken).AsTask()))
                 .ConfigureAwait(false);
             _raisedTo = counter;

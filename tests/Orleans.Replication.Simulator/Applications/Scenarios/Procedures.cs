@@ -21,6 +21,32 @@ internal static class Procedures
     }
 
     [Scenario]
+    public static async Task A_restore_after_quick_moves_repeats_no_version(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 1 }, [Kind.Named("stored")]);
+        await world.StartAsync();
+        var backup = world.Terminal.NewFile();
+        var contents = await world.Users.CopyAsync(() => world.Terminal.RequireAsync($"backup {backup}"));
+        await RestoreAsync();
+        foreach (var target in (string[])["--shards 1", "--to default", "--shards 1", "--to default"])
+            await world.Terminal.RequireAsync($"move storage/Default {target} --yes");
+        await world.Users.CheckAsync(wakesAll: true);
+        await RestoreAsync();
+        await world.Users.CheckAsync(wakesAll: true);
+
+        Task RestoreAsync()
+        {
+            foreach (var (row, content) in contents)
+            {
+                row.BeginReplacing(content);
+                row.EndReplacing(isDone: true);
+            }
+
+            return world.Deployment.ReplaceAllAsync(world.Settings with { RestoreFrom = backup });
+        }
+    }
+
+    [Scenario]
     public static async Task The_set_of_a_move_that_was_cancelled_at_once_does_not_stop_a_rollout(Simulation sim)
     {
         var world = new ApplicationWorld(sim, Settings.Default(sim), [Kind.Named("stored")]);
