@@ -124,7 +124,8 @@ internal sealed class RaftTransactionalStateStorage<TState>(
         var committed = snapshot.TryGet(TransactionStateTable.Committed(key), out var stored)
             ? await ReadAsync(FieldReader.Record(stored.Value).Rest()).ConfigureAwait(false)
             : new TState();
-        var metadata = serializer.Deserialize<TransactionalStateMetaData>(header.Metadata.Span) ?? throw new InvalidDataException($"The metadata of {name} is null.");
+        var metadata = serializer.Deserialize<TransactionalStateMetaData>(header.Metadata.Span)
+            ?? throw new InvalidDataException($"The metadata of {name} is null.");
         var pending = new List<PendingTransactionState<TState>>();
         foreach (var prepared in snapshot.ScanRange(TransactionStateTable.Prepared(key, header.Committed), TransactionStateTable.EndOfPrepared(key)))
             pending.Add(await ToPendingAsync(prepared).ConfigureAwait(false));
