@@ -21,6 +21,8 @@ internal sealed class CommandPrefetch(IEnumerable<IReplicatedTable> tables, Stat
         .ToDictionary(table => Encoding.UTF8.GetBytes(table.Name), table => table as IPrefetchedTable, ByteKeyComparer.Instance)
         .GetAlternateLookup<ReadOnlySpan<byte>>();
 
+    private volatile Limit? _limit;
+
     /// <inheritdoc cref="Prefetcher.MaxRecords"/>
     public int MaxRecords => store.Prefetcher.MaxRecords;
 
@@ -37,10 +39,18 @@ internal sealed class CommandPrefetch(IEnumerable<IReplicatedTable> tables, Stat
         for (var pass = 1; ; pass++)
         {
             var reading = cold.ReadAsync();
-            await reading.WaitAsync(MaxTime, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await reading.WaitAsync(NextLimit()).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (!reading.IsCompleted || pass == MaxPasses || Collect(command, cold, withOwnKey: false) == 0)
                 return;
         }
+    }
+
+    /// <summary>Reads that start at about the same time share one timer. So a burst of commands adds no timers.</summary>
+    private CancellationToken NextLimit()
+    {
+        if (_limit is not { } limit || time.GetElapsedTime(limit.Began) > MaxTime / 8)
+            _limit = limit = new(time.GetTimestamp(), new(MaxTime, time));
+        return limit.Source.Token;
     }
 
     private int Collect(ReadOnlyMemory<byte> encoded, ColdKeys cold, bool withOwnKey = true)
@@ -61,6 +71,9 @@ internal sealed class CommandPrefetch(IEnumerable<IReplicatedTable> tables, Stat
 
         return cold.Unread;
     }
+
+    /// <summary>Needs no disposal, because its timer always fires.</summary>
+    private sealed record Limit(long Began, CancellationTokenSource Source);
 
     private sealed class Needed(StateStore store, ColdKeys cold, ReadOnlyMemory<byte> name) : INeededRecords
     {
