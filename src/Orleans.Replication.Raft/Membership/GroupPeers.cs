@@ -149,6 +149,11 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
 /// </summary>
 internal sealed class Roster(RaftGroupOptions options, string localId, IConsensusEngine engine, GroupPeers peers, ConfigurationFormat format, TimeProvider time)
 {
+    /// <summary>
+    /// A removed member asks once in this many rounds. It may have been added again, by a leader that its log lacks.
+    /// </summary>
+    private const int RoundsOfRemoved = 16;
+
     private readonly Channel<bool> _news = Channel.CreateBounded<bool>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropWrite });
 
     /// <summary>The newest committed configuration without this member that a peer has reported.</summary>
@@ -168,13 +173,16 @@ internal sealed class Roster(RaftGroupOptions options, string localId, IConsensu
         engine.ConfigurationChanged += Wake;
         try
         {
-            while (true)
+            for (var removedRounds = 0L; ;)
             {
                 await Task.Delay(options.MaxElectionTimeout, time, cancellationToken).ConfigureAwait(false);
                 var awaitsCommit = AwaitsCommitOfRemoval;
+                var isDue = engine.Role == RaftRole.Removed
+                    ? ++removedRounds % RoundsOfRemoved == 0
+                    : engine.Role != RaftRole.Stopped;
                 if (engine.Leader is not null && !awaitsCommit)
                     await _news.Reader.ReadAsync(cancellationToken).ConfigureAwait(false);
-                else if (awaitsCommit || (engine.IsAdmitted && engine.Role is not (RaftRole.Stopped or RaftRole.Removed)))
+                else if (awaitsCommit || (engine.IsAdmitted && isDue))
                     await Task.WhenAll(peers.Channels.Select(peer => AskAsync(peer.Value, cancellationToken))).ConfigureAwait(false);
             }
         }
