@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;
 
@@ -43,13 +44,15 @@ public sealed class AccessCluster : IAsyncLifetime
 
     /// <summary>A client.</summary>
     /// <returns>Its services.</returns>
-    internal async Task<IServiceProvider> ConnectAsync(Action<RaftAccessOptions> configure)
+    internal async Task<IServiceProvider> ConnectAsync(Action<RaftAccessOptions> configure, TimeProvider? timeOfRequests = null)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.UseOrleansClient(client => client
             .UseStaticClustering([.. Enumerable.Range(0, Silos.Count).Select(silo => new IPEndPoint(IPAddress.Loopback, Silos.GatewayPort(silo)))])
             .AddRaftReplication(options => options.AccessToken = Token)
             .AddRaftReplication(configure));
+        if (timeOfRequests is not null)
+            builder.Services.AddSingleton(services => ActivatorUtilities.CreateInstance<AccessClient>(services, timeOfRequests));
         var host = builder.Build();
         _clients.Add(host);
         await host.StartInTimeAsync();

@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Time.Testing;
 using Orleans.Replication.Groups.Messages;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Libp2p.Tests.Support;
@@ -220,33 +221,39 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
     [InlineData((int)FailureKind.Unreadable, typeof(ReplicationConfigurationException))]
     [InlineData((int)FailureKind.Invalid, typeof(ArgumentException))]
     [InlineData(99, typeof(ReplicationOutcomeUnknownException))]
-    [Trait("Takes", "long")]
     public async Task The_error_reports_whether_a_write_happened_when_all_silos_refuse_it(int kind, Type expected)
     {
         await using var refusing = await FakeMember.RefusingAsync((FailureKind)kind);
-        var state = await StateAsync(refusing, timeout: TimeSpan.FromSeconds(5));
+        var services = await cluster.ConnectAsync(
+            options => (options.Seeds, options.SilenceTimeout) = ([refusing.Address], TimeSpan.FromMinutes(1)), new OnlyPauses());
+        var state = services.GetRequiredService<IReplicationGroup>().GetState(_a);
         var error = await Assert.ThrowsAnyAsync<Exception>(async () => await state.WriteAsync(new Basket(), null, Cancelled));
         Assert.IsType(expected, error);
         Assert.Contains($"{(FailureKind)kind}, it says.", error.Message, StringComparison.Ordinal);
     }
 
     [Fact]
-    [Trait("Takes", "long")]
     public async Task The_error_keeps_a_refusal_when_the_time_limit_ends_the_next_attempt()
     {
-        var waited = new System.Diagnostics.Stopwatch();
+        var time = new OnlyPauses();
         var busy = new AccessResponse { Failure = new Failure { Kind = FailureKind.Busy, Message = "Busy, it says." } };
-        await using var fake = await FakeMember.StartAsync((_, stream, cancellationToken) => waited.Elapsed.TotalSeconds < 8
-            ? FakeMember.SendAsync(stream, busy, cancellationToken)
-            : Task.Delay(Timeout.InfiniteTimeSpan, cancellationToken));
-        var services = await cluster.ConnectAsync(options =>
+        await using var fake = await FakeMember.StartAsync((_, stream, cancellationToken) =>
         {
-            options.Seeds = [fake.Address];
-            (options.RequestTimeout, options.SilenceTimeout) = (TimeSpan.FromSeconds(9), TimeSpan.FromMinutes(1));
+            // The rest of the call's time is then shorter than the limit of an attempt, and longer than any pause.
+            if (time.GetUtcNow() - time.Start < TimeSpan.FromSeconds(7))
+                return FakeMember.SendAsync(stream, busy, cancellationToken);
+            time.Advance(TimeSpan.FromHours(1));
+            return Task.Delay(Timeout.InfiniteTimeSpan, cancellationToken);
         });
+        var services = await cluster.ConnectAsync(
+            options =>
+            {
+                options.Seeds = [fake.Address];
+                (options.RequestTimeout, options.SilenceTimeout) = (TimeSpan.FromSeconds(9), TimeSpan.FromMinutes(1));
+            },
+            time);
         var state = services.GetRequiredService<IReplicationGroup>().GetState(_a);
 
-        waited.Start();
         var error = await Assert.ThrowsAsync<ReplicationBusyException>(async () => await state.ReadAsync(cancellationToken: Cancelled));
 
         Assert.Contains("Busy, it says.", error.Message, StringComparison.Ordinal);
@@ -296,5 +303,17 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
             options.RequestTimeout = timeout ?? options.RequestTimeout;
         });
         return services.GetRequiredService<IReplicationGroup>().GetState(_a);
+    }
+
+    /// <summary>Time passes only in the pauses between attempts. So a slow machine cannot use up the time limit in an attempt.</summary>
+    private sealed class OnlyPauses : FakeTimeProvider
+    {
+        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
+        {
+            var timer = base.CreateTimer(callback, state, dueTime, period);
+            if (state is Task)
+                Advance(dueTime);
+            return timer;
+        }
     }
 }
