@@ -4,6 +4,20 @@ namespace Orleans.Replication.Simulator.Scenarios;
 internal static class Members
 {
     [Scenario]
+    public static async Task A_removed_member_is_added_again_by_a_leader_that_its_log_lacks(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim, new() { Spares = 1 });
+        var (leader, removed, spare) = (cluster.Leader, cluster.Followers[0], cluster["D"]);
+        await leader.CallAsync(group => group.RemoveAsync(removed.Id));
+        await sim.Delay(Seconds(10));
+        await leader.CallAsync(group => group.AddVoterAsync(spare.Peer));
+        await sim.Delay(Seconds(2));
+        await leader.CallAsync(group => group.TransferLeadershipAsync(spare.Id));
+        await spare.CallAsync(group => group.AddLearnerAsync(removed.Peer));
+        await cluster.RequireWriteAsync([removed], Seconds(60));
+    }
+
+    [Scenario]
     public static async Task A_voter_elects_a_member_that_it_knows_as_a_learner(Simulation sim)
     {
         var cluster = await Cluster.StartAsync(sim, new() { Spares = 1 });
