@@ -5,18 +5,18 @@ using Orleans.Replication.Cluster.BackupSchedule;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
-using Hello = Orleans.Replication.Network.Rpc.Hello;
 
 namespace Orleans.Replication.Dashboard;
 
 /// <summary>Asks all silos at once, with a short time limit, and joins their answers. Needs no majority. Calls must not overlap.</summary>
 internal sealed class ClusterSurvey(
-    IReplicationHost host, ISiloOverview local, ISiloTransport transport, ShardBalancer balancer, BackupStatusReader backups,
+    IReplicationHost host, ISiloOverview local, ShardBalancer balancer, BackupStatusReader backups,
     UsageCache usage, IOptions<ClusterOptions> cluster, TimeProvider time, IStreamAdministration? streams = null)
 {
-    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(4);
 
     /// <summary>The last known names, for silos that do not answer.</summary>
     private Dictionary<string, string> _names = [];
@@ -32,7 +32,7 @@ internal sealed class ClusterSurvey(
         {
             return view with
             {
-                Alarms = [Alarm.Of("serving", true, "This silo is starting, and has not opened its replicas. Its log has the reason.", [])],
+                Alarms = [RaisedAlarm.Of("serving", true, $"{Alarm.Starting} Its log has the reason.")],
             };
         }
     }
@@ -48,7 +48,7 @@ internal sealed class ClusterSurvey(
         var answers = await Task.WhenAll(ids.Select(id => AskAsync(id, limit.Token))).ConfigureAwait(false);
         var (shards, shardsProblem) = await placing.ConfigureAwait(false);
         var providers = (await delivering.ConfigureAwait(false)).Providers;
-        var streamAlarms = providers.SelectMany(provider => provider.Alarms).Select(text => Alarm.Of("streams", false, text, []));
+        var streamAlarms = providers.SelectMany(provider => provider.Alarms).Select(text => RaisedAlarm.Of("streams", false, text));
         _names = answers.ToDictionary(
             answer => answer.Id,
             answer => answer.Overview?.Name is { Length: > 0 } name ? name : _names.GetValueOrDefault(answer.Id, $"…{answer.Id[^6..]}"));
@@ -102,7 +102,7 @@ internal sealed class ClusterSurvey(
         try
         {
             // This silo may wait for its own disk, so it has the same limit.
-            var response = await Task.Run(() => RequestAsync(id, limit), limit).WaitAsync(limit).ConfigureAwait(false);
+            var response = await Task.Run(() => local.AskAsync(id, limit), limit).WaitAsync(limit).ConfigureAwait(false);
             return new(id, response.Overview, response.Failure?.Kind == FailureKind.Invalid, response.Failure?.Message);
         }
         catch (OperationCanceledException)
@@ -113,15 +113,5 @@ internal sealed class ClusterSurvey(
         {
             return new(id, null, false, error.Message);
         }
-    }
-
-    private async Task<AdminResponse> RequestAsync(string id, CancellationToken limit)
-    {
-        if (id == host.PeerId)
-            return new() { Overview = await local.DescribeAsync(limit).ConfigureAwait(false) };
-        var exchange = await transport.OpenAsync<AdminResponse>(id, limit).ConfigureAwait(false);
-        await using var closing = exchange.ConfigureAwait(false);
-        var request = new AdminRequest { Overview = new() };
-        return await exchange.AskAsync((string?)null, new Hello { Version = Hello.CurrentVersion }, request, limit).ConfigureAwait(false);
     }
 }

@@ -1,3 +1,5 @@
+using Orleans.Replication.Hosting.Health;
+
 namespace Orleans.Replication.Dashboard;
 
 /// <summary>Everything that the page shows. Silos are named by their peer ids.</summary>
@@ -20,7 +22,7 @@ internal sealed record ClusterView(string Cluster, DateTimeOffset Time)
 
     public IReadOnlyList<WriteView> Writes { get; init; } = [];
 
-    public IReadOnlyList<Alarm> Alarms { get; init; } = [];
+    public IReadOnlyList<RaisedAlarm> Alarms { get; init; } = [];
 
     public UsageView? Usage { get; init; }
 

@@ -1,5 +1,5 @@
 using Orleans.Replication.Cluster.Messages;
-using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Dashboard;
@@ -51,26 +51,23 @@ internal sealed class Findings(IReadOnlyList<SiloAnswer> answers, IReadOnlyList<
         orderby place.Key != ReplicationGroups.Default, place.Key
         select new WriteView(place.Key, [.. Enumerable.Range(0, place.Min(stages => stages.Count)).Select(i => place.Average(stages => stages[i]))]);
 
-    public IEnumerable<Alarm> Alarms(IEnumerable<GroupView> groups, string? shardsProblem)
+    public IEnumerable<RaisedAlarm> Alarms(IEnumerable<GroupView> groups, string? shardsProblem)
     {
         // A silo of an older release does not report which groups it leads.
         foreach (var group in groups.Where(group => group.Leader is null && !answers.Any(answer => answer.IsOlder)))
-            yield return Alarm.Of("leader", true, $"Group '{group.Name}' has no leader among the silos that answer.", []);
+            yield return RaisedAlarm.Of("leader", true, $"Group '{group.Name}' has no leader among the silos that answer.");
         foreach (var silent in answers.Where(answer => answer.IsSilent))
-            yield return Alarm.Of("silent", true, silent.Problem ?? "", [silent.Id]);
+            yield return RaisedAlarm.Of("silent", true, silent.Problem ?? "", [silent.Id]);
         if (shardsProblem is not null)
-            yield return Alarm.Of("shards", false, shardsProblem, []);
-        foreach (var state in shards.Where(shard => shard.State is not (ShardStates.Ok or ShardStates.Moving)).GroupBy(shard => shard.State))
-        {
-            var names = string.Join(", ", state.Take(MaxNamedShards).Select(shard => shard.Name)) + (state.Count() > MaxNamedShards ? ", …" : "");
-            yield return Alarm.Of("shards", state.Key == ShardStates.WithoutLeader, $"Shards with the state '{state.Key}': {names}.", []);
-        }
+            yield return RaisedAlarm.Of("shards", false, shardsProblem);
+        foreach (var alarm in ShardsCheck.AlarmsOf(shards, MaxNamedShards))
+            yield return alarm;
 
         var problems = answers.SelectMany(answer => (answer.Overview?.Problems ?? []).Select(problem => (answer.Id, Problem: problem)));
         foreach (var same in problems.GroupBy(found => found.Problem, found => found.Id))
-            yield return Alarm.Of(same.Key.Check, same.Key.IsFailure, same.Key.Text, same);
+            yield return RaisedAlarm.Of(same.Key.Check, same.Key.IsFailure, same.Key.Text, same);
         if (answers.Where(answer => answer.Overview?.RelayedPeers.Count > 0).Select(answer => answer.Id).ToList() is { Count: > 0 } relayed)
-            yield return Alarm.Of("relay", false, "These silos reach a peer only through a relay.", relayed);
+            yield return RaisedAlarm.Of("relay", false, "These silos reach a peer only through a relay.", relayed);
     }
 
     private long LagOf(ReplicaOverview replica) =>

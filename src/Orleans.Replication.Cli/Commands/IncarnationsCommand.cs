@@ -28,7 +28,7 @@ internal sealed class IncarnationsCommand : RemoteCommand
         Folders = group.Folders.Select(folder => new { Silo = folder.Key, Incarnation = folder.Value }),
     };
 
-    public static void WriteTable(Report people, IEnumerable<GroupIncarnation> groups) => people.Table(
+    public static void WriteTable(Report people, IEnumerable<GroupIncarnation> groups, SiloNames? names = null) => people.Table(
         ["group", "incarnation", "origin", "after", "other folders"],
         groups.Select(group => (string[])[
             group.Group,
@@ -37,12 +37,14 @@ internal sealed class IncarnationsCommand : RemoteCommand
             string.Join(Environment.NewLine, group.Former),
             string.Join(
                 Environment.NewLine,
-                group.Folders.Where(folder => folder.Value != group.Incarnation).Select(folder => $"{folder.Value} on {folder.Key}"))]));
+                group.Folders.Where(folder => folder.Value != group.Incarnation)
+                    .Select(folder => $"{folder.Value} on {names?.Show(folder.Key) ?? folder.Key}"))]));
 
     protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var groups = await ListAsync(client, cancellationToken).ConfigureAwait(false);
-        report.Write(groups.Select(ToJson), people => WriteTable(people, groups));
+        var names = await SiloNames.AskAsync(client, cancellationToken).ConfigureAwait(false);
+        report.Write(groups.Select(ToJson), people => WriteTable(people, groups, names));
         return ExitCodes.Done;
     }
 

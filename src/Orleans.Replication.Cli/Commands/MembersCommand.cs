@@ -17,12 +17,21 @@ internal sealed class MembersCommand : RemoteCommand
     {
         var request = new AdminRequest { Status = new StatusRequest() };
         var group = (await client.AskAsync(request, cancellationToken).ConfigureAwait(false)).Status.Groups.Single();
+        var names = await SiloNames.AskAsync(client, cancellationToken).ConfigureAwait(false);
         report.Write(
-            group.Members.Select(member => new { member.PeerId, member.Role, Leads = member.PeerId == group.Leader, Addresses = member.Addresses.ToArray() }),
+            group.Members.Select(member => new
+            {
+                member.PeerId,
+                Name = names.Find(member.PeerId),
+                member.Role,
+                Leads = member.PeerId == group.Leader,
+                Addresses = member.Addresses.ToArray(),
+            }),
             people => people.Table(
-                ["peer id", "role", "addresses"],
+                ["peer id", "role", "addresses", "name"],
                 group.Members.Select(member => (string[])[
-                    member.PeerId, member.PeerId == group.Leader ? $"{member.Role}, leads" : member.Role, string.Join(Environment.NewLine, member.Addresses)])));
+                    member.PeerId, member.PeerId == group.Leader ? $"{member.Role}, leads" : member.Role,
+                    string.Join(Environment.NewLine, member.Addresses), names.Find(member.PeerId) ?? ""])));
         return ExitCodes.Done;
     }
 }
@@ -43,17 +52,15 @@ internal sealed class MemberChangeCommand : RemoteCommand
     {
         _change = change;
         var needsAddress = change is MemberChange.AddVoter or MemberChange.Move;
-        _member = new Argument<string>(needsAddress ? "ADDRESS" : "PEERID")
+        _member = new Argument<string>(needsAddress ? "ADDRESS" : "SILO")
         {
-            Description = needsAddress ? "The silo's address with its peer id, for example /ip4/10.0.0.4/tcp/4001/p2p/12D3KooW…." : "The member's peer id, as listed by 'members'.",
+            Description = needsAddress ? "The silo's address with its peer id, for example /ip4/10.0.0.4/tcp/4001/p2p/12D3KooW…." : "The member's name or peer id, as listed by 'members'.",
         };
         _member.Validators.Add(result =>
         {
             var text = result.GetValueOrDefault<string>();
             if (needsAddress && !(Multiaddr.TryParse(text, null, out var address) && address.PeerId is not null))
                 result.AddError($"'{text}' is not an address of a silo. An address ends with the peer id of the silo, like /ip4/10.0.0.4/tcp/4001/p2p/12D3KooW….");
-            else if (!needsAddress && !PeerId.TryParse(text, null, out _))
-                result.AddError($"'{text}' is not a peer id. A peer id looks like 12D3KooW…; 'members' lists the peer ids of the group.");
         });
         Arguments.Add(_member);
         if (change == MemberChange.AddVoter)
@@ -92,6 +99,8 @@ internal sealed class MemberChangeCommand : RemoteCommand
     {
         var change = _change == MemberChange.AddVoter && arguments.GetValue(_learner) ? MemberChange.AddLearner : _change;
         var member = arguments.GetRequiredValue(_member);
+        if (_change is not (MemberChange.AddVoter or MemberChange.Move))
+            member = await SiloNames.ResolveAsync(client, member, cancellationToken).ConfigureAwait(false);
 
         // The silo must stop waiting before this command does, so that it can report its progress.
         var request = new AdminRequest { Member = new MemberRequest { Change = change, Member = member, PatienceMilliseconds = (uint)(client.Timeout.TotalMilliseconds * 3 / 4) } };

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
 using Orleans.Replication.Cluster.Messages;
-using Orleans.Replication.Libp2p;
 
 namespace Orleans.Replication.Cli;
 
@@ -10,22 +9,15 @@ internal sealed class ShardsCommand : RemoteCommand
 {
     private readonly Option<string?> _leave = new("--leave")
     {
-        Description = "Moves all replicas away from the silo with this peer id. It stays a member; 'members remove' does this too, and then removes the silo.",
+        Description = "Moves all replicas away from the silo with this name or peer id. It stays a member; 'members remove' does this too, and then removes the silo.",
     };
 
-    private readonly Option<string?> _stay = new("--stay") { Description = "Undoes --leave: the silo with this peer id gets replicas again." };
+    private readonly Option<string?> _stay = new("--stay") { Description = "Undoes --leave: the silo with this name or peer id gets replicas again." };
 
     public ShardsCommand() : base("shards", "Shows all shards: the silos with replicas, the leader, and the state. Works on any silo.")
     {
-        foreach (var option in new[] { _leave, _stay })
-        {
-            option.Validators.Add(result =>
-            {
-                if (!PeerId.TryParse(result.GetValueOrDefault<string>(), null, out _))
-                    result.AddError($"{option.Name} needs a peer id, like 12D3KooW….");
-            });
-            Options.Add(option);
-        }
+        Options.Add(_leave);
+        Options.Add(_stay);
     }
 
     protected override bool IsForAllGroups => true;
@@ -33,10 +25,13 @@ internal sealed class ShardsCommand : RemoteCommand
     protected override async Task<int> AskAsync(AdminClient client, ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var (leave, stay) = (arguments.GetValue(_leave), arguments.GetValue(_stay));
-        var request = new ShardsRequest { Silo = leave ?? stay ?? string.Empty, Leaves = leave is not null };
+        var request = new ShardsRequest { Leaves = leave is not null };
+        if ((leave ?? stay) is { } chosen)
+            request.Silo = await SiloNames.ResolveAsync(client, chosen, cancellationToken).ConfigureAwait(false);
         var reply = (await client.AskAsync(new AdminRequest { Shards = request }, cancellationToken).ConfigureAwait(false)).Shards;
+        var names = await SiloNames.AskAsync(client, cancellationToken).ConfigureAwait(false);
         var silos = reply.Silos.Union(reply.Shards.SelectMany(shard => shard.Members.Select(member => member.PeerId))).Order(StringComparer.Ordinal)
-            .Select(silo => new { PeerId = silo, Replicas = Count(shard => shard.Members.Any(member => member.PeerId == silo)), Leads = Count(shard => shard.Leader == silo), State = StateOf(silo) }).ToList();
+            .Select(silo => new { PeerId = silo, Name = names.Find(silo), Replicas = Count(shard => shard.Members.Any(member => member.PeerId == silo)), Leads = Count(shard => shard.Leader == silo), State = StateOf(silo) }).ToList();
         report.Write(
             new { Silos = silos, Shards = reply.Shards.Select(shard => new { shard.Name, shard.State, Leader = shard.Leader.Length == 0 ? null : shard.Leader, Silos = shard.Silos.ToArray(), Members = shard.Members.Select(member => new { member.PeerId, member.Role }) }) },
             people =>
@@ -47,10 +42,14 @@ internal sealed class ShardsCommand : RemoteCommand
                     return;
                 }
 
-                people.Table(["silo", "replicas", "leads", "state"], silos.Select(silo => (string[])[silo.PeerId, Text(silo.Replicas), Text(silo.Leads), silo.State]));
+                people.Table(
+                    ["silo", "replicas", "leads", "state", "name"],
+                    silos.Select(silo => (string[])[silo.PeerId, Text(silo.Replicas), Text(silo.Leads), silo.State, silo.Name ?? ""]));
                 people.Table(
                     ["shard", "state", "leader", "replicas"],
-                    reply.Shards.Select(shard => (string[])[shard.Name, shard.State, shard.Leader.Length == 0 ? "none" : shard.Leader, string.Join(Environment.NewLine, shard.Silos)]));
+                    reply.Shards.Select(shard => (string[])[
+                        shard.Name, shard.State, shard.Leader.Length == 0 ? "none" : names.Show(shard.Leader),
+                        string.Join(Environment.NewLine, shard.Silos.Select(names.Show))]));
             });
         return ExitCodes.Done;
 

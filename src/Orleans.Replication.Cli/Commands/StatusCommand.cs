@@ -1,6 +1,8 @@
 using System.CommandLine;
 using System.Globalization;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Hosting.Health;
 
 namespace Orleans.Replication.Cli;
 
@@ -14,10 +16,21 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
         var reply = (await client.AskAsync(new AdminRequest { Status = new StatusRequest() }, cancellationToken).ConfigureAwait(false)).Status;
         var (shards, shardsError) = client.Group.Length == 0 ? await AskForShardsAsync(client, cancellationToken).ConfigureAwait(false) : ([], null);
         var streamAlarms = client.Group.Length == 0 ? await AskForStreamAlarmsAsync(client, cancellationToken).ConfigureAwait(false) : [];
+        var names = await SiloNames.AskAsync(client, cancellationToken).ConfigureAwait(false);
+        var problems = await AskForProblemsAsync(client, cancellationToken).ConfigureAwait(false);
+        List<RaisedAlarm> alarms =
+        [
+            .. problems.Select(problem => RaisedAlarm.Of(problem.Check, problem.IsFailure, problem.Text, reply.PeerId)),
+            .. ShardsCheck.AlarmsOf(shards),
+            .. streamAlarms.Select(text => RaisedAlarm.Of("streams", false, text)),
+            .. reply.RelayedPeers.Select(peer => RaisedAlarm.Of("relay", false, $"Peer {peer} is connected only through a relay.", reply.PeerId)),
+        ];
         report.Write(
             new
             {
                 PeerId = reply.PeerId,
+                Name = names.Find(reply.PeerId),
+                Alarms = alarms,
                 ClusterVersion = VersionText.ToJson(reply.Version),
                 Groups = reply.Groups.Select(group => new
                 {
@@ -36,7 +49,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                     DiskAlarm = Nothing(group.DiskAlarm),
                     OperationsVersion = Nothing(group.OperationsVersion),
                     DeclaredOperationsVersion = Nothing(group.OperationsVersion),
-                    Members = group.Members.Select(member => new { member.PeerId, Addresses = member.Addresses.ToArray(), member.Role }),
+                    Members = group.Members.Select(member =>
+                        new { member.PeerId, Name = names.Find(member.PeerId), Addresses = member.Addresses.ToArray(), member.Role }),
                 }),
                 Shards = shards.Select(shard => new { shard.Name, shard.State }),
                 ShardsError = shardsError,
@@ -48,41 +62,61 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
             },
             people =>
             {
-                people.Line($"Silo {reply.PeerId}");
+                people.Line(names.AddTo($"Silo {reply.PeerId}"));
                 people.Table(
                     ["group", "role", "term", "leader", "committed", "applied", "members"],
                     reply.Groups.Select(group => (string[])[
-                        group.Name, group.Role, Text(group.Term), group.Leader.Length == 0 ? "none" : group.Leader, Text(group.CommitIndex), Text(group.AppliedIndex),
-                        Text(group.Members.Count)]));
-                people.Line(VersionText.Describe(reply.Version));
-                foreach (var peer in reply.RelayedPeers)
-                    people.Line($"Peer {peer} is connected only through a relay. The silo continues to try a direct connection.");
-                foreach (var line in BackupScheduleText.Describe(reply.Backups))
-                    people.Line(line);
-                foreach (var faulty in reply.Groups.Where(group => group.Fault.Length > 0))
-                    people.Line($"Group '{faulty.Name}' is out of service on this silo: {faulty.Fault}");
-                foreach (var damaged in reply.Groups.Where(group => group.Quarantine.Length > 0))
-                    people.Line($"Group '{damaged.Name}' on this silo waits to be repaired by its peers: {damaged.Quarantine}");
-                foreach (var reason in reply.Groups.Select(group => group.WaitsFor).Where(text => text.Length > 0).Union(reply.IdentityAlarms))
-                    people.Line(reason);
-                foreach (var low in reply.Groups.Where(group => group.DiskAlarm.Length > 0))
-                    people.Line($"Group '{low.Name}': {low.DiskAlarm}");
-                foreach (var apart in reply.Groups.Where(group => group.Divergence.Length > 0))
-                    people.Line($"Group '{apart.Name}': {apart.Divergence}");
-                foreach (var failed in reply.Groups.Select(group => group.FailedTasks).Where(text => text.Length > 0).Distinct())
-                    people.Line(failed);
-                foreach (var wrong in reply.Groups.Where(group => group.Clock.Length > 0))
-                    people.Line($"Group '{wrong.Name}': {wrong.Clock}");
-                foreach (var problem in reply.CatalogProblems.Concat(streamAlarms))
-                    people.Line(problem);
-                if (shardsError is not null)
-                    people.Line($"The states of the shards are unknown: {shardsError}");
-                if (shards.Count > 0)
-                    people.Line($"{shards.Count(shard => shard.State == "ok")} of {shards.Count} shards in the cluster are ok.");
-                foreach (var state in shards.Where(shard => shard.State != "ok").GroupBy(shard => shard.State, shard => shard.Name))
-                    people.Line($"Shards with the state '{state.Key}': {string.Join(", ", state)}.");
+                        group.Name, group.Role, Text(group.Term), group.Leader.Length == 0 ? "none" : names.Show(group.Leader),
+                        Text(group.CommitIndex), Text(group.AppliedIndex), Text(group.Members.Count)]));
+                foreach (var line in Describe(reply, alarms, shards, shardsError))
+                    people.Line(names.AddTo(line));
             });
         return ExitCodes.Done;
+    }
+
+    private static IEnumerable<string> Describe(
+        StatusReply reply, List<RaisedAlarm> alarms, IReadOnlyList<ShardStatus> shards, string? shardsError)
+    {
+        yield return VersionText.Describe(reply.Version);
+        if (shardsError is not null)
+            yield return $"The states of the shards are unknown: {shardsError}";
+        if (shards.Count > 0)
+            yield return $"{shards.Count(shard => shard.State == ShardStates.Ok)} of {shards.Count} shards in the cluster are ok.";
+        if (shards.Where(shard => shard.State == ShardStates.Moving).Select(shard => shard.Name).ToList() is [_, ..] moving)
+            yield return $"Shards with the state '{ShardStates.Moving}': {string.Join(", ", moving)}.";
+
+        // A check reports only its worst problems, and the first releases report no checks.
+        foreach (var text in BackupScheduleText.Describe(reply.Backups).Concat(reply.IdentityAlarms).Concat(reply.CatalogProblems).Where(IsNew))
+            yield return text;
+        foreach (var group in reply.Groups)
+        {
+            string[] texts = [group.Fault, group.Quarantine, group.WaitsFor, group.DiskAlarm, group.Divergence, group.FailedTasks, group.Clock];
+            foreach (var text in texts.Where(IsNew))
+                yield return $"Group '{group.Name}': {text}";
+        }
+
+        foreach (var alarm in alarms.OrderByDescending(alarm => alarm.IsFailure))
+        {
+            yield return "";
+            yield return $"{(alarm.IsFailure ? "Alarm" : "Warning")}: {alarm.Title} ({alarm.Name})";
+            yield return $"  {alarm.Text}";
+            yield return $"  What to do: {alarm.Advice} See {alarm.Manual}";
+        }
+
+        bool IsNew(string text) => text.Length > 0 && !alarms.Exists(alarm => alarm.Text.Contains(text, StringComparison.Ordinal));
+    }
+
+    private static async Task<IReadOnlyList<CheckProblem>> AskForProblemsAsync(AdminClient client, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return (await client.AskAsync(new AdminRequest { Overview = new() }, cancellationToken).ConfigureAwait(false)).Overview.Problems;
+        }
+        catch (AdminException error)
+        {
+            // A silo of an earlier release does not know the request.
+            return error.ExitCode == ExitCodes.WrongArguments ? [] : [new() { Check = "silent", Text = $"Its alarms are unknown: {error.Message}" }];
+        }
     }
 
     /// <summary>Asks for the shards of the whole cluster. A failure must not hide the status of the silo's own groups.</summary>

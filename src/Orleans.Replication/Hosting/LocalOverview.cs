@@ -1,25 +1,23 @@
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Diagnostics.HealthChecks;
-using Microsoft.Extensions.Options;
-using Orleans.Hosting;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Hosting.Health;
+using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
+using Orleans.Replication.Providers;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
+using Hello = Orleans.Replication.Network.Rpc.Hello;
 
 namespace Orleans.Replication.Hosting;
 
 /// <inheritdoc cref="ISiloOverview"/>
-/// <remarks>Runs the health checks of this package itself: the application may not have added them, and their service logs each result.</remarks>
 internal sealed class LocalOverview(IReplicationHost host, IServiceProvider services, TimeProvider time) : ISiloOverview
 {
-    private const string CheckPrefix = "raft-replication-";
-    private const int MaxTextLength = 2000;
-
-    private static readonly TimeSpan MaxCheckTime = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan MaxNameWait = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan MaxWriteAge = TimeSpan.FromMinutes(5);
-    private static readonly Lazy<List<HealthCheckRegistration>> Checks = new(ListChecks);
+
+    private ISiloTransport Transport => services.GetRequiredService<ISiloTransport>();
 
     public async Task<SiloOverview> DescribeAsync(CancellationToken cancellationToken)
     {
@@ -28,21 +26,37 @@ internal sealed class LocalOverview(IReplicationHost host, IServiceProvider serv
         {
             Name = services.GetService<ILocalSiloDetails>()?.Name ?? "",
             Replicas = { groups.Select(Describe) },
-            RelayedPeers = { (services.GetService<ISiloTransport>() as Libp2pTransport)?.RelayedPeers ?? [] },
+            RelayedPeers = { (Transport as Libp2pTransport)?.RelayedPeers ?? [] },
         };
         if (groups.Select(group => group.Started).FirstOrDefault(replica => replica is not null) is { } started)
             overview.FreeDiskBytes = started.Disk.FreeBytes;
-        var problems = await Task.WhenAll(Checks.Value.Select(check => RunAsync(check, cancellationToken))).ConfigureAwait(false);
+        var problems = await Task.WhenAll(Alarms.Checked.Where(alarm => !alarm.IsOfCluster)
+            .Select(alarm => alarm.FindAsync(services, time, cancellationToken))).ConfigureAwait(false);
         overview.Problems.AddRange(problems.OfType<CheckProblem>());
         return overview;
     }
 
-    /// <summary>The checks of shards and streams are left out. They ask all silos, and the dashboard does that once for the cluster.</summary>
-    private static List<HealthCheckRegistration> ListChecks()
+    public async Task<AdminResponse> AskAsync(string peerId, CancellationToken cancellationToken)
     {
-        using var provider = new ServiceCollection().AddHealthChecks().AddRaftReplicationHealthChecks().Services.BuildServiceProvider();
-        return [.. provider.GetRequiredService<IOptions<HealthCheckServiceOptions>>().Value.Registrations
-            .Where(check => !check.Tags.Overlaps(["shards", "streams"]))];
+        if (peerId == host.PeerId)
+            return new() { Overview = await DescribeAsync(cancellationToken).ConfigureAwait(false) };
+        var exchange = await Transport.OpenAsync<AdminResponse>(peerId, cancellationToken).ConfigureAwait(false);
+        await using var closing = exchange.ConfigureAwait(false);
+        var (hello, request) = (new Hello { Version = Hello.CurrentVersion }, new AdminRequest { Overview = new() });
+        return await exchange.AskAsync((string?)null, hello, request, cancellationToken).ConfigureAwait(false);
+    }
+
+    public async Task<Dictionary<string, string>> FindNamesAsync(CancellationToken cancellationToken)
+    {
+        // Orleans' table also has the silos that are down. With another membership provider, it lacks the peer ids.
+        var rows = services.GetRequiredService<IClusterMembershipService>().CurrentSnapshot.Members;
+        var silos = services.GetService<ISiloPeers>()?.Identify(rows.Keys);
+        var members = host.Groups.SelectMany(group => group.GetStatus().Members).Select(member => member.Id).Union([host.PeerId]);
+        var names = await Task.WhenAll(members.Select(async id => (Id: id, Name:
+            id == host.PeerId ? services.GetRequiredService<ILocalSiloDetails>().Name
+            : silos?[id].MaxBy(silo => silo.Generation) is { } latest ? rows[latest].Name
+            : await AskForNameAsync(id, cancellationToken).ConfigureAwait(false)))).ConfigureAwait(false);
+        return names.Where(found => !string.IsNullOrEmpty(found.Name)).ToDictionary(found => found.Id, found => found.Name!);
     }
 
     private static ReplicaOverview Describe(RaftGroup group)
@@ -60,27 +74,18 @@ internal sealed class LocalOverview(IReplicationHost host, IServiceProvider serv
         };
     }
 
-    private async Task<CheckProblem?> RunAsync(HealthCheckRegistration check, CancellationToken cancellationToken)
+    private async Task<string?> AskForNameAsync(string peerId, CancellationToken cancellationToken)
     {
-        using var limit = new CancellationTokenSource(MaxCheckTime, time);
+        using var limit = new CancellationTokenSource(MaxNameWait, time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
-        HealthCheckResult result;
         try
         {
-            result = await check.Factory(services).CheckHealthAsync(new() { Registration = check }, either.Token)
-                .WaitAsync(either.Token).ConfigureAwait(false);
+            return Transport.IsConnected(peerId) ? (await AskAsync(peerId, either.Token).ConfigureAwait(false)).Overview?.Name : null;
         }
-        catch (Exception error) when (!cancellationToken.IsCancellationRequested)
+        catch (Exception) when (!cancellationToken.IsCancellationRequested)
         {
-            result = HealthCheckResult.Degraded($"The health check has no result: {error.Message}");
+            // The caller shows the peer id instead.
+            return null;
         }
-
-        var text = result.Description ?? "";
-        return result.Status == HealthStatus.Healthy ? null : new()
-        {
-            Check = check.Name[CheckPrefix.Length..],
-            Text = text.Length > MaxTextLength ? $"{text[..MaxTextLength]}…" : text,
-            IsFailure = result.Status == HealthStatus.Unhealthy,
-        };
     }
 }

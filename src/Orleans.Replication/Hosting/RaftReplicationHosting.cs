@@ -163,6 +163,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<StallWatch>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<StallWatch>());
         SameSettings.AddTo(services);
+        services.AddHostedService<AlarmGauge>();
         SiloPings.AddTo(services);
         services.AddSingleton<ProvenPeers>();
         services.AddSingleton<ClusterCompaction>();

@@ -6,6 +6,7 @@ using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
@@ -45,6 +46,7 @@ internal static class RemoteAccess
         services.BindReplicationOptions(hasReplicas: false);
         services.AddSingleton<IConfigurationValidator, RaftAccessOptionsValidator>();
         services.AddSettingDoubts();
+        services.AddHostedService<AlarmGauge>();
         services.AddStates();
         services.AddSingleton<AccessClient>();
         services.TryAddSingleton<LifecycleLoops>();

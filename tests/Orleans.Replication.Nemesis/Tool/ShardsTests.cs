@@ -34,7 +34,7 @@ public sealed class ShardsTests(ShardsTests.SiloWithShards fixture) : IClassFixt
         Assert.Contains($"'{stranger}' is not a silo of this cluster.", unknown.Errors, StringComparison.Ordinal);
         var wrong = await ToolRun.StartAsync(["shards", "--leave", "somebody", .. Remote]);
         Assert.Equal(2, wrong.ExitCode);
-        Assert.Contains("--leave needs a peer id", wrong.Errors, StringComparison.Ordinal);
+        Assert.Contains("'somebody' is not a peer id or a known name", wrong.Errors, StringComparison.Ordinal);
     }
 
     private async Task<JsonElement> RunAsync(params string[] arguments) => (await ToolRun.StartAsync(["shards", .. arguments, .. Remote, "--json"])).Done().Json;

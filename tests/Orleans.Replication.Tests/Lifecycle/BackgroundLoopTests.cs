@@ -86,7 +86,8 @@ public sealed class BackgroundLoopTests : IAsyncDisposable
             return Task.FromResult(Volatile.Read(ref _failures) >= 2);
         });
 
-        var check = new FailedTasksCheck(_loops);
+        await using var services = new ServiceCollection().AddSingleton(_loops).BuildServiceProvider();
+        var check = Alarms.Checked.Single(alarm => alarm.Name == "tasks").Check!(services);
         var result = await check.CheckHealthAsync(new() { Registration = new("tasks", check, HealthStatus.Unhealthy, null) });
         Assert.Equal(HealthStatus.Unhealthy, result.Status);
         Assert.Contains($"'{loop}'", result.Description, StringComparison.Ordinal);

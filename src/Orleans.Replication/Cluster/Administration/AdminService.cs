@@ -68,6 +68,8 @@ internal sealed partial class AdminService(
             return new AdminResponse { Folders = incarnations.DescribeFolders() };
         if (request.Overview is not null && overview is not null)
             return new AdminResponse { Overview = await overview.DescribeAsync(cancellationToken).ConfigureAwait(false) };
+        if (request.Status is { OnlyNames: true } && overview is not null)
+            return new() { Status = new() { SiloNames = { await overview.FindNamesAsync(cancellationToken).ConfigureAwait(false) } } };
         if (request.Streams is not null)
             return new AdminResponse { Streams = streams is null ? new() : await streams.DescribeAsync(cancellationToken).ConfigureAwait(false) };
         if (request.Data is not null && data is not null)

@@ -2,9 +2,15 @@ using Orleans.Replication.Cluster.Messages;
 
 namespace Orleans.Replication.Cluster.Administration;
 
-/// <summary>Describes this silo for the dashboard, which may run on another silo.</summary>
+/// <summary>Describes silos for the dashboard and the tool.</summary>
 internal interface ISiloOverview
 {
     /// <exception cref="ReplicationUnavailableException">The silo has not started yet.</exception>
     Task<SiloOverview> DescribeAsync(CancellationToken cancellationToken);
+
+    /// <summary>Asks a member, which may be this silo, for its overview.</summary>
+    Task<AdminResponse> AskAsync(string peerId, CancellationToken cancellationToken);
+
+    /// <summary>Finds Orleans' names of the members, by peer id. Leaves out those that are unknown. Needs no majority.</summary>
+    Task<Dictionary<string, string>> FindNamesAsync(CancellationToken cancellationToken);
 }

@@ -38,9 +38,9 @@ internal sealed class ReplicasReadyCheck(
             var alarms = groups.Where(group => group.DiskAlarm is not null).Select(group => $"Group '{group.Name}': {group.DiskAlarm}").ToList();
             return Task.FromResult(alarms.Count > 0 ? HealthCheckResult.Degraded(string.Join(' ', alarms)) : HealthCheckResult.Healthy());
         }
-        catch (ReplicationUnavailableException error)
+        catch (ReplicationUnavailableException)
         {
-            return Task.FromResult(new HealthCheckResult(context.Registration.FailureStatus, error.Message));
+            return Task.FromResult(new HealthCheckResult(context.Registration.FailureStatus, Alarm.Starting));
         }
     }
 

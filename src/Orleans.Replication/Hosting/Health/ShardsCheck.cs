@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
@@ -11,21 +12,27 @@ namespace Orleans.Replication.Hosting.Health;
 /// </summary>
 internal sealed class ShardsCheck(ShardBalancer shards, KnownSets sets) : IHealthCheck
 {
+    public static IEnumerable<RaisedAlarm> AlarmsOf(IEnumerable<ShardStatus> shards, int maxNames = int.MaxValue) =>
+        from shard in shards
+        where shard.State is not (ShardStates.Ok or ShardStates.Moving)
+        group shard.Name by shard.State into state
+        let names = string.Join(", ", state.Take(maxNames)) + (state.Count() > maxNames ? ", …" : "")
+        select RaisedAlarm.Of("shards", state.Key == ShardStates.WithoutLeader, $"Shards with the state '{state.Key}': {names}.");
+
     public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         if (sets.All.Count == 0)
             return HealthCheckResult.Healthy("There are no shard sets.");
         try
         {
-            var states = (await shards.DescribeAsync(cancellationToken).ConfigureAwait(false)).Shards.ToLookup(shard => shard.State, shard => shard.Name, StringComparer.Ordinal);
-            var description = string.Join(' ', states.Where(state => state.Key != ShardStates.Ok).Select(state => $"Shards with the state '{state.Key}': {string.Join(", ", state)}."));
-            return states.Contains(ShardStates.WithoutLeader) ? new HealthCheckResult(context.Registration.FailureStatus, description)
-                : states.Contains(ShardStates.UnderReplicated) || states.Contains(ShardStates.New) ? HealthCheckResult.Degraded(description)
-                : HealthCheckResult.Healthy(description);
+            var alarms = AlarmsOf((await shards.DescribeAsync(cancellationToken).ConfigureAwait(false)).Shards).ToList();
+            return alarms.Count == 0 ? HealthCheckResult.Healthy() : new(
+                alarms.Exists(alarm => alarm.IsFailure) ? context.Registration.FailureStatus : HealthStatus.Degraded,
+                string.Join(' ', alarms.Select(alarm => alarm.Text)));
         }
-        catch (ReplicationUnavailableException error)
+        catch (ReplicationUnavailableException)
         {
-            return HealthCheckResult.Healthy(error.Message);
+            return HealthCheckResult.Healthy(Alarm.Starting);
         }
         catch (RaftException error)
         {

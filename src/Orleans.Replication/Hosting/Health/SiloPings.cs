@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Orleans.Hosting;
 using Orleans.Metadata;
+using Orleans.Replication.Lifecycle;
 using Orleans.Runtime;
 using Orleans.Runtime.Services;
 using Orleans.Services;
@@ -16,12 +17,12 @@ internal sealed class SiloPings(
     IServiceProvider services, ISiloStatusOracle silos, IClusterManifestProvider manifests, TimeProvider time)
     : GrainServiceClient<IPingTarget>(services)
 {
-    private const string Property = "replication-answers-pings";
+    private static readonly Announcement Answers = new("replication-answers-pings");
 
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(2);
 
     public static void AddTo(IServiceCollection services) =>
-        services.AddSingleton<SiloPings>().AddSingleton<IGrainPropertiesProvider, Announcement>().AddGrainService<PingTarget>();
+        services.AddSingleton<SiloPings>().AddSingleton<IGrainPropertiesProvider>(Answers).AddGrainService<PingTarget>();
 
     /// <summary>Names the active silos that do not answer; null if there are none.</summary>
     public async Task<string?> FindProblemAsync(CancellationToken cancellationToken)
@@ -29,7 +30,7 @@ internal sealed class SiloPings(
         if (silos.CurrentStatus != SiloStatus.Active)
             return null;
         var pings = silos.GetApproximateSiloStatuses(onlyActive: true).Keys
-            .Where(silo => !silo.Equals(silos.SiloAddress) && MayAnswer(silo)).Order()
+            .Where(silo => !silo.Equals(silos.SiloAddress) && Answers.MayBeMadeBy(silo, manifests)).Order()
             .Select(silo => (Silo: silo, Answer: GetGrainService(silo).Ping())).ToList();
         var all = Task.WhenAll(pings.Select(ping => ping.Answer));
         all.Ignore();
@@ -37,20 +38,6 @@ internal sealed class SiloPings(
         cancellationToken.ThrowIfCancellationRequested();
         var silent = string.Join(", ", pings.Where(ping => !ping.Answer.IsCompletedSuccessfully).Select(ping => ping.Silo));
         return silent.Length == 0 ? null : $"Active silos do not answer the calls of this silo within {Patience}: {silent}.";
-    }
-
-    /// <summary>Older silos cannot answer. The manifest of a silo may be missing because that silo was never reached.</summary>
-    private bool MayAnswer(SiloAddress silo) => !manifests.Current.Silos.TryGetValue(silo, out var manifest)
-        || manifest.Grains.Values.Any(grain => grain.Properties.ContainsKey(Property));
-
-    /// <summary>A manifest has properties only for grain classes. Every silo has the management grain.</summary>
-    private sealed class Announcement : IGrainPropertiesProvider
-    {
-        public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
-        {
-            if (grainClass.IsAssignableTo(typeof(IManagementGrain)))
-                properties[Property] = "true";
-        }
     }
 }
 

@@ -17,6 +17,10 @@ internal sealed class StoreMovesCheck(StoreMoves? moves = null) : IHealthCheck
                 all.All(move => move.Phase == StoreMovePhase.Complete) ? HealthStatus.Healthy : HealthStatus.Degraded,
                 all.Count == 0 ? null : string.Join(' ', all.Select(move => $"{move.Name}: {move.Summary}")));
         }
+        catch (ReplicationUnavailableException)
+        {
+            return HealthCheckResult.Degraded("The progress of the moves cannot be read: the silo is starting, or reaches no leader.");
+        }
         catch (ReplicationException error)
         {
             return HealthCheckResult.Degraded(error.Message);

@@ -4,6 +4,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.CodeGeneration;
 using Orleans.Hosting;
 using Orleans.Metadata;
+using Orleans.Replication.Lifecycle;
 using Orleans.Runtime;
 using Orleans.Runtime.Services;
 using Orleans.Serialization.Invocation;
@@ -16,7 +17,7 @@ internal sealed class StreamSilos(
     IServiceProvider services, ISiloStatusOracle silos, IClusterManifestProvider manifests, TimeProvider time)
     : GrainServiceClient<IStreamSilo>(services)
 {
-    private const string Property = "replication-stream-silo";
+    private static readonly Announcement Answers = new("replication-stream-silo");
 
     /// <summary>True if the cluster has another silo, running or not.</summary>
     public bool HasHadOthers => silos.GetApproximateSiloStatuses().Keys.Any(silo => !silo.Endpoint.Equals(silos.SiloAddress.Endpoint));
@@ -24,7 +25,7 @@ internal sealed class StreamSilos(
     public static void AddTo(IServiceCollection services)
     {
         if (services.All(service => service.ServiceType != typeof(StreamSilos)))
-            services.AddSingleton<StreamSilos>().AddSingleton<IGrainPropertiesProvider, Announcement>().AddGrainService<StreamSilo>();
+            services.AddSingleton<StreamSilos>().AddSingleton<IGrainPropertiesProvider>(Answers).AddGrainService<StreamSilo>();
     }
 
     public IStreamSilo Of(SiloAddress silo) => GetGrainService(silo);
@@ -46,20 +47,9 @@ internal sealed class StreamSilos(
     }
 
     /// <summary>False for a silo that is known to run an earlier release.</summary>
-    public bool CanAnswer(SiloAddress silo) => !manifests.Current.Silos.TryGetValue(silo, out var manifest)
-        || manifest.Grains.Values.Any(grain => grain.Properties.ContainsKey(Property));
+    public bool CanAnswer(SiloAddress silo) => Answers.MayBeMadeBy(silo, manifests);
 
     private bool IsAsked(SiloAddress silo) => !silo.Equals(silos.SiloAddress) && CanAnswer(silo);
-
-    /// <summary>A manifest has properties only for grain classes. Every silo has the management grain.</summary>
-    private sealed class Announcement : IGrainPropertiesProvider
-    {
-        public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
-        {
-            if (grainClass.IsAssignableTo(typeof(IManagementGrain)))
-                properties[Property] = "true";
-        }
-    }
 }
 
 /// <summary>Answers <see cref="StreamSilos"/> of other silos. Its full name is its address, so it must not change.</summary>

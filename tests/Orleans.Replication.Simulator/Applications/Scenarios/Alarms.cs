@@ -1,6 +1,10 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
+using Orleans.Replication.Cli;
+
 namespace Orleans.Replication.Simulator.Applications;
 
-/// <summary>Faults that make calls fail, although no replica of the calling silo has a problem.</summary>
+/// <summary>What the health checks and the tool show to an operator.</summary>
 internal static class Alarms
 {
     [Scenario]
@@ -21,6 +25,52 @@ internal static class Alarms
         var (silo, worker) = (world.Deployment.Silos[2], world.Deployment.Nodes[^1]);
         sim.Network[silo.Machine, worker.Machine].Fault = sim.Network[worker.Machine, silo.Machine].Fault = LinkFault.Cut;
         await RequireAlarmUntilHealedAsync(world, silo, $"{worker.Address}");
+    }
+
+    [Scenario]
+    public static async Task Status_shows_a_hung_disk_stalled_writes_and_a_lapsed_lease_with_their_remedies(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 1 }, []);
+        await world.StartAsync();
+        var machine = world.Deployment.Silos[0].Machine;
+        machine.Disk.Fault = DiskFault.Hangs;
+
+        // A simulated flush blocks no thread, so it is not listed while it hangs.
+        using var flush = Raft.Storage.DiskWork.Begin(machine.Folder, bytes: 0);
+        await sim.Delay(Seconds(40));
+        var status = await world.Terminal.RequireAsync("status");
+        foreach (var alarm in Hosting.Health.Alarms.All.Where(alarm => alarm.Name is "disk" or "progress" or "lease"))
+            sim.Require(status.Says(alarm.Title) && status.Says(alarm.Remedy), $"The alarm '{alarm.Name}' is missing: {status}");
+        flush.Dispose();
+        world.Heal();
+        await world.Deployment.WaitForAsync(world.Deployment.Nodes);
+        status = await world.Terminal.RequireAsync("status");
+        sim.Require(!status.Says("What to do"), $"An alarm has stayed: {status}");
+    }
+
+    [Scenario]
+    public static async Task The_tool_takes_the_name_of_a_silo_that_is_down_and_refuses_an_ambiguous_or_unknown_one(Simulation sim)
+    {
+        var names = new Queue<string>(["twin", "twin", "shop-2"]);
+        var settings = Settings.Default(sim) with { More = silo => silo.Configure<SiloOptions>(options => options.SiloName = names.Dequeue()) };
+        var world = new ApplicationWorld(sim, settings, []);
+        await world.StartAsync();
+        var silos = world.Deployment.Silos;
+        var named = await Task.WhenAll(silos.Select(silo => silo.CallAsync(
+            services => Task.FromResult(services.GetRequiredService<ILocalSiloDetails>().Name))));
+        var single = silos[Array.IndexOf(named, "shop-2")];
+        await RequireAsync("transfer --to twin", ExitCodes.WrongArguments, "2 members have the name 'twin'");
+        await RequireAsync("shards --leave shop", ExitCodes.WrongArguments, "The names are shop-2, twin.");
+        single.Machine.Kill();
+        await sim.Delay(Seconds(15));
+        await RequireAsync("members", ExitCodes.Done, "shop-2");
+        await RequireAsync("members remove SHOP-2", ExitCodes.Done, $"{single.PeerId} is no longer a member");
+
+        async Task RequireAsync(string command, int exitCode, string text)
+        {
+            var reply = await world.Terminal.RunAsync(command);
+            sim.Require(reply.ExitCode == exitCode && reply.Says(text), $"{command}: {reply}");
+        }
     }
 
     private static async Task RequireAlarmUntilHealedAsync(ApplicationWorld world, Node node, string cause)
