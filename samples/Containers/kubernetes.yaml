@@ -97,6 +97,9 @@ spec:
             requests: { cpu: 500m, memory: 512Mi }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: scratch, mountPath: /tmp }
+      volumes:
+        - { name: scratch, emptyDir: {} } # The tool unpacks backups here, for example in 'verify'.
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -26,7 +26,8 @@ public static class RaftS3BackupExtensions
             services.AddOptions<RaftS3BackupOptions>().Configure<IServiceProvider>((options, provider) =>
                 provider.GetService<IConfiguration>()?.GetSection(RaftS3BackupOptions.Section).BindKnown(options));
             services.ConfigureFormatter<RaftS3BackupOptions>();
-            services.AddSingleton(provider => new S3BackupStore(provider.GetRequiredService<IOptions<RaftS3BackupOptions>>().Value));
+            services.AddSingleton(provider => new S3BackupStore(
+                provider.GetRequiredService<IOptions<RaftS3BackupOptions>>().Value, provider.GetService<TimeProvider>()));
             services.AddSingleton<IBackupStore>(provider => provider.GetRequiredService<S3BackupStore>());
         }
 

@@ -36,8 +36,8 @@ public sealed class RaftS3BackupOptions
     public bool UseDefaultCredentials { get; set; }
 
     /// <summary>
-    /// The bytes in one request, and so in memory. An upload has at most 10,000 parts, so its parts double after each 1,000, up to
-    /// 1 GiB. Default: 16 MiB; 5 MiB to 1 GiB.
+    /// The bytes in one request, and so in memory. An upload has at most 10,000 parts, so a backup of more than 5,000 gets
+    /// larger ones, up to 1 GiB. Default: 16 MiB; 5 MiB to 1 GiB.
     /// </summary>
     public int PartBytes { get; set; } = 16 << 20;
 

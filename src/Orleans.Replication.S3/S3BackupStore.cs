@@ -12,23 +12,34 @@ namespace Orleans.Replication.S3;
 /// </summary>
 internal sealed class S3BackupStore : IBackupStore, IDisposable
 {
-    private const int PartsOfOneSize = 1000;
-    private const int ReadAttempts = 3;
+    private const int PartsUntilDoubling = 250;
 
     private readonly RaftS3BackupOptions _options;
     private readonly string _prefix;
     private AmazonS3Client? _client;
 
+    /// <summary>The size with which an upload begins. The length of a backup is unknown until its end.</summary>
+    private int _partBytes;
+
     /// <exception cref="ReplicationConfigurationException">An option is invalid.</exception>
-    public S3BackupStore(RaftS3BackupOptions options)
+    public S3BackupStore(RaftS3BackupOptions options, TimeProvider? time = null)
     {
         S3Settings.Validate(options);
-        _options = options;
+        (_options, _partBytes) = (options, options.PartBytes);
+        Requests = new(options.RequestTimeout, time ?? TimeProvider.System);
         _prefix = string.Concat((options.Prefix ?? "").Split('/', StringSplitOptions.RemoveEmptyEntries).Select(part => part + "/"));
         Location = $"{(string.IsNullOrWhiteSpace(options.Endpoint) ? "s3:/" : options.Endpoint.TrimEnd('/'))}/{Bucket}/{_prefix}";
     }
 
     public string Location { get; }
+
+    public S3Requests Requests { get; init; }
+
+    /// <summary>
+    /// The number of parts with the same size. Later ones grow, because an upload has at most 10,000. Some servers, such as
+    /// Cloudflare R2, refuse that. So the next upload begins with a size that needs no growth.
+    /// </summary>
+    public int EqualParts { get; init; } = 5000;
 
     private string Bucket => _options.Bucket!;
 
@@ -36,12 +47,13 @@ internal sealed class S3BackupStore : IBackupStore, IDisposable
     private AmazonS3Client Client => _client ??= S3Settings.CreateClient(_options);
 
     /// <summary>The size of a part of an upload. The first one has the number 1.</summary>
-    public static int SizeOfPart(int firstBytes, int number) =>
-        (int)Math.Min((long)firstBytes << Math.Min((number - 1) / PartsOfOneSize, 10), S3Settings.MaxPartBytes);
+    public int SizeOfPart(int firstBytes, int number) => number <= EqualParts
+        ? firstBytes
+        : (int)Math.Min((long)firstBytes << Math.Min(1 + ((number - EqualParts) / PartsUntilDoubling), 10), S3Settings.MaxPartBytes);
 
     public async Task WriteAsync(string name, Stream source, CancellationToken cancellationToken)
     {
-        var (key, buffer) = (_prefix + name, new byte[_options.PartBytes]);
+        var (key, buffer) = (_prefix + name, new byte[_partBytes]);
         var length = await source.ReadAtLeastAsync(buffer, buffer.Length, false, cancellationToken).ConfigureAwait(false);
         if (length == buffer.Length)
         {
@@ -49,7 +61,7 @@ internal sealed class S3BackupStore : IBackupStore, IDisposable
             return;
         }
 
-        var put = new PutObjectRequest
+        PutObjectRequest Put() => new()
         {
             BucketName = Bucket,
             Key = key,
@@ -57,19 +69,19 @@ internal sealed class S3BackupStore : IBackupStore, IDisposable
             MD5Digest = Digest(buffer, length),
             UseChunkEncoding = false,
         };
-        await SendAsync(token => Client.PutObjectAsync(put, token), cancellationToken).ConfigureAwait(false);
+        await FinishAsync(key, length, token => Client.PutObjectAsync(Put(), token), buffer.Length / _options.PartBytes, cancellationToken)
+            .ConfigureAwait(false);
     }
 
     public async Task ReadAsync(string name, Stream destination, CancellationToken cancellationToken)
     {
         var key = _prefix + name;
-        var size = (await SendAsync(token => Client.GetObjectMetadataAsync(Bucket, key, token), cancellationToken).ConfigureAwait(false))
-            .ContentLength;
+        var size = await SizeOfAsync(key, cancellationToken).ConfigureAwait(false);
         var buffer = new byte[Math.Min(size, _options.PartBytes)];
         for (var position = 0L; position < size; position += buffer.Length)
         {
             var part = buffer.AsMemory(0, (int)Math.Min(buffer.Length, size - position));
-            await SendAsync(token => ReadPartAsync(key, position, part, token), cancellationToken).ConfigureAwait(false);
+            await Requests.SendAsync(token => ReadPartAsync(key, position, part, token), cancellationToken).ConfigureAwait(false);
             await destination.WriteAsync(part, cancellationToken).ConfigureAwait(false);
         }
     }
@@ -79,14 +91,14 @@ internal sealed class S3BackupStore : IBackupStore, IDisposable
         var key = _prefix + name;
         try
         {
-            await SendAsync(token => Client.DeleteObjectAsync(Bucket, key, token), cancellationToken).ConfigureAwait(false);
+            await Requests.SendAsync(token => Client.DeleteObjectAsync(Bucket, key, token), cancellationToken).ConfigureAwait(false);
 
             // The parts of a failed upload are invisible, but they cost money.
             var list = new ListMultipartUploadsRequest { BucketName = Bucket, Prefix = key };
-            var open = await SendAsync(token => ListUploadsAsync(list, token), cancellationToken).ConfigureAwait(false);
+            var open = await Requests.SendAsync(token => ListUploadsAsync(list, token), cancellationToken).ConfigureAwait(false);
             foreach (var upload in open.Where(upload => upload.Key == key))
             {
-                await SendAsync(token => Client.AbortMultipartUploadAsync(Bucket, key, upload.UploadId, token), cancellationToken)
+                await Requests.SendAsync(token => Client.AbortMultipartUploadAsync(Bucket, key, upload.UploadId, token), cancellationToken)
                     .ConfigureAwait(false);
             }
         }
@@ -106,11 +118,13 @@ internal sealed class S3BackupStore : IBackupStore, IDisposable
     /// <param name="buffer">The first part.</param>
     private async Task WritePartsAsync(string key, byte[] buffer, Stream source, CancellationToken cancellationToken)
     {
-        var upload = await SendAsync(token => Client.InitiateMultipartUploadAsync(Bucket, key, token), cancellationToken).ConfigureAwait(false);
+        var upload = await Requests.SendAsync(token => Client.InitiateMultipartUploadAsync(Bucket, key, token), cancellationToken)
+            .ConfigureAwait(false);
+        var (firstBytes, total) = (buffer.Length, 0L);
         var complete = new CompleteMultipartUploadRequest { BucketName = Bucket, Key = key, UploadId = upload.UploadId, PartETags = [] };
         for (var (number, length) = (1, buffer.Length); length > 0; number++)
         {
-            var part = new UploadPartRequest
+            UploadPartRequest Part() => new()
             {
                 BucketName = Bucket,
                 Key = key,
@@ -121,35 +135,54 @@ internal sealed class S3BackupStore : IBackupStore, IDisposable
                 MD5Digest = Digest(buffer, length),
                 UseChunkEncoding = false,
             };
-            var stored = await SendAsync(token => Client.UploadPartAsync(part, token), buffer.Length / _options.PartBytes, cancellationToken)
-                .ConfigureAwait(false);
+            var stored = await Requests.SendAsync(
+                token => Client.UploadPartAsync(Part(), token), buffer.Length / _options.PartBytes, cancellationToken).ConfigureAwait(false);
             complete.PartETags.Add(new PartETag(number, stored.ETag));
-            if (SizeOfPart(_options.PartBytes, number + 1) is var size && size > buffer.Length)
+            total += length;
+            if (total > (long)_partBytes * EqualParts)
+                _partBytes = (int)Math.Min(2L * _partBytes, S3Settings.MaxPartBytes);
+            if (SizeOfPart(firstBytes, number + 1) is var size && size > buffer.Length)
                 buffer = new byte[size];
             length = await source.ReadAtLeastAsync(buffer, buffer.Length, false, cancellationToken).ConfigureAwait(false);
         }
 
         // Some servers copy all parts now.
-        await SendAsync(token => Client.CompleteMultipartUploadAsync(complete, token), 1 + (complete.PartETags.Count / 100), cancellationToken)
+        var weight = 1 + (int)(total / _options.PartBytes / 100);
+        await FinishAsync(key, total, token => Client.CompleteMultipartUploadAsync(complete, token), weight, cancellationToken)
             .ConfigureAwait(false);
     }
 
-    /// <summary>The SDK repeats a request, but not the transfer of its answer.</summary>
+    /// <summary>
+    /// Sends the request that creates the object. If its reply is lost, it times out, or its repetition finds no upload. Then the
+    /// object shows whether it has succeeded: names are unique, and the caller reads the backup back.
+    /// </summary>
+    private async Task FinishAsync<T>(
+        string key, long bytes, Func<CancellationToken, Task<T>> send, int weight, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await Requests.SendAsync(send, weight, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception) when (!cancellationToken.IsCancellationRequested)
+        {
+            var size = SizeOfAsync(key, cancellationToken);
+            await ((Task)size).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellationToken.ThrowIfCancellationRequested();
+            if (!size.IsCompletedSuccessfully || await size.ConfigureAwait(false) != bytes)
+                throw;
+        }
+    }
+
+    private async Task<long> SizeOfAsync(string key, CancellationToken cancellationToken) =>
+        (await Requests.SendAsync(token => Client.GetObjectMetadataAsync(Bucket, key, token), cancellationToken).ConfigureAwait(false))
+        .ContentLength;
+
     private async Task<int> ReadPartAsync(string key, long position, Memory<byte> part, CancellationToken cancellationToken)
     {
-        for (var attempt = 1; ; attempt++)
-        {
-            var request = new GetObjectRequest { BucketName = Bucket, Key = key, ByteRange = new(position, position + part.Length - 1) };
-            using var response = await Client.GetObjectAsync(request, cancellationToken).ConfigureAwait(false);
-            try
-            {
-                await response.ResponseStream.ReadExactlyAsync(part, cancellationToken).ConfigureAwait(false);
-                return part.Length;
-            }
-            catch (IOException) when (attempt < ReadAttempts)
-            {
-            }
-        }
+        var request = new GetObjectRequest { BucketName = Bucket, Key = key, ByteRange = new(position, position + part.Length - 1) };
+        using var response = await Client.GetObjectAsync(request, cancellationToken).ConfigureAwait(false);
+        await response.ResponseStream.ReadExactlyAsync(part, cancellationToken).ConfigureAwait(false);
+        return part.Length;
     }
 
     private async Task<List<MultipartUpload>> ListUploadsAsync(ListMultipartUploadsRequest request, CancellationToken cancellationToken)
@@ -161,26 +194,6 @@ internal sealed class S3BackupStore : IBackupStore, IDisposable
         catch (AmazonS3Exception error) when (error.StatusCode is HttpStatusCode.Forbidden or HttpStatusCode.NotImplemented)
         {
             return []; // Then a lifecycle rule of the bucket must remove them.
-        }
-    }
-
-    private Task<T> SendAsync<T>(Func<CancellationToken, Task<T>> send, CancellationToken cancellationToken) =>
-        SendAsync(send, weight: 1, cancellationToken);
-
-    /// <summary>Sends a request with a time limit.</summary>
-    /// <param name="weight">The number of time limits that the request gets.</param>
-    private async Task<T> SendAsync<T>(Func<CancellationToken, Task<T>> send, int weight, CancellationToken cancellationToken)
-    {
-        var limit = TimeSpan.FromDays(Math.Min(weight * _options.RequestTimeout.TotalDays, 7));
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
-        deadline.CancelAfter(limit);
-        try
-        {
-            return await send(deadline.Token).ConfigureAwait(false);
-        }
-        catch (Exception error) when (deadline.IsCancellationRequested && !cancellationToken.IsCancellationRequested)
-        {
-            throw new TimeoutException($"The storage has not answered within {limit} ({nameof(_options.RequestTimeout)}).", error);
         }
     }
 }

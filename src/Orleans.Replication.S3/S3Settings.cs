@@ -63,6 +63,7 @@ internal static class S3Settings
         // Not all compatible servers know the newer checksums. Each upload has an MD5, which buckets with Object Lock need.
         var config = new AmazonS3Config
         {
+            MaxErrorRetry = 1, // The SDK corrects a wrong clock or region with a retry. S3Requests does the others.
             ForcePathStyle = options.ForcePathStyle ?? Has(options.Endpoint),
             RequestChecksumCalculation = RequestChecksumCalculation.WHEN_REQUIRED,
             ResponseChecksumValidation = ResponseChecksumValidation.WHEN_REQUIRED,

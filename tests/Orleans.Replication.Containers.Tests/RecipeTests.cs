@@ -40,8 +40,11 @@ public sealed partial class RecipeTests
     public void The_pods_use_the_ports_and_the_volume_of_the_image()
     {
         Assert.Equal(ExposedPorts(), Container.Ports.Select(port => port.ContainerPort));
-        Assert.Equal(Options([]).DataDirectory, Container.VolumeMounts.Single().MountPath);
-        Assert.Equal(Container.VolumeMounts.Single().Name, StatefulSet.Spec.VolumeClaimTemplates.Single().Metadata.Name);
+        Assert.Equal(Options([]).DataDirectory, Container.VolumeMounts[0].MountPath);
+        Assert.Equal(Container.VolumeMounts[0].Name, StatefulSet.Spec.VolumeClaimTemplates.Single().Metadata.Name);
+        var scratch = Assert.Single(Container.VolumeMounts.Skip(1));
+        Assert.Equal("/tmp", scratch.MountPath);
+        Assert.NotNull(StatefulSet.Spec.Template.Spec.Volumes.Single(volume => volume.Name == scratch.Name).EmptyDir);
         foreach (var probe in new[] { Container.LivenessProbe, Container.ReadinessProbe })
         {
             Assert.Equal("http", probe.HttpGet.Port.Value);

@@ -60,6 +60,11 @@ internal sealed partial class BackupScheduler(
             "orleans.replication.backup.size", () => reader.Read()?.Last?.Bytes ?? 0, "By", "The size of the last good scheduled backup.");
         var attempts = meter.CreateCounter<long>(
             "orleans.replication.backup.attempts", "{backup}", "The scheduled backups that this silo has tried, by 'result'.");
+        var times = settings.Rules.DescribeNext(time.GetUtcNow());
+        if (settings.Rules.NeedsDayAndWeekday)
+            LogDayAndWeekday(settings.Options.Schedule, times);
+        else
+            LogSchedule(times);
         taker.DeleteScratch();
         var running = Task.Run(() => LoopAsync(attempts, stopping), CancellationToken.None);
         await running.WaitAsync(stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -245,6 +250,15 @@ internal sealed partial class BackupScheduler(
         var command = new Command(BackupLedgerTable.TableName, BackupLedgerTable.Key, BackupLedgerTable.Encode(ledger), version);
         return (await client.ProposeAsync(command, cancellationToken).ConfigureAwait(false)).Status == CommandStatus.Ok;
     }
+
+    [LoggerMessage(Level = LogLevel.Information, Message = "The next times of the backup schedule are {Times}.")]
+    private partial void LogSchedule(string times);
+
+    [LoggerMessage(
+        Level = LogLevel.Warning,
+        Message = "The backup schedule '{Schedule}' runs only when both its day of the month and its weekday match, unlike Unix cron. "
+            + "The next times are {Times}. If that is too rare, write * for one of the two.")]
+    private partial void LogDayAndWeekday(string? schedule, string times);
 
     [LoggerMessage(Level = LogLevel.Information, Message = "The backup {Name} in {Location} is good: {Bytes} bytes in {Duration}.")]
     private partial void LogTaken(string name, string location, long bytes, TimeSpan duration);

@@ -37,6 +37,10 @@ internal sealed class ScheduleRules
             throw Invalid(nameof(options.MaxAge), $"is {options.MaxAge}. Write 1 s to 400 days, or remove it.");
     }
 
+    /// <summary>True if the schedule needs both a day of the month and a weekday. Unix cron would run on either.</summary>
+    public bool NeedsDayAndWeekday => _options.Schedule?.Split((char[]?)null, StringSplitOptions.RemoveEmptyEntries)
+        is [.., [not ('*' or '?'), ..], _, [not ('*' or '?'), ..]];
+
     public static DateTimeOffset TimeOf(long ticks) => new(ticks, TimeSpan.Zero);
 
     public static ReplicationConfigurationException Invalid(string option, string problem) =>
@@ -57,6 +61,10 @@ internal sealed class ScheduleRules
 
         return ledger is { Failures: 0, Good: [.., var last] } && Believe(last.StartedTicks, now) is { } started ? Next(started) : now;
     }
+
+    /// <summary>Lists the next three times of the schedule, in its time zone.</summary>
+    public string DescribeNext(DateTimeOffset now) => string.Join(", ", Enumerable.Range(0, 3).Select(_ =>
+        TimeZoneInfo.ConvertTime(now = Next(now), _zone).ToString("ddd yyyy-MM-dd HH:mm:ss zzz", CultureInfo.InvariantCulture)));
 
     /// <summary>Returns the age of the last good backup, and whether it is too old.</summary>
     /// <param name="since">The time from which a backup is expected, if the ledger has no believable time.</param>

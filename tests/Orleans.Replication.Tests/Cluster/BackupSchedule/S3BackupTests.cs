@@ -38,8 +38,17 @@ public sealed class S3BackupTests
     }
 
     [Fact]
-    public void Ten_thousand_parts_hold_terabytes() =>
-        Assert.InRange(Enumerable.Range(1, 10_000).Sum(part => (long)S3BackupStore.SizeOfPart(5 << 20, part)), 3L << 40, 5L << 40);
+    public void Ten_thousand_parts_hold_terabytes_and_the_first_half_has_one_size()
+    {
+        using var store = new S3BackupStore(new() { Bucket = "b", Endpoint = "http://127.0.0.1", AccessKeyId = "id", SecretAccessKey = "secret" });
+        var sizes = Enumerable.Range(1, 10_000).Select(part => (long)store.SizeOfPart(5 << 20, part)).ToList();
+        Assert.InRange(sizes.Sum(), 3L << 40, 5L << 40);
+        Assert.Single(sizes.Take(5000).Distinct());
+    }
+
+    [Fact]
+    public void The_package_brings_the_client_that_the_SDK_loads_for_the_role_of_a_pod() =>
+        Assert.NotNull(Type.GetType("Amazon.SecurityToken.AmazonSecurityTokenServiceClient, AWSSDK.SecurityToken"));
 
     /// <summary>One test, because the server needs seconds to start.</summary>
     [Fact]

@@ -11,6 +11,19 @@ public sealed class ScheduleRulesTests
     private static readonly ScheduleRules Daily = new(new());
 
     [Theory]
+    [InlineData("0 3 1 * 0", true, "Sun 2030-09-01 03:00:00 +00:00, Sun 2030-12-01 03:00:00 +00:00, Sun 2031-06-01")]
+    [InlineData(" 0 0 3  1-7 * MON ", true, "Mon 2030-01-07")]
+    [InlineData("0 3 ? * 0", false, "Sun 2030-01-06")]
+    [InlineData("0 3 1 2 *", false, "Fri 2030-02-01")]
+    [InlineData("@weekly", false, "Sun 2030-01-06")]
+    public void A_schedule_lists_its_next_times_and_notices_a_day_with_a_weekday(string schedule, bool warns, string times)
+    {
+        var rules = new ScheduleRules(new() { Schedule = schedule });
+        Assert.Equal(warns, rules.NeedsDayAndWeekday);
+        Assert.StartsWith(times, rules.DescribeNext(new(2030, 1, 1, 0, 0, 0, TimeSpan.Zero)), StringComparison.Ordinal);
+    }
+
+    [Theory]
     [InlineData(null, "2030-01-10 12:00", "2030-01-10 12:00")] // The first one, at once.
     [InlineData("2030-01-10 03:00", "2030-01-10 12:00", "2030-01-11 03:00")]
     [InlineData("2030-01-01 03:00", "2030-01-10 12:00", "2030-01-02 03:00")] // Missed.

@@ -21,6 +21,7 @@ internal sealed class SeaweedServer : IAsyncDisposable
     /// <summary>Starts the server. Skips the test if it is not installed.</summary>
     public static async Task<SeaweedServer> StartAsync()
     {
+        Environment.SetEnvironmentVariable("AWS_EC2_METADATA_DISABLED", "true");
         var program = Programs.Require("weed");
         var server = new SeaweedServer();
         try
