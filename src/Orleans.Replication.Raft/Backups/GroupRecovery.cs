@@ -19,6 +19,10 @@ namespace Orleans.Replication.Raft.Backups;
 /// <param name="clusterTables">The tables about the processes of the former cluster. Their records are dropped.</param>
 internal sealed class GroupRecovery(HeldFolder folder, IReadOnlyList<string> clusterTables)
 {
+    /// <summary>True if the survivor is the only voter already, for example after an earlier recovery.</summary>
+    public bool IsNeedless => MembersFile.Read(folder.Members) is { IsRecovering: false } members
+        && ConfigurationOnDisk.FindMembers(folder, members).Voters is [var only] && only == members.Member;
+
     /// <exception cref="RaftStorageException">The folder is damaged, or there is nothing to recover. Nothing was changed.</exception>
     public RaftRecovery Run(CancellationToken cancellationToken)
     {
@@ -61,7 +65,7 @@ internal sealed class GroupRecovery(HeldFolder folder, IReadOnlyList<string> clu
 
         var members = MembersFile.Read(folder.Members)!;
         var (voters, all) = ConfigurationOnDisk.FindMembers(folder, members);
-        if (voters is [var only] && only == members.Member && !members.IsRecovering)
+        if (IsNeedless)
             throw new RaftStorageException($"'{folder.Path}' belongs to a group with only one voter. There is nothing to recover.");
         if (!members.LogBegun && folder.NewestSnapshot == 0)
             throw new RaftStorageException($"'{folder.Path}' belongs to a member that has no log yet. There is nothing to recover.");

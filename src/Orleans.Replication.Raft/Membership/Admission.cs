@@ -52,6 +52,8 @@ internal sealed partial class Admission(
                     peers.Learn(told, response.Admitted);
             }
 
+            if (options.FindMembers is { } find && !answers.Any(answer => answer.Response.Admitted))
+                peers.SetFound(find());
             var isDone = folder.MayFound
                 ? await FoundAsync(answers, cancellationToken).ConfigureAwait(false)
                 : await JoinAsync(answers, cancellationToken).ConfigureAwait(false);
@@ -61,6 +63,7 @@ internal sealed partial class Admission(
         }
 
         _waitsFor = null;
+        peers.SetFound([]);
     }
 
     /// <summary>Called when a peer has taken another step to found the group. This member then continues at once.</summary>
@@ -80,7 +83,10 @@ internal sealed partial class Admission(
     private async Task<bool> FoundAsync(IReadOnlyList<(string Peer, GroupResponse Response)> answers, CancellationToken cancellationToken)
     {
         var members = folder.Members;
-        var reports = answers.Where(answer => members.Voters.Contains(answer.Peer)).Select(answer => FoundingReports.Read(answer.Peer, answer.Response)).ToList();
+
+        // A later member that follows a leader also proves that the group exists.
+        var reports = answers.Where(answer => members.Voters.Contains(answer.Peer) || answer.Response is { Admitted: true, Leader.Length: > 0 })
+            .Select(answer => FoundingReports.Read(answer.Peer, answer.Response)).ToList();
         var step = FoundingRules.Next(options.Name, new Founder(members.Member, members.Folder), members.Voters, FoundingReports.RestoredAs(members), members.Genesis, reports);
         _isFounding = step.Action != FoundingAction.Join;
         switch (step.Action)

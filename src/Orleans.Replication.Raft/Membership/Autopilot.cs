@@ -2,6 +2,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
 
 namespace Orleans.Replication.Raft.Membership;
 
@@ -60,12 +61,20 @@ internal sealed partial class Autopilot(
             .. configuration.Voters.OrderByDescending(voter => engine.SilenceOf(voter.Id))
                 .Select(voter => new VoterFact(voter.Id, engine.HasHeardFrom(voter.Id), IsDead(voter.Id))),
         ],
-        Learners = [.. configuration.Members.Where(member => member.Role == RaftMemberRole.Learner).Select(learner => new LearnerFact(learner.Id, IsReady(learner.Id), IsDead(learner.Id)))],
+        Learners = [.. configuration.Members.Where(member => member.Role == RaftMemberRole.Learner).Select(DescribeLearner)],
         Waiting = [.. waiting.Except(configuration).Select(peer => peer.Peer.Id).Where(id => !_refused.Contains(id))],
         AutoAdmit = options.AutoAdmit,
         MaxVoters = options.MaxVoters,
+        MaxMembers = options.MaxMembers,
+        Leader = engine.Leader,
+        Zones = options.Zones?.Invoke() ?? ZoneRule.None,
         ReplaceDeadVoters = options.ReplaceDeadVoters,
     };
+
+    /// <summary>A standby takes no vote, and only an operator removes it.</summary>
+    private LearnerFact DescribeLearner(RaftMember learner) => options.IsStandby?.Invoke(learner.Id) == true
+        ? new(learner.Id, IsReady: false)
+        : new(learner.Id, IsReady(learner.Id), IsDead(learner.Id));
 
     private bool IsDead(string member) => engine.SilenceOf(member) >= options.DeadVoterGracePeriod;
 

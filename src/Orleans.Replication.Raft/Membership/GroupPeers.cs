@@ -23,6 +23,7 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
     private readonly ConcurrentDictionary<string, int> _doublings = new();
     private GroupConfiguration? _logged;
     private LoggedConfiguration? _told;
+    private IReadOnlyList<RaftPeer> _found = [];
     private bool _isToldFromOptions;
     private bool _disposed;
 
@@ -93,6 +94,16 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
         }
     }
 
+    /// <summary>Sets the result of <see cref="RaftGroupOptions.FindMembers"/>.</summary>
+    public void SetFound(IReadOnlyList<RaftPeer> found)
+    {
+        lock (_gate)
+        {
+            _found = found;
+            Update();
+        }
+    }
+
     public async ValueTask DisposeAsync()
     {
         lock (_gate)
@@ -109,7 +120,7 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
     {
         if (_disposed)
             return;
-        var wanted = new Dictionary<string, RaftPeer>();
+        var wanted = _found.ToDictionary(peer => peer.Id);
         if (_logged?.Find(localId) is null)
         {
             foreach (var peer in named)

@@ -101,6 +101,12 @@ internal sealed class LeaderMembership(
         }
 
         var status = peers.TryGetValue(learner.Id, out var channel) ? await TryAskAsync(channel, cancellationToken).ConfigureAwait(false) : null;
+        if (status is { NeverVotes: true })
+        {
+            throw new MembershipChangeException(
+                MembershipChangeRefusal.Standby, $"'{learner.Id}' is a standby, so it stays a learner. For a vote, restart it without Standby.");
+        }
+
         if (status is not { Admitted: true })
             throw new MembershipChangeException(MembershipChangeRefusal.Lagging, $"'{learner.Id}' does not know yet whether it is allowed to vote. Retry later.");
     }

@@ -1,5 +1,6 @@
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Rules;
 
 namespace Orleans.Replication.Raft.Membership;
 
@@ -16,12 +17,12 @@ namespace Orleans.Replication.Raft.Membership;
 /// disconnected, the group would have one voter less. So a voter is removed only when its replacement votes.
 /// <para>The policy does not store the first step. An even number of voters with a dead one is always better without the dead one, so the next leader makes the second step. The
 /// dead voter becomes a learner and stays a member. If it comes back, it catches up and can replace another voter. If it never comes back, it is removed when another process needs
-/// its place (<see cref="MaxMembers"/>), or by an operator.</para>
+/// its place (<see cref="RaftOptions.MaxMembers"/>), or by an operator.</para>
 /// </remarks>
 internal static class MembershipPolicy
 {
-    /// <summary>The maximum number of members for automatic additions. The leader sends the log to each member.</summary>
-    public const int MaxMembers = 16;
+    /// <summary>The default of <see cref="RaftOptions.MaxMembers"/>.</summary>
+    public const int DefaultMaxMembers = 16;
 
     /// <summary>Returns the next change; null if none is needed, or if no change is safe.</summary>
     public static MembershipStep? Decide(MembershipFacts facts)
@@ -29,12 +30,12 @@ internal static class MembershipPolicy
         // Without a live majority, no change can be committed. When the change is made, the voters are asked again.
         if (facts.Voters.Count(voter => voter.IsAlive) <= facts.Voters.Count / 2)
             return null;
-        return Repair(facts) ?? Grow(facts) ?? Admit(facts) ?? MakeRoom(facts);
+        return Repair(facts) ?? Grow(facts) ?? Admit(facts) ?? MakeRoom(facts) ?? Spread(facts);
     }
 
     /// <summary>Decides whether to add a waiting process as a learner. This part does not need the leader.</summary>
     public static MembershipStep? Admit(MembershipFacts facts) =>
-        facts.AutoAdmit && facts.Waiting.Count > 0 && facts.Voters.Count + facts.Learners.Count < MaxMembers ? new(MemberChange.AddLearner, facts.Waiting[0]) : null;
+        facts.AutoAdmit && facts.Waiting.Count > 0 && facts.Voters.Count + facts.Learners.Count < facts.MaxMembers ? new(MemberChange.AddLearner, facts.Waiting[0]) : null;
 
     /// <summary>Removes a dead learner if the group is full. Otherwise, a group whose members are replaced often would accept no new ones some day.</summary>
     private static MembershipStep? MakeRoom(MembershipFacts facts) =>
@@ -56,15 +57,29 @@ internal static class MembershipPolicy
 
     private static MembershipStep? Grow(MembershipFacts facts) => facts.AutoAdmit && facts.Voters.Count < facts.MaxVoters ? PromoteNext(facts) : null;
 
+    /// <summary>
+    /// Moves a vote out of a crowded zone, while all voters are alive. As in a repair, the promotion comes first, and any
+    /// leader finds the second step by the even number of voters.
+    /// </summary>
+    private static MembershipStep? Spread(MembershipFacts facts)
+    {
+        if (facts is not { AutoAdmit: true, ReplaceDeadVoters: true } || facts.Voters.Any(voter => !voter.IsAlive))
+            return null;
+        var voters = facts.Voters.Select(voter => voter.Id).ToList();
+        var crowded = voters.MaxBy(voter => (facts.Zones.Neighbours(voter, voters), voter != facts.Leader))!;
+        if (facts.Zones.Neighbours(crowded, voters) == 0 || voters.Count >= GroupConfiguration.MaxVoters)
+            return null;
+        if (voters.Count % 2 == 0)
+            return voters.Count > facts.MaxVoters ? new(MemberChange.Demote, crowded) : null;
+        return PromoteNext(facts) is { } promotion && facts.Zones.Gain(voters, crowded, promotion.Id) > 0 ? promotion : null;
+    }
+
     private static MembershipStep? PromoteNext(MembershipFacts facts)
     {
-        foreach (var learner in facts.Learners)
-        {
-            if (learner.IsReady)
-                return new(MemberChange.Promote, learner.Id);
-        }
-
-        return null;
+        var staying = facts.Voters.Where(voter => !voter.IsDead).Select(voter => voter.Id).ToList();
+        var best = facts.Learners.Where(learner => learner.IsReady).Select(learner => learner.Id)
+            .MinBy(learner => (facts.Zones.Neighbours(learner, staying), facts.Zones.ZoneOf(learner) is null));
+        return best is null ? null : new(MemberChange.Promote, best);
     }
 }
 
@@ -88,6 +103,14 @@ internal sealed record MembershipFacts
 
     /// <inheritdoc cref="RaftOptions.MaxVoters"/>
     public int MaxVoters { get; init; }
+
+    /// <inheritdoc cref="RaftOptions.MaxMembers"/>
+    public int MaxMembers { get; init; } = MembershipPolicy.DefaultMaxMembers;
+
+    /// <summary>The id of the leader. It keeps its vote if another voter can give it up as well.</summary>
+    public string? Leader { get; init; }
+
+    public ZoneRule Zones { get; init; } = ZoneRule.None;
 
     /// <inheritdoc cref="RaftOptions.ReplaceDeadVoters"/>
     public bool ReplaceDeadVoters { get; init; }

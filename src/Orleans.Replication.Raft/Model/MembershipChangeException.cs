@@ -44,4 +44,7 @@ public enum MembershipChangeRefusal
 
     /// <summary>The silo has replicas of shards that cannot move to other silos. The message says what is missing.</summary>
     ReplicasNeeded = 8,
+
+    /// <summary>The learner is a standby, which never votes.</summary>
+    Standby = 9,
 }

@@ -28,7 +28,7 @@ public abstract record RaftOptions
     private SettingsTable? _group;
 
     /// <summary>
-    /// True adds peers that ask to join as learners, while the group has fewer than 16 members. It also promotes learners that have caught up, while the group has fewer than <see cref="MaxVoters"/>
+    /// True adds peers that ask to join as learners, while the group has fewer than <see cref="MaxMembers"/> members. It also promotes learners that have caught up, while the group has fewer than <see cref="MaxVoters"/>
     /// voters; this includes learners that an operator has added or demoted. Default: false. Must be the same on every member.
     /// </summary>
     public bool AutoAdmit { get; set => field = Assign(value); }
@@ -38,6 +38,12 @@ public abstract record RaftOptions
     /// may add more.
     /// </summary>
     public int MaxVoters { get; set => field = Assign(value); } = 3;
+
+    /// <summary>
+    /// How many members <see cref="AutoAdmit"/> lets into a group, voters included: 6 to 64. Default: 16. The leader sends each
+    /// write to every member, so its traffic grows with their number. An operator may add more. Must be the same on every member.
+    /// </summary>
+    public int MaxMembers { get; set; } = Membership.MembershipPolicy.DefaultMaxMembers;
 
     /// <summary>
     /// True replaces a voter that has been silent for <see cref="DeadVoterGracePeriod"/>: a learner that has caught up is promoted, then the voter becomes a learner. This needs a majority that is
@@ -217,6 +223,7 @@ public abstract record RaftOptions
     private protected void Validate()
     {
         Require(MaxVoters, MaxVoters is 1 or 3 or 5, "1, 3 or 5: an even number survives no more failures than the odd number below it");
+        Require(MaxMembers, MaxMembers is >= 6 and <= 64, "6 to 64");
         Require(
             DeadVoterGracePeriod, DeadVoterGracePeriod >= 2 * MaxElectionTimeout && DeadVoterGracePeriod <= TimeSpan.FromDays(30),
             $"at least twice {nameof(MaxElectionTimeout)}, at most 30 days");
@@ -355,6 +362,18 @@ public sealed partial record RaftGroupOptions : RaftOptions
     /// part in its group.
     /// </summary>
     internal Func<RaftGroup, string?>? Gate { get; init; }
+
+    /// <summary>Returns running members for a replica without data to ask, because all of <see cref="Voters"/> may be gone.</summary>
+    internal Func<IReadOnlyList<RaftPeer>>? FindMembers { get; init; }
+
+    /// <summary>Returns the zones of the members, for the automatic changes of votes.</summary>
+    internal Func<Rules.ZoneRule>? Zones { get; init; }
+
+    /// <summary>True if this member refuses a vote. The leader asks it before each promotion.</summary>
+    internal bool NeverVotes { get; init; }
+
+    /// <summary>True for another member that is known to have <see cref="NeverVotes"/>.</summary>
+    internal Func<string, bool>? IsStandby { get; init; }
 
     /// <summary>Takes the place of <see cref="RaftGroup.RemoveAsync"/>, if other groups depend on the members of this one.</summary>
     internal Func<string, CancellationToken, Task>? Removal { get; init; }

@@ -102,6 +102,7 @@ internal static class GroupRequests
             Answer = Answer.Ok,
             Index = group.Engine.LastIndex,
             Votes = group.Engine.Role is not (RaftRole.Learner or RaftRole.Removed),
+            NeverVotes = group.Options.NeverVotes,
             Admitted = group.Engine.IsAdmitted,
             Incarnation = group.Incarnation ?? Incarnation.Unknown,
             Founding = group.FoundingStatus,

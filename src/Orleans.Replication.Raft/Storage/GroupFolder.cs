@@ -339,6 +339,19 @@ internal sealed class GroupFolder : IDisposable
         }
     }
 
+    /// <summary>True if a group was recovered from this folder. False if the folder is missing or cannot be read.</summary>
+    public static bool WasRecovered(string dataDirectory, string group)
+    {
+        try
+        {
+            return MembersFile.Read(MembersPath(PathOf(dataDirectory, group)))?.RecoveredAt > 0;
+        }
+        catch (Exception error) when (error is RaftStorageException or IOException or UnauthorizedAccessException)
+        {
+            return false;
+        }
+    }
+
     /// <summary>Returns the status of a folder that was created from a backup. Null for any other folder, and for one that is missing or cannot be read.</summary>
     public static MembersFile? FindRestored(string dataDirectory, string group)
     {
