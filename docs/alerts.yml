@@ -89,6 +89,22 @@ groups:
           summary: "{{ $labels.instance }}: Shards have no leader, or: Shards lack replicas."
           description: "Start the silos with their replicas. 'orleans-replication shards' shows each reason. See docs/alarms.md#shards-are-not-available"
 
+      - alert: ReplicationCheckZones
+        expr: orleans_replication_alarm{check="zones"} > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: A group would not survive the loss of a zone."
+          description: "Run silos in three zones, and give each its Zone. The votes then spread by themselves. See docs/alarms.md#a-group-needs-one-zone"
+
+      - alert: ReplicationCheckStandby
+        expr: orleans_replication_alarm{check="standby"} > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: A standby lacks data."
+          description: "Start the standby, and check its network and disk. Remove one that is gone for good. See docs/alarms.md#a-standby-lacks-data"
+
       - alert: ReplicationCatalogConflict
         expr: orleans_replication_catalog_conflicts > 0
         for: 1m

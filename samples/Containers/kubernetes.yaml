@@ -54,7 +54,12 @@ spec:
         runAsNonRoot: true
         fsGroup: 1654 # The group of the image's user. It may write to the volume.
         seccompProfile: { type: RuntimeDefault }
-      topologySpreadConstraints: # A node that fails should take only one silo with it.
+      topologySpreadConstraints: # A zone or a node that fails should take only one silo with it.
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app: shop }
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
@@ -66,6 +71,9 @@ spec:
           env:
             - { name: Orleans__Replication__Discovery, value: "shop-silos:4001" }
             - { name: Orleans__Replication__Voters, value: "3" }
+            - name: Orleans__Replication__Zone # Kubernetes 1.35 copies this label from the node. Empty without it.
+              valueFrom:
+                fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" }
             - name: Orleans__Replication__ClusterSecret
               valueFrom:
                 secretKeyRef: { name: shop, key: cluster-secret }

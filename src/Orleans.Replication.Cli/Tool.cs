@@ -32,7 +32,7 @@ internal sealed class Tool : InvocationConfiguration
         Manages the replication groups of Orleans.Replication.
 
         Commands for a running silo, over the network (--at): status, catalog, move, members, shards, incarnations, settings,
-        stores, streams, raise-version, transfer, snapshot, compact, backup.
+        can-stop, stores, streams, raise-version, transfer, snapshot, compact, backup.
         Commands for the data of grains: state list, state get, state put, state delete, usage, export, import.
         Commands for local files, while the silo is stopped: keygen, verify, restore, migrate, log dump, recover, quarantine undo.
 
@@ -48,6 +48,7 @@ internal sealed class Tool : InvocationConfiguration
         new ImportCommand(),
         new MoveCommand(),
         new MembersCommand(),
+        new CanStopCommand(),
         new ShardsCommand(),
         new IncarnationsCommand(),
         new SettingsCommand(),

@@ -56,7 +56,7 @@ public sealed partial class RecipeTests
     public void The_pods_find_each_other_before_they_are_ready()
     {
         var silos = Manifest.OfType<V1Service>().Single(service => service.Spec.ClusterIP == "None");
-        var options = Options(Container.Env.ToDictionary(variable => variable.Name, variable => variable.Value ?? "a secret of the test"));
+        var options = Options(Container.Env.ToDictionary(variable => variable.Name, variable => variable.Value ?? "a-value-of-the-test"));
 
         Assert.Equal([$"{silos.Metadata.Name}:{silos.Spec.Ports.Single().Port}"], options.Discovery);
         Assert.Contains(silos.Spec.Ports.Single().Port, ExposedPorts());
@@ -67,9 +67,14 @@ public sealed partial class RecipeTests
     }
 
     [Fact]
+    public void The_silos_know_the_zones_that_the_pods_spread_over() => Assert.Contains(
+        Container.Env.Single(variable => variable.Name == "Orleans__Replication__Zone").ValueFrom.FieldRef.FieldPath,
+        StatefulSet.Spec.Template.Spec.TopologySpreadConstraints.Select(spread => $"metadata.labels['{spread.TopologyKey}']"));
+
+    [Fact]
     public void The_tool_in_the_image_has_the_port_and_the_admin_token_of_its_silo()
     {
-        var secrets = Container.Env.ToDictionary(variable => variable.Name, variable => variable.ValueFrom?.SecretKeyRef.Key);
+        var secrets = Container.Env.ToDictionary(variable => variable.Name, variable => variable.ValueFrom?.SecretKeyRef?.Key);
         var compose = Compose().GetProperty("services").GetProperty("silo1").GetProperty("environment");
 
         Assert.Contains("RUN dotnet publish /source/src/Orleans.Replication.Cli -o /tool\n", Dockerfile, StringComparison.Ordinal);

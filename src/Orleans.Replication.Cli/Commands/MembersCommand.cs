@@ -24,14 +24,16 @@ internal sealed class MembersCommand : RemoteCommand
                 member.PeerId,
                 Name = names.Find(member.PeerId),
                 member.Role,
+                Zone = member.Zone.Length == 0 ? null : member.Zone,
+                member.Standby,
                 Leads = member.PeerId == group.Leader,
                 Addresses = member.Addresses.ToArray(),
             }),
             people => people.Table(
-                ["peer id", "role", "addresses", "name"],
+                ["peer id", "role", "addresses", "name", "zone"],
                 group.Members.Select(member => (string[])[
-                    member.PeerId, member.PeerId == group.Leader ? $"{member.Role}, leads" : member.Role,
-                    string.Join(Environment.NewLine, member.Addresses), names.Find(member.PeerId) ?? ""])));
+                    member.PeerId, member.PeerId == group.Leader ? $"{member.Role}, leads" : member.Standby ? "standby" : member.Role,
+                    string.Join(Environment.NewLine, member.Addresses), names.Find(member.PeerId) ?? "", member.Zone])));
         return ExitCodes.Done;
     }
 }

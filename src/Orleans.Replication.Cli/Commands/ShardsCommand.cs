@@ -55,7 +55,9 @@ internal sealed class ShardsCommand : RemoteCommand
 
         int Count(Func<ShardStatus, bool> holds) => reply.Shards.Count(holds);
 
-        string StateOf(string silo) => !reply.Silos.Contains(silo) ? "does not answer" : reply.Leaving.Contains(silo) ? "leaves" : "running";
+        string StateOf(string silo) => !reply.Silos.Contains(silo) ? "does not answer"
+            : reply.Standbys.Contains(silo) ? "standby"
+            : reply.Leaving.Contains(silo) ? "leaves" : "running";
     }
 
     private static string Text(int number) => number.ToString(CultureInfo.InvariantCulture);

@@ -3,6 +3,7 @@ using Orleans.Replication.Cluster.BackupSchedule;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
@@ -29,6 +30,7 @@ internal static class BuiltInTables
         MembershipStateTable.TableName, DirectoryStateTable.TableName, LeaseTable.TableName, TypeNameTable.TableName,
         StoreMoveTable.TableName, ShardTable.TableName, HoldTable.TableName, FenceTable.TableName, CatalogTable.TableName,
         IncarnationTable.TableName, MoveTable.TableName, BackupLedgerTable.TableName, ReplacementTable.TableName,
+        SiteTable.TableName,
     ];
 
     public static void AddTo(IServiceCollection services)

@@ -4,15 +4,17 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Cluster.Joining;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Lifecycle;
 
 namespace Orleans.Replication.Hosting;
 
 /// <summary>Runs the loops that check which cluster and which groups this silo belongs to, while its groups are open.</summary>
 internal sealed class IdentityGuards(
-    IdentityKeeper keeper, RivalWatch rivals, RemovalWatch removal, LifecycleLoops loops, IOptions<RaftReplicationOptions> options)
-    : IAsyncDisposable
+    IdentityKeeper keeper, RivalWatch rivals, RemovalWatch removal, SiteKeeper sites, Newcomer newcomer, LifecycleLoops loops,
+    IOptions<RaftReplicationOptions> options) : IAsyncDisposable
 {
     private readonly CancellationTokenSource _stopping = new();
     private Task _running = Task.CompletedTask;
@@ -32,11 +34,14 @@ internal sealed class IdentityGuards(
 
     public void Start() => _running = Task.WhenAll(
         loops.Run("incarnations", keeper.RunAsync, _stopping.Token),
+        loops.Run("zone of this silo", sites.RunAsync, _stopping.Token),
+        loops.Run("repairs after the join", newcomer.RunAsync, _stopping.Token),
         loops.Run("removal of this silo", removal.RunAsync, _stopping.Token),
         options.Value.Discovery.Count > 0 ? loops.Run("search for other clusters", rivals.RunAsync, _stopping.Token) : Task.CompletedTask);
 
-    /// <inheritdoc cref="IdentityKeeper.RecordAsync(CancellationToken)"/>
-    public Task RecordAsync(CancellationToken cancellationToken) => keeper.RecordAsync(cancellationToken);
+    /// <summary>Writes the records that are due now. Leaves failures to the loops.</summary>
+    public Task RecordAsync(CancellationToken cancellationToken) =>
+        Task.WhenAll(keeper.RecordAsync(cancellationToken), sites.RecordAsync(cancellationToken));
 
     public async ValueTask DisposeAsync()
     {

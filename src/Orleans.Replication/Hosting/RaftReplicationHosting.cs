@@ -13,6 +13,7 @@ using Orleans.Replication.Cluster.Joining;
 using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Restores;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Hosting;
@@ -149,6 +150,7 @@ public static partial class RaftReplicationExtensions
         {
             options.ApplyDiscoveryDefaults();
             RaftReplicationOptionsValidator.ResolveDataDirectory(options);
+            StandbyRole.EndAfterRecovery(options);
         });
         services.ConfigureFormatter<RaftReplicationOptions>();
 
@@ -179,6 +181,9 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<FoundingRestore>();
         services.AddSingleton<RpcService, AccessService>();
         services.AddSingleton<JoinClient>();
+        services.AddSingleton<Newcomer>();
+        services.AddSingleton<StopCheck>();
+        SiteKeeper.AddTo(services);
         ClusterBackup.AddTo(services);
         services.AddSingleton<IConfigurationValidator, RaftReplicationOptionsValidator>();
         services.AddSettingDoubts();

@@ -34,6 +34,7 @@ internal sealed class RaftReplicationOptionsValidator(IOptions<RaftReplicationOp
             Parse($"{nameof(value.RestoreFrom)} is {SettingText.Show(value.RestoreFrom)}", () => TypedPath.Resolve(value.RestoreFrom));
         ValidateAddresses(value);
         ValidateDiscovery(value);
+        ValidateSite(value);
         ValidateNames(value);
         ValidateAdministration(value);
         ValidateJoining(value);
@@ -145,6 +146,19 @@ internal sealed class RaftReplicationOptionsValidator(IOptions<RaftReplicationOp
             value.Discovery.Count == 0 || value.ClusterSecret is not null,
             nameof(value.ClusterSecret),
             $"is missing, and {nameof(value.Discovery)} is given. Write the same secret on every silo, for example from 'openssl rand -hex 32'.");
+    }
+
+    private static void ValidateSite(RaftReplicationOptions value)
+    {
+        Require(
+            value.ZoneName is not { } zone || (zone.Length <= 63 && zone.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.')),
+            nameof(value.Zone),
+            $"is {SettingText.Show(value.Zone ?? "")}. Write up to 63 letters, digits, '-', '_' or '.', for example eu-west-1a.");
+        Require(
+            !value.Standby || value.Discovery.Count > 0 || value.JoinAddresses.Count > 0,
+            nameof(value.Standby),
+            $"is set, but a standby cannot found a cluster. Give it {nameof(value.Discovery)} or {nameof(value.JoinAddresses)}, "
+                + $"and no {nameof(value.Peers)}.");
     }
 
     private void ValidateNames(RaftReplicationOptions value)

@@ -5,7 +5,9 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Cluster.Joining;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Hosting.Health;
@@ -32,6 +34,7 @@ internal sealed partial class ReplicationHost(
     GroupTables tables,
     KnownSilos silos,
     GroupIdentities identities,
+    SiteTable sites,
     ISiloEnvironment environment,
     SettingDoubts doubts,
     IServiceProvider services,
@@ -89,6 +92,8 @@ internal sealed partial class ReplicationHost(
                 Tables = tables.Create(name),
                 FollowedVersion = ReadClusterVersion,
                 Gate = identities.RefuseShard,
+                NeverVotes = options.Value.Standby,
+                FindMembers = options.Value.Standby ? () => FindPlanned(name) : null,
                 AutoAdmit = false,
                 ReplaceDeadVoters = false,
                 LeaderPriority = 0,
@@ -173,6 +178,7 @@ internal sealed partial class ReplicationHost(
             var endpoints = await _network.StartAsync(cancellationToken).ConfigureAwait(false);
             var node = CreateNode(folder, endpoints);
             _node = node;
+            services.GetRequiredService<Newcomer>().Open(isAlone: endpoints.Voters.All(voter => voter.Id == endpoints.Local.Id));
             identities.Default = node.Groups[ReplicationGroups.Default];
             foreach (var group in node.Groups.Values)
             {
@@ -209,6 +215,10 @@ internal sealed partial class ReplicationHost(
     /// <summary>The group <c>default</c> decides the cluster version for all groups.</summary>
     private int ReadClusterVersion() => Find(ReplicationGroups.Default)?.ClusterVersion ?? ClusterVersions.Unstated;
 
+    /// <summary>A shard does not wait for a standby. It may leave all the silos that it had when the standby opened its replica.</summary>
+    private List<RaftPeer> FindPlanned(string shard) =>
+        [.. GetGroup(ReplicationGroups.Default).Peers.Where(silo => _shards?.FindPlacement(shard)?.Silos.Contains(silo.Id) == true)];
+
     private Task RemoveSiloAsync(string silo, CancellationToken cancellationToken) =>
         services.GetRequiredService<SiloRemoval>().RemoveAsync(silo, acceptsLoss: false, cancellationToken);
 
@@ -234,12 +244,16 @@ internal sealed partial class ReplicationHost(
                 Name = name,
                 Voters = endpoints.Voters,
                 Genesis = endpoints.GenesisOf?.Invoke(name),
+                FindMembers = endpoints.FindServing,
                 Tables = tables.Create(name),
                 StateMachineVersion = options.Value.OperationsVersion,
                 FollowedVersion = name == ReplicationGroups.Default ? null : ReadClusterVersion,
                 ObjectToFounding = name == ReplicationGroups.Default ? doubts.ObjectToFounding : null,
                 OtherProcesses = environment.ReadSiloVersions,
                 Gate = identities.RefuseGroup,
+                NeverVotes = options.Value.Standby,
+                Zones = () => sites.Current.Zones,
+                IsStandby = silo => sites.Current.Standbys.Contains(silo),
                 Removal = name == ReplicationGroups.Default ? RemoveSiloAsync : null,
             });
         try
@@ -291,11 +305,13 @@ internal sealed partial class ReplicationHost(
                 + string.Join("; ", unknown.Select(address => $"orleans-replication members add {address}{(group.Name == ReplicationGroups.Default ? "" : $" --group {group.Name}")}")));
         }
 
+        services.GetRequiredService<StandbyRole>().RequireAllowed();
         await _guards!.RecordAsync(cancellationToken).ConfigureAwait(false);
         sets.Learn(CatalogTable.ReadLocal(GetGroup(ReplicationGroups.Default)));
         await ShardMaps.OpenAsync(GetGroup(ReplicationGroups.Default), sets, options.Value, cancellationToken).ConfigureAwait(false);
         _shards = services.GetRequiredService<ShardReplicas>();
         await _shards.StartAsync(cancellationToken).ConfigureAwait(false);
+        await services.GetRequiredService<Newcomer>().BeginAsync(cancellationToken).ConfigureAwait(false);
     }
 
     [LoggerMessage(Level = LogLevel.Information, Message = "Replication started: peer {PeerId}, data in {DataDirectory}, {Voters} voter(s), groups: {Groups}.")]

@@ -90,6 +90,7 @@ internal sealed class SiloNetwork(
         {
             IsTrusted = silos.IsTrusted,
             GenesisOf = discovery.GenesisOf,
+            FindServing = discovery.FindServing,
         };
     }
 
@@ -151,6 +152,9 @@ internal sealed record ReplicationEndpoints(
 
     /// <inheritdoc cref="SiloDiscovery.GenesisOf"/>
     public Func<string, Genesis?>? GenesisOf { get; init; }
+
+    /// <inheritdoc cref="SiloDiscovery.FindServing"/>
+    public Func<IReadOnlyList<RaftPeer>>? FindServing { get; init; }
 }
 
 /// <summary>Queues the streams of one protocol that peers have opened, until the groups accept them.</summary>

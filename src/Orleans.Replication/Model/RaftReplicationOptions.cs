@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
 
@@ -48,6 +49,21 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     /// Default: 3, which survives the loss of one voter. 5 voters survive the loss of two, but writes are slower.
     /// </summary>
     public int Voters { get; set => field = Assign(value); } = 3;
+
+    /// <summary>
+    /// The zone of this silo: the machines that can fail together with it, such as an availability zone or a rack. From cluster
+    /// version 4, voters and the replicas of shards spread over the zones. Up to 63 letters, digits, '-', '_' or '.'; case is
+    /// ignored. Default: none; an empty text is none too.
+    /// </summary>
+    public string? Zone { get; set; }
+
+    /// <summary>
+    /// True makes this silo a standby: it has a copy of every group and shard, from which <c>orleans-replication recover</c> can
+    /// rebuild the cluster. It never founds a group or votes, runs no grains of the application, and counts neither as one of the
+    /// <see cref="RaftShardSetOptions.Replicas"/> nor as a zone. Writes do not wait for it, so it may lack the last ones. Needs
+    /// <see cref="Discovery"/> or <see cref="JoinAddresses"/>, and cluster version 4. Default: false.
+    /// </summary>
+    public bool Standby { get; set; }
 
     /// <summary>
     /// The secret with which silos authenticate to each other for <see cref="Discovery"/>: 16 to 1,024 characters, for example from <c>openssl rand -hex 32</c>. Every process that knows the secret
@@ -222,6 +238,13 @@ public sealed partial record RaftReplicationOptions : RaftOptions
 
     /// <summary>Backups on a schedule. Default: none, until they have a place.</summary>
     public RaftBackupOptions Backups { get; set; } = new();
+
+    /// <summary>The <see cref="Zone"/> as silos compare it; null for none.</summary>
+    [SuppressMessage("Globalization", "CA1308", Justification = "Zones are ASCII, and people write them in lower case.")]
+    internal string? ZoneName => string.IsNullOrWhiteSpace(Zone) ? null : Zone.Trim().ToLowerInvariant();
+
+    /// <summary>True if <see cref="Standby"/> was set, but the cluster was recovered from this silo.</summary>
+    internal bool WasStandby { get; set; }
 
     /// <summary>The largest message on Orleans' own connections; 0 when they do not use libp2p.</summary>
     internal int OrleansMessageBytes { get; set; }

@@ -11,7 +11,8 @@ public sealed class SiloLayerTests
         "Model", "Lifecycle",
         "Network/Rpc", "Network/Transport",
         "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups", "Groups/Collections", "Groups/Messages", "Groups/Access", "Groups/TypeNames",
-        "Cluster/Messages", "Cluster/Identity", "Cluster/Discovery", "Cluster/Joining", "Cluster/Shards", "Cluster/Restores", "Cluster/Catalog",
+        "Cluster/Messages", "Cluster/Identity", "Cluster/Sites", "Cluster/Discovery", "Cluster/Shards", "Cluster/Joining",
+        "Cluster/Restores", "Cluster/Catalog",
         "Cluster/Backups", "Cluster/BackupSchedule", "Cluster/Stores", "Cluster/Moves", "Cluster/Administration",
         "Providers", "Data", "Providers/*",
         "Hosting/Health", "Hosting", "Compatibility");

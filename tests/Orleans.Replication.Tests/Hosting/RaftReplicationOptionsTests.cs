@@ -203,6 +203,14 @@ public sealed class RaftReplicationOptionsTests
     }
 
     [Fact]
+    public void A_placeholder_as_zone_and_a_standby_that_would_found_are_refused()
+    {
+        Refused("RaftReplicationOptions.Zone is ", options => options.Zone = "$(ZONE)");
+        Refused("RaftReplicationOptions.Zone is ", options => options.Zone = new('a', 64));
+        Refused("RaftReplicationOptions.Standby is set, but", options => options.Standby = true);
+    }
+
+    [Fact]
     public void An_empty_data_folder_and_negative_times_are_refused()
     {
         Refused("RaftReplicationOptions.DataDirectory is empty.", options => options.DataDirectory = " ");

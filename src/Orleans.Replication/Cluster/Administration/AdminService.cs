@@ -8,6 +8,7 @@ using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
@@ -29,7 +30,8 @@ internal sealed partial class AdminService(
     ISiloTransport? transport = null,
     CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
     ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null, StoreMoves? stores = null,
-    MoveCommands? moves = null, BackupStatusReader? schedule = null, ISiloOverview? overview = null, IStreamAdministration? streams = null)
+    MoveCommands? moves = null, BackupStatusReader? schedule = null, ISiloOverview? overview = null, IStreamAdministration? streams = null,
+    SiteTable? sites = null, SiteKeeper? site = null, StopCheck? stops = null)
     : RpcService<AdminRequest, AdminResponse>
 {
     private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
@@ -58,7 +60,9 @@ internal sealed partial class AdminService(
         var group = call.GroupName;
         if (request.KindCase == AdminRequest.KindOneofCase.LedShards)
         {
-            // Without an answer, the silo gets no replicas, which it could not open.
+            // Without an answer, the silo gets no replicas, which it could not open, or which belong into another zone.
+            if (site is { IsPending: true } && !host.Groups.Any(replica => sets.IsShard(replica.Name)))
+                throw new ReplicationUnavailableException("This silo has not recorded its zone yet.");
             return shards is not null && sets.All.Count > 0
                 ? new AdminResponse { Status = shards.DescribeLocal() }
                 : throw new ReplicationUnavailableException($"This silo has no {nameof(RaftReplicationOptions.Shards)} in its options. Write the same on every silo.");
@@ -70,6 +74,8 @@ internal sealed partial class AdminService(
             return new AdminResponse { Overview = await overview.DescribeAsync(cancellationToken).ConfigureAwait(false) };
         if (request.Status is { OnlyNames: true } && overview is not null)
             return new() { Status = new() { SiloNames = { await overview.FindNamesAsync(cancellationToken).ConfigureAwait(false) } } };
+        if (request.CanStop is { } stop && stops is not null)
+            return new AdminResponse { CanStop = await stops.AnswerAsync(stop, () => Describe(string.Empty), cancellationToken).ConfigureAwait(false) };
         if (request.Streams is not null)
             return new AdminResponse { Streams = streams is null ? new() : await streams.DescribeAsync(cancellationToken).ConfigureAwait(false) };
         if (request.Data is not null && data is not null)
@@ -249,7 +255,16 @@ internal sealed partial class AdminService(
         DiskAlarm = status.DiskAlarm ?? string.Empty,
         Members =
         {
-            status.Members.Select(member => new MemberStatus { PeerId = member.Id, Role = member.Role.ToString().ToLowerInvariant(), Addresses = { host.GetAddresses(member.Id) } }),
+            from member in status.Members
+            let recorded = sites?.Current.All.GetValueOrDefault(member.Id) ?? default
+            select new MemberStatus
+            {
+                PeerId = member.Id,
+                Role = member.Role.ToString().ToLowerInvariant(),
+                Addresses = { host.GetAddresses(member.Id) },
+                Zone = recorded.Zone ?? string.Empty,
+                Standby = recorded.IsStandby,
+            },
         },
     };
 

@@ -136,12 +136,14 @@ internal sealed partial class SiloRemoval(
 
     /// <summary>True if the cluster is too small, even if all silos that are down return.</summary>
     private bool LacksSilos(string silo, List<ShardStatus> shards, ShardsReply cluster) => ReplicasOf(shards) > host
-        .GetGroup(ReplicationGroups.Default).GetStatus().Members.Count(member => member.Id != silo && !cluster.Leaving.Contains(member.Id));
+        .GetGroup(ReplicationGroups.Default).GetStatus().Members.Count(member => member.Id != silo && TakesReplicas(member.Id, cluster));
+
+    private static bool TakesReplicas(string silo, ShardsReply cluster) => !cluster.Leaving.Contains(silo) && !cluster.Standbys.Contains(silo);
 
     /// <summary>Returns why the replicas of a running silo cannot move; null if they can.</summary>
     private string? FindObstacle(string silo, List<ShardStatus> shards, ShardsReply cluster)
     {
-        var others = cluster.Silos.Count(other => other != silo && !cluster.Leaving.Contains(other));
+        var others = cluster.Silos.Count(other => other != silo && TakesReplicas(other, cluster));
         if (others < ReplicasOf(shards))
         {
             return $"It has replicas of shards, which need {ReplicasOf(shards)} silos, and only {others} would remain. "

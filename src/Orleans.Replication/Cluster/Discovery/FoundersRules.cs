@@ -107,6 +107,13 @@ internal static class FoundersRules
             : step;
     }
 
+    /// <summary>A standby writes no list. It joins the cluster that others have founded.</summary>
+    public static FoundersStep NextOfStandby(IEnumerable<FounderOffer> offers, IReadOnlyCollection<string> silent) =>
+        offers.FirstOrDefault(offer => offer.IsSettled) is { } member
+            ? new(FoundersAction.Join, member.List)
+            : new(FoundersAction.Wait, Reason: "This silo is a standby, so it waits for a cluster that silos without Standby have founded."
+                + (silent.Count == 0 ? "" : $" {AbsentSilos.Describe(silent)}."));
+
     /// <summary>Decides whether this silo's own list is final.</summary>
     private static FoundersStep Count(
         string self, FounderList own, IReadOnlyCollection<FounderOffer> offers, IReadOnlyCollection<string> silent)

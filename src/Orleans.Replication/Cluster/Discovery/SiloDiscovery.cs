@@ -73,6 +73,7 @@ internal sealed partial class SiloDiscovery(
             Addresses = { SiloEndPoint.Announce(transport) },
             Cluster = DescribeCluster?.Invoke(),
             Restores = Restores,
+            Standby = options.Value.Standby,
         };
 
     /// <summary>True if this silo was given a backup. It founds a cluster only with silos that were given one too.</summary>
@@ -95,6 +96,13 @@ internal sealed partial class SiloDiscovery(
 
     /// <summary>The agreement that founds a group, after <see cref="FindFoundersAsync"/>; null if its voters must agree on one.</summary>
     public Genesis? GenesisOf(string group) => NewDisk.GenesisOf(_own?.Disks ?? [], group);
+
+    /// <summary>The connected silos that have last reported a cluster with a leader.</summary>
+    public IReadOnlyList<RaftPeer> FindServing() =>
+    [
+        .. _offers.Where(other => other.Value.Offer.Cluster is { Serves: true } && transport.IsConnected(other.Key))
+            .Select(other => new RaftPeer(other.Key, new SiloEndPoint(other.Key, [.. other.Value.Offer.Addresses]))),
+    ];
 
     /// <summary>Finds the founders of the cluster. Waits until they are certain. The transport listens already.</summary>
     /// <param name="cancellationToken">Gives up.</param>
@@ -212,7 +220,8 @@ internal sealed partial class SiloDiscovery(
         peer, (offer, time.GetTimestamp()), (_, known) => (IsLater(known.Offer, offer) ? known.Offer : offer, time.GetTimestamp()));
 
     /// <summary>Otherwise, the founders could start an empty cluster while other silos have the backup.</summary>
-    private bool DiffersInBackup(Offer other) => other.Restores != Restores && other.Founders?.IsSettled != true && _own?.IsSettled != true;
+    private bool DiffersInBackup(Offer other) => other.Restores != Restores && other.Founders?.IsSettled != true && _own?.IsSettled != true
+        && !other.Standby && !options.Value.Standby;
 
     private static bool IsLater(Offer one, Offer other) => one.Disk.Length > 0 && one.Disk == other.Disk
         && other.Founders?.IsSettled != true
@@ -231,9 +240,13 @@ internal sealed partial class SiloDiscovery(
     {
         lock (_deciding)
         {
+            // A standby counts only as a sign of an existing cluster.
             var offers = _offers.Where(other => other.Value.ReceivedAt >= since || IsPresent(other))
+                .Where(other => other.Value.Offer is { Standby: false } or { Founders.IsSettled: true })
                 .Select(other => Read(other.Key, other.Value.Offer) with { IsRecent = other.Value.ReceivedAt >= since });
-            var step = FoundersRules.Next(transport.PeerId, options.Value.Voters, ListOf(_own), [.. offers], silent, _disk);
+            var step = options.Value.Standby
+                ? FoundersRules.NextOfStandby(offers, silent)
+                : FoundersRules.Next(transport.PeerId, options.Value.Voters, ListOf(_own), [.. offers], silent, _disk);
 
             // Only a list that is not final yet can compete with another one.
             _isReady = step.Action != FoundersAction.Write;

@@ -5,7 +5,6 @@ using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Storage;
-using Hello = Orleans.Replication.Network.Rpc.Hello;
 
 namespace Orleans.Replication.Cluster.Identity;
 
@@ -34,25 +33,9 @@ internal sealed class FolderSurvey(IReplicationHost host, ISiloTransport transpo
     {
         if (silo == host.PeerId)
             return DescribeLocal();
-        try
-        {
-            return transport.IsConnected(silo) ? await _timeouts.AskAsync(silo, SendAsync, cancellationToken).ConfigureAwait(false) : null;
-        }
-        catch (Exception error) when (error is IOException or InvalidDataException or ObjectDisposedException or TimeoutException)
-        {
-            cancellationToken.ThrowIfCancellationRequested();
-            return null;
-        }
-
-        async Task<FoldersReply?> SendAsync(CancellationToken deadline)
-        {
-            var exchange = await transport.OpenAsync<AdminResponse>(silo, deadline).ConfigureAwait(false);
-            await using (exchange.ConfigureAwait(false))
-            {
-                var (hello, request) = (new Hello { Version = Hello.CurrentVersion }, new AdminRequest { Folders = new() });
-                return (await exchange.AskAsync(null, hello, request, deadline).ConfigureAwait(false)).Folders;
-            }
-        }
+        return transport.IsConnected(silo)
+            ? (await transport.AskSiloAsync(silo, new() { Folders = new() }, _timeouts, cancellationToken).ConfigureAwait(false)).Folders
+            : null;
     }
 
     private FolderStatus Describe(string group)

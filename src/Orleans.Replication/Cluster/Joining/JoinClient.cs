@@ -37,8 +37,8 @@ internal sealed partial class JoinClient(
     private Task _asking = Task.CompletedTask;
     private Task _introducing = Task.CompletedTask;
 
-    /// <summary>True if this silo was not a member of all its groups when it started.</summary>
-    public bool HasAsked { get; private set; }
+    /// <summary>Why the last request to join was refused; null if it was not, and when this silo is a member.</summary>
+    public string? Refusal { get; private set; }
 
     /// <summary>Starts to send requests if there is a <see cref="RaftReplicationOptions.JoinToken"/>. Without a token, an operator must add this silo.</summary>
     public void Begin(ClusterPeers members)
@@ -74,13 +74,16 @@ internal sealed partial class JoinClient(
                 doubted = [.. host.Groups.Where(IsAdditionInDoubt).Select(group => group.Name)];
                 groups.AddRange(doubted.Intersect(before));
                 if (groups.Count + doubted.Count == 0)
+                {
+                    Refusal = null;
                     return;
+                }
             }
 
             if (groups is { Count: > 0 })
             {
-                HasAsked = true;
-                var request = new JoinRequest { Addresses = { SiloEndPoint.Announce(transport) } };
+                var request = new JoinRequest();
+                (options.Value.Standby ? request.StandbyAddresses : request.Addresses).Add(SiloEndPoint.Announce(transport));
                 await Task.WhenAll(members.Addresses.Keys.Where(peer => peer != transport.PeerId).Select(peer => AskAsync(peer, groups, request, token))).ConfigureAwait(false);
             }
 
@@ -163,12 +166,16 @@ internal sealed partial class JoinClient(
 
     private void Log(string peer, Failure? failure)
     {
+        // An older release misses the addresses of a standby, and says only that.
+        var refusal = Refusal = options.Value.Standby && failure?.Message.StartsWith("The request must have", StringComparison.Ordinal) == true
+            ? $"{failure.Message} A silo of an older release refuses every standby in this way: update all silos first."
+            : failure?.Message;
         if (!_logged.TryAdd((peer, failure?.Kind ?? FailureKind.Unspecified), 0))
             return;
-        if (failure is null)
+        if (refusal is null)
             LogWaiting(peer);
         else
-            LogRefused(peer, failure.Message);
+            LogRefused(peer, refusal);
     }
 
     [LoggerMessage(Level = LogLevel.Information, Message = "This silo asked {Peer} to join, and waits until it is added.")]

@@ -3,6 +3,7 @@ using Google.Protobuf.Collections;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
@@ -33,7 +34,10 @@ internal sealed partial class JoinService(
         }
 
         call.RequireVersion(call.Group.ClusterVersion, "The joining silo");
-        var endPoint = ReadAddress(call.Peer, request.Addresses)
+        var isStandby = request.StandbyAddresses.Count > 0;
+        if (isStandby && StandbyRole.RefuseIn(call.Group) is { } refusal)
+            throw new RpcException(FailureKind.Invalid, refusal);
+        var endPoint = ReadAddress(call.Peer, isStandby ? request.StandbyAddresses : request.Addresses)
             ?? throw new ArgumentException(
                 $"The request must have 1 to {SiloEndPoint.MaxAddresses} addresses, "
                 + $"each with a TCP port and with /p2p/{call.Peer} at the end.");
@@ -43,6 +47,17 @@ internal sealed partial class JoinService(
             throw new RpcException(FailureKind.Busy, $"Too many silos already wait to join group '{call.GroupName}'.");
         if (isNew)
             LogWaits(call.Peer, endPoint, call.GroupName);
+
+        // The request stays registered: the leader makes room if a learner is dead, and an operator may add the silo.
+        var members = call.Group.GetStatus().Members;
+        if (options.Value.AutoAdmit && members.Count >= options.Value.MaxMembers && members.All(member => member.Id != id))
+        {
+            throw new RpcException(
+                FailureKind.Busy,
+                $"Group '{call.GroupName}' has {members.Count} members, and {nameof(RaftOptions.MaxMembers)} is {options.Value.MaxMembers}. "
+                + "Remove a silo, raise the option on all silos, or run this silo without a replica.");
+        }
+
         return new(new JoinReply());
     }
 

@@ -79,7 +79,7 @@ internal sealed partial class FoundingRestore(
             _files.Delete(_files.Plan);
         if (isMember || GroupFolder.FindRestored(options.Value.DataDirectory, ReplicationGroups.Default) is not null)
             _files.Delete(_files.Backup);
-        else if (options.Value.JoinAddresses.Count == 0)
+        else if (options.Value is { JoinAddresses.Count: 0, Standby: false })
             _path = path;
         return _path is not null;
     }

@@ -5,12 +5,12 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Rules;
-using Hello = Orleans.Replication.Network.Rpc.Hello;
 
 namespace Orleans.Replication.Cluster.Shards;
 
@@ -20,7 +20,7 @@ namespace Orleans.Replication.Cluster.Shards;
 /// lost after <see cref="RaftOptions.DeadVoterGracePeriod"/>. The group measures this time, across changes of its leader.
 /// </summary>
 internal sealed partial class ShardBalancer(
-    ILocalReplicas host, ISiloTransport transport, GroupIdentities identities, FolderSurvey survey,
+    ILocalReplicas host, ISiloTransport transport, GroupIdentities identities, FolderSurvey survey, SiteTable sites,
     IOptions<RaftReplicationOptions> options, KnownSets sets, TimeProvider time, ILoggerFactory loggers)
 {
     /// <summary>The maximum number of shards that receive a replica at the same time. It limits the network and disk load of the moves.</summary>
@@ -78,7 +78,10 @@ internal sealed partial class ShardBalancer(
         }) },
     };
 
-    /// <summary>Returns the shards that this silo leads, with their members. <see cref="GroupStatus.WaitsFor"/> is set while a change of the members is not committed.</summary>
+    /// <summary>
+    /// Returns the shards that this silo leads, with their members, but without the copies on standbys.
+    /// <see cref="GroupStatus.WaitsFor"/> is set while a change of the members is not committed.
+    /// </summary>
     private IEnumerable<GroupStatus> DescribeLed() => host.Groups
         .Where(group => group is { Role: RaftRole.Leader, IsServing: true } && sets.IsShard(group.Name)).Select(group =>
     {
@@ -91,7 +94,11 @@ internal sealed partial class ShardBalancer(
             Incarnation = status.Incarnation ?? string.Empty,
             Leader = host.PeerId,
             WaitsFor = members is null ? "A change of the members is not committed yet." : string.Empty,
-            Members = { (members ?? status.Members).Select(member => new MemberStatus { PeerId = member.Id, Role = member.Role.ToString() }) },
+            Members =
+            {
+                (members ?? status.Members).Where(member => member.Role == RaftMemberRole.Voter || !IsStandby(member.Id))
+                    .Select(member => new MemberStatus { PeerId = member.Id, Role = member.Role.ToString() }),
+            },
         };
     });
 
@@ -110,7 +117,7 @@ internal sealed partial class ShardBalancer(
         var silos = group.GetStatus().Members;
         var (answered, leaders, _) = await CollectAsync(silos, isPatient, cancellationToken).ConfigureAwait(false);
         var (led, _) = await ChooseAsync(leaders, prepared: null, cancellationToken).ConfigureAwait(false);
-        var reply = new ShardsReply { Silos = { answered } };
+        var reply = new ShardsReply { Silos = { answered }, Standbys = { sites.Current.Standbys } };
         foreach (var set in sets.Kept.Order(StringComparer.Ordinal))
         {
             if (ShardMaps.Find(group, set) is not var (map, _))
@@ -126,7 +133,7 @@ internal sealed partial class ShardBalancer(
                     Silos = { map.Shards[i].Silos },
                     Leader = status?.Leader ?? string.Empty,
                     Members = { status?.Members ?? [] },
-                    State = StateOf(map.Shards[i], status, Math.Min(map.Replicas, silos.Count), answered),
+                    State = StateOf(map.Shards[i], status, Math.Min(map.Replicas, silos.Count(silo => !IsStandby(silo.Id))), answered),
                 });
             }
         }
@@ -256,6 +263,7 @@ internal sealed partial class ShardBalancer(
                 Groups = [.. Enumerable.Range(0, map.Shards.Length).Select(shard => ReadMembers(led.GetValueOrDefault(ShardSets.GroupOf(name, shard))))],
                 Incarnations = [.. Enumerable.Range(0, map.Shards.Length).Select(shard => led.GetValueOrDefault(ShardSets.GroupOf(name, shard))?.Incarnation)],
                 Prepared = [.. Enumerable.Range(0, map.Shards.Length).Select(shard => prepared[ShardSets.GroupOf(name, shard)])],
+                Zones = sites.Current.Zones,
                 MaxMoves = Math.Max(1, MaxMoves / sets.All.Count),
             });
             if (ReferenceEquals(next, wanted) && map.Replicas == wanted.Replicas && map.Leaving.Length == wanted.Leaving.Length)
@@ -266,13 +274,15 @@ internal sealed partial class ShardBalancer(
         }
     }
 
+    private bool IsStandby(string silo) => sites.Current.Standbys.Contains(silo);
+
     private bool IsConnected(string silo) => silo == host.PeerId || transport.IsConnected(silo);
 
     private SiloPresence PresenceOf(RaftGroup group, string silo)
     {
         var unanswered = _answeredAt.TryGetValue(silo, out var at) ? time.GetElapsedTime(at) : TimeSpan.MaxValue;
         if (unanswered < Patience)
-            return SiloPresence.Active;
+            return IsStandby(silo) ? SiloPresence.Leaving : SiloPresence.Active;
 
         // A silo can answer this class while its replica of the group is out of service, so both times must have passed.
         var grace = options.Value.DeadVoterGracePeriod;
@@ -289,27 +299,11 @@ internal sealed partial class ShardBalancer(
     {
         if (silo == host.PeerId)
             return DescribeLocal();
-        try
-        {
-            var timeouts = isPatient && transport.IsConnected(silo) ? _timeouts : new(RequestTimeout, time);
-            return await timeouts.AskAsync(silo, SendAsync, cancellationToken).ConfigureAwait(false);
-        }
-        catch (Exception error) when (error is IOException or InvalidDataException or ObjectDisposedException or TimeoutException)
-        {
-            cancellationToken.ThrowIfCancellationRequested();
-            LogSilent(error, silo);
-            return null;
-        }
-
-        async Task<StatusReply?> SendAsync(CancellationToken deadline)
-        {
-            var exchange = await transport.OpenAsync<AdminResponse>(silo, deadline).ConfigureAwait(false);
-            await using (exchange.ConfigureAwait(false))
-            {
-                var (hello, request) = (new Hello { Version = Hello.CurrentVersion }, new AdminRequest { LedShards = new() });
-                return (await exchange.AskAsync(null, hello, request, deadline).ConfigureAwait(false)).Status;
-            }
-        }
+        var timeouts = isPatient && transport.IsConnected(silo) ? _timeouts : new(RequestTimeout, time);
+        var response = await transport.AskSiloAsync(silo, new() { LedShards = new() }, timeouts, cancellationToken).ConfigureAwait(false);
+        if (response.Failure is { } failure)
+            LogSilent(silo, failure.Message);
+        return response.Status;
     }
 
     private void LogMoves(string set, ShardMap before, ShardMap after)
@@ -333,8 +327,8 @@ internal sealed partial class ShardBalancer(
     [LoggerMessage(Level = LogLevel.Information, Message = "A replica of shard '{Shard}' moves from {From} to {To}.")]
     private partial void LogMoved(string shard, string from, string to);
 
-    [LoggerMessage(Level = LogLevel.Debug, Message = "Silo {Silo} did not report its shards.")]
-    private partial void LogSilent(Exception exception, string silo);
+    [LoggerMessage(Level = LogLevel.Debug, Message = "Silo {Silo} did not report its shards: {Reason}")]
+    private partial void LogSilent(string silo, string reason);
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "The shard maps could not be checked. The next check is in a second.")]
     private partial void LogFailed(Exception exception);

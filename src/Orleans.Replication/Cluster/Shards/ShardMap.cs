@@ -41,8 +41,10 @@ internal sealed record Shard(ImmutableArray<string> Silos, string Leader, Genesi
     /// </summary>
     public bool IsOther(RaftGroup replica) => replica.Replica?.Incarnation is { } incarnation && incarnation != Genesis?.Incarnation;
 
-    /// <summary>True if the members of the shard's group are exactly <see cref="Silos"/>, and all of them vote.</summary>
-    public bool IsPlacedOn(IReadOnlyList<RaftMember> members) => members.Count == Silos.Length && members.All(member => member.Role == RaftMemberRole.Voter && Silos.Contains(member.Id));
+    /// <summary>True if the voters of the shard's group are exactly <see cref="Silos"/>, and its learners the standbys.</summary>
+    public bool IsPlacedOn(IReadOnlyList<RaftMember> members, ImmutableArray<string> standbys) =>
+        members.Count == Silos.Length + standbys.Length
+        && members.All(member => (member.Role == RaftMemberRole.Voter ? Silos : standbys).Contains(member.Id));
 
     /// <summary>
     /// Returns the next change of the shard's group, so that its voters become <see cref="Silos"/>. A new replica is added as a learner and becomes a voter, and then the old replica is removed. So the
@@ -50,10 +52,14 @@ internal sealed record Shard(ImmutableArray<string> Silos, string Leader, Genesi
     /// </summary>
     /// <param name="members">The members of the group. Its last change is committed.</param>
     /// <param name="isRunning">Whether a silo is running.</param>
+    /// <param name="standbys">The silos that are learners of every shard.</param>
     /// <returns>The change; null if there is nothing to do, or if a silo must return first.</returns>
-    public ShardChange? NextChange(IReadOnlyDictionary<string, RaftMemberRole> members, Func<string, bool> isRunning)
+    public ShardChange? NextChange(
+        IReadOnlyDictionary<string, RaftMemberRole> members, Func<string, bool> isRunning, params IReadOnlyCollection<string> standbys)
     {
-        var learners = members.Where(member => member.Value == RaftMemberRole.Learner).Select(member => member.Key).ToList();
+        if (standbys.FirstOrDefault(silo => !members.ContainsKey(silo) && isRunning(silo)) is { } standby)
+            return new(ShardChangeKind.AddLearner, standby);
+        var learners = members.Where(member => member.Value == RaftMemberRole.Learner).Select(member => member.Key).Except(standbys).ToList();
         if (learners.Find(silo => !Silos.Contains(silo)) is { } cancelled)
             return new(ShardChangeKind.Remove, cancelled);
         if (learners.Count > 0)
@@ -61,8 +67,11 @@ internal sealed record Shard(ImmutableArray<string> Silos, string Leader, Genesi
         if (Silos.FirstOrDefault(silo => !members.ContainsKey(silo)) is { } added)
             return new(ShardChangeKind.AddLearner, added);
 
-        var extra = members.Keys.FirstOrDefault(silo => !Silos.Contains(silo));
-        return extra is null || (isRunning(extra) && !Silos.All(isRunning)) ? null : new(ShardChangeKind.Remove, extra);
+        // The map may have chosen a silo that has become a standby since. It replaces no voter.
+        var voters = members.Keys.Where(silo => members[silo] == RaftMemberRole.Voter).ToList();
+        if (voters.Except(Silos).FirstOrDefault() is not { } extra || Silos.Except(voters).Any() || (isRunning(extra) && !Silos.All(isRunning)))
+            return null;
+        return new(standbys.Contains(extra) ? ShardChangeKind.Demote : ShardChangeKind.Remove, extra);
     }
 }
 
@@ -77,6 +86,9 @@ internal enum ShardChangeKind
 
     /// <inheritdoc cref="RaftGroup.PromoteAsync"/>
     Promote,
+
+    /// <inheritdoc cref="RaftGroup.DemoteAsync"/>
+    Demote,
 
     /// <inheritdoc cref="RaftGroup.RemoveAsync"/>
     Remove,

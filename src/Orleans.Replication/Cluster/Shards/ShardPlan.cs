@@ -11,8 +11,9 @@ namespace Orleans.Replication.Cluster.Shards;
 /// Decides how the map of a shard set changes. The result depends only on the map and the given facts. It has these properties:
 /// <list type="bullet">
 /// <item>At most one replica of a shard moves at a time, and only if a majority of the shard's voters is running. The next move starts when the shard's group has followed the map.</item>
-/// <item>Replicas on lost silos are replaced first, then replicas on silos that leave. Then replicas move from the silo with the most to the silo with the fewest, while the difference is two or more. So
-/// a balanced map does not change.</item>
+/// <item>Replicas on lost silos are replaced first, then replicas on silos that leave. Then replicas spread over the zones
+/// (<see cref="ZoneRule"/>). Last, as far as the zones allow, they move from the silo with the most to the silo with the fewest,
+/// while the difference is two or more. So a balanced map does not change.</item>
 /// <item>A shard is founded when all its silos are ready, and no silo of the cluster has data of it. If one of its silos stops before that, the shard is given to running silos.</item>
 /// <item>A restored shard is never founded again. The map takes over its voters.</item>
 /// <item>Leaders are spread in the same way. A silo that is away for a short time loses its leaders, but keeps its replicas.</item>
@@ -46,6 +47,7 @@ internal sealed class ShardPlan
         plan.PlaceNewShards();
         plan.FoundShards();
         plan.RepairShards();
+        plan.SpreadOverZones();
         plan.BalanceReplicas();
         plan.SpreadLeaders();
         return plan._shards.AsSpan().SequenceEqual(map.Shards.AsSpan()) ? map : map with { Shards = [.. plan._shards] };
@@ -84,8 +86,8 @@ internal sealed class ShardPlan
             if (unfit is not null && (replaced.Find(_load.ContainsKey) ?? (lost is null ? null : replaced.Find(IsRunning))) is { } kept)
                 Change(i, unfit, kept);
             else if (_shards[i].Silos.FirstOrDefault(silo => IsUnfit(silo) && !IsVoter(group, silo)) is { } joining)
-                Change(i, joining, FindTarget(i) ?? replaced.FirstOrDefault());
-            else if (_shards[i].Silos.FirstOrDefault(silo => !IsRunning(silo) && !IsVoter(group, silo)) is { } away && (replaced.Find(IsRunning) ?? FindTarget(i)) is { } instead)
+                Change(i, joining, FindTarget(i, joining) ?? replaced.FirstOrDefault());
+            else if (_shards[i].Silos.FirstOrDefault(silo => !IsRunning(silo) && !IsVoter(group, silo)) is { } away && (replaced.Find(IsRunning) ?? FindTarget(i, away)) is { } instead)
                 Change(i, away, instead);
         }
     }
@@ -102,11 +104,11 @@ internal sealed class ShardPlan
         for (var i = 0; i < _shards.Length; i++)
         {
             var silos = _shards[i].Silos;
-            if (_shards[i].Genesis is not null || (silos.Length > 0 && silos.All(IsRunning)))
+            if (_shards[i].Genesis is not null || (silos.Length > 0 && silos.All(_load.ContainsKey)))
                 continue;
             foreach (var silo in silos)
                 Change(i, silo, null);
-            while (_shards[i].Silos.Length < voters && FindTarget(i) is { } added)
+            while (_shards[i].Silos.Length < voters && FindTarget(i, null) is { } added)
                 Change(i, null, added);
         }
     }
@@ -168,11 +170,20 @@ internal sealed class ShardPlan
             var silos = _shards[i].Silos;
             var (lost, unfit) = (silos.FirstOrDefault(IsLost), silos.FirstOrDefault(IsUnfit));
             if (silos.Length > _map.Replicas)
-                Change(i, lost ?? unfit ?? silos.MaxBy(silo => _load.GetValueOrDefault(silo)), null);
+                Change(i, lost ?? unfit ?? FindCrowded(i), null);
             else if (silos.Length < _map.Replicas)
-                TryMove(i, lost, FindTarget(i));
+                TryMove(i, lost, FindTarget(i, lost));
             else if (unfit is not null)
-                TryMove(i, lost ?? unfit, FindTarget(i));
+                TryMove(i, lost ?? unfit, FindTarget(i, lost ?? unfit));
+        }
+    }
+
+    private void SpreadOverZones()
+    {
+        foreach (var i in _facts.Zones.HasZones ? Idle().Where(i => _shards[i].Silos.All(_load.ContainsKey)) : [])
+        {
+            if (FindCrowded(i) is { } from && FindTarget(i, from) is { } to && _facts.Zones.Gain(_shards[i].Silos, from, to) > 0)
+                TryMove(i, from, to);
         }
     }
 
@@ -185,11 +196,13 @@ internal sealed class ShardPlan
     /// <summary>Finds a replica to move between the two silos with the greatest difference. Prefers a shard that the silo does not lead.</summary>
     private (int Shard, string From, string To)? FindUneven()
     {
+        var movable = Idle().Where(i => _shards[i].Silos.All(_load.ContainsKey))
+            .SelectMany(i => _shards[i].Silos, (i, silo) => (Shard: i, Silo: silo)).ToLookup(one => one.Silo, one => one.Shard);
         foreach (var from in _load.Keys.OrderByDescending(silo => _load[silo]))
         {
             foreach (var to in _load.Keys.Where(silo => _load[from] - _load[silo] >= 2).OrderBy(silo => _load[silo]))
             {
-                var shards = Idle().Where(i => _shards[i].Silos.Contains(from) && !_shards[i].Silos.Contains(to) && _shards[i].Silos.All(_load.ContainsKey)).ToList();
+                var shards = movable[from].Where(i => !_shards[i].Silos.Contains(to) && _facts.Zones.Gain(_shards[i].Silos, from, to) >= 0).ToList();
                 if (shards.Count > 0)
                     return (shards.MinBy(i => _shards[i].Leader == from), from, to);
             }
@@ -252,8 +265,18 @@ internal sealed class ShardPlan
             _load[silo] = load + change;
     }
 
-    /// <summary>The active silo with the fewest replicas that can receive a replica of a shard; null if there is none.</summary>
-    private string? FindTarget(int shard) => _load.Keys.Where(silo => !_shards[shard].Silos.Contains(silo)).MinBy(silo => (_load[silo], Mix(shard, silo)));
+    /// <summary>The best active silo for a replica of a shard, by zone and then by load; null if there is none.</summary>
+    /// <param name="shard">The number of the shard.</param>
+    /// <param name="replaced">The silo that gives up its replica; null for none.</param>
+    private string? FindTarget(int shard, string? replaced)
+    {
+        var staying = _shards[shard].Silos.Where(silo => silo != replaced).ToList();
+        return _load.Keys.Except(_shards[shard].Silos).MinBy(silo => (_facts.Zones.Neighbours(silo, staying), _load[silo], Mix(shard, silo)));
+    }
+
+    /// <summary>The silo that a shard needs least, by zone and then by load.</summary>
+    private string? FindCrowded(int shard) =>
+        _shards[shard].Silos.MaxBy(silo => (_facts.Zones.Neighbours(silo, _shards[shard].Silos), _load.GetValueOrDefault(silo)));
 
     /// <summary>Counts how often each active silo occurs.</summary>
     private Dictionary<string, int> CountActive(IEnumerable<string> silos)
@@ -294,6 +317,8 @@ internal sealed record ShardFacts
     /// </summary>
     public required IReadOnlyList<IEnumerable<FounderReport>> Prepared { get; init; }
 
+    public ZoneRule Zones { get; init; } = ZoneRule.None;
+
     /// <summary>The maximum number of shards of this set that receive a replica at the same time. A limit for the whole cluster is shared by its sets.</summary>
     public required int MaxMoves { get; init; }
 }
@@ -307,7 +332,7 @@ internal enum SiloPresence
     /// <summary>The silo is down or unreachable, but not for long. It keeps its replicas, and receives no more.</summary>
     Away,
 
-    /// <summary>The silo is running, and will be removed from the cluster for good. Its replicas move to other silos. A silo that only restarts is <see cref="Away"/>.</summary>
+    /// <summary>The silo is running, and is a standby or will be removed for good. Its replicas move to other silos. A silo that only restarts is <see cref="Away"/>.</summary>
     Leaving,
 
     /// <summary>The silo is running.</summary>

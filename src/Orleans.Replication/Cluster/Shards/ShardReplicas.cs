@@ -5,6 +5,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Model;
@@ -24,6 +25,7 @@ namespace Orleans.Replication.Cluster.Shards;
 /// <list type="bullet">
 /// <item>Prepares a folder for each new shard that the maps assign to this silo. The maps then decide which folders found the shard.</item>
 /// <item>Opens the replicas that the maps assign to this silo, and those that already have a folder: their groups may still count on them.</item>
+/// <item>On a standby, opens a replica of every shard. The maps do not list it, and it stays a learner.</item>
 /// <item>Deletes a replica when its group has removed this silo, and the map does not list the silo either.
 /// Its scans and backups end first.</item>
 /// <item>Where this silo leads a shard, changes one member after the other, until the members are those of the map.</item>
@@ -33,6 +35,7 @@ internal sealed partial class ShardReplicas(
     ILocalReplicas host,
     ShardBalancer balancer,
     GroupIdentities identities,
+    SiteTable sites,
     ISiloTransport transport,
     IOptions<RaftReplicationOptions> options,
     KnownSets sets,
@@ -160,8 +163,11 @@ internal sealed partial class ShardReplicas(
         .Union(host.Find(name)?.Peers.Select(peer => peer.Id) ?? [])
         .Where(silo => silo != host.PeerId).SelectMany(silo => host.GetAddresses(silo).Take(MaxAddressesPerSilo));
 
-    private bool IsReady(string name, Shard shard) =>
-        shard.Genesis is not null && (!shard.Silos.Contains(host.PeerId) || (FindServing(name) is { } group && group.GetStatus() is { Leader: not null, Role: not RaftRole.Candidate }));
+    private bool BelongsHere(Shard shard) => options.Value.Standby || shard.Silos.Contains(host.PeerId);
+
+    private bool IsReady(string name, Shard shard) => shard.Genesis is not null && (!BelongsHere(shard)
+        || (host.Find(name) is { IsServing: true } group && !shard.IsOther(group)
+            && group.GetStatus() is { Leader: not null, Role: not RaftRole.Candidate }));
 
     /// <summary>
     /// Returns the names of the replicas that this silo should have, and that are not open. Replicas that already have a folder are opened too, because their groups may still count on them. The order is
@@ -170,7 +176,7 @@ internal sealed partial class ShardReplicas(
     private List<string> FindMissing() =>
     [
         .. _shards.Where(shard => shard.Value.Genesis is not null && host.Find(shard.Key) is null)
-            .Where(shard => shard.Value.Silos.Contains(host.PeerId) || GroupFolder.Exists(options.Value.DataDirectory, shard.Key))
+            .Where(shard => BelongsHere(shard.Value) || GroupFolder.Exists(options.Value.DataDirectory, shard.Key))
             .Where(shard => !AwaitsSilo(shard.Key)).Select(shard => shard.Key).Order(StringComparer.Ordinal),
     ];
 
@@ -268,9 +274,9 @@ internal sealed partial class ShardReplicas(
             Access.Expect(name, IncarnationOf(name));
     }
 
-    private bool IsSettled(string name, Shard shard) => shard.Genesis is not null && (shard.Silos.Contains(host.PeerId)
+    private bool IsSettled(string name, Shard shard) => shard.Genesis is not null && (BelongsHere(shard)
         ? host.Find(name) is { Started: { } replica } group && !shard.IsOther(group)
-            && shard.IsPlacedOn(replica.Engine.Configuration.Configuration.Members)
+            && shard.IsPlacedOn(replica.Engine.Configuration.Configuration.Members, sites.Current.Standbys)
         : host.Find(name) is null);
 
     private async Task FollowAsync(string name, Shard shard, IReadOnlyList<RaftMember> silos)
@@ -278,7 +284,7 @@ internal sealed partial class ShardReplicas(
         var isHere = shard.Silos.Contains(host.PeerId);
         if (shard.Genesis is null)
         {
-            Prepare(name, isHere);
+            Prepare(name, isHere && !options.Value.Standby);
             return;
         }
 
@@ -291,7 +297,7 @@ internal sealed partial class ShardReplicas(
             await host.SetShardAsideAsync(name, IncarnationOf(name)!, _stopping.Token).ConfigureAwait(false);
             LogSetAside(name, IncarnationOf(name)!);
         }
-        else if (!isHere && group.HasLeft && !shard.IsOther(group) && !_kept.Contains(name)
+        else if (!BelongsHere(shard) && group.HasLeft && !shard.IsOther(group) && !_kept.Contains(name)
             && GroupFolder.FindRestored(options.Value.DataDirectory, name) is not { Admitted: false })
         {
             await host.DeleteShardAsync(name, _stopping.Token).ConfigureAwait(false);
@@ -374,8 +380,10 @@ internal sealed partial class ShardReplicas(
         if (shard.Silos is [var only] && only == host.PeerId && GroupFolder.HasData(options.Value.DataDirectory, name))
             return listed;
         var others = (listed.Exists(silo => silo.Id != host.PeerId) ? listed : known).Where(silo => silo.Id != host.PeerId).ToList();
-        return others.Count > 0
-            ? others
+
+        // The only survivor of a cluster has no other silo, and its map still lists the lost ones.
+        return others.Count > 0 ? others
+            : GroupFolder.HasData(options.Value.DataDirectory, name) ? known
             : throw new ReplicationUnavailableException($"The data of shard '{name}' is lost: this silo had the only replica, and its folder is missing. Restore the shard from a backup.");
     }
 
@@ -397,7 +405,8 @@ internal sealed partial class ShardReplicas(
     private async Task ChangeAsync(RaftGroup group, Shard shard, IReadOnlyList<RaftMember> members, IReadOnlyList<RaftMember> silos)
     {
         if (shard.NextChange(members.ToDictionary(member => member.Id, member => member.Role),
-            silo => silo == host.PeerId || transport.IsConnected(silo)) is not var (kind, id) || shard.IsOther(group))
+            silo => silo == host.PeerId || transport.IsConnected(silo), sites.Current.Standbys) is not var (kind, id)
+            || shard.IsOther(group))
             return;
         try
         {
@@ -408,6 +417,9 @@ internal sealed partial class ShardReplicas(
                     break;
                 case ShardChangeKind.Promote:
                     await group.PromoteAsync(id, _stopping.Token).ConfigureAwait(false);
+                    break;
+                case ShardChangeKind.Demote:
+                    await group.DemoteAsync(id, _stopping.Token).ConfigureAwait(false);
                     break;
                 case ShardChangeKind.Remove:
                     await group.RemoveAsync(id, _stopping.Token).ConfigureAwait(false);

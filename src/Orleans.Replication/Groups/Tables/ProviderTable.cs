@@ -29,6 +29,7 @@ namespace Orleans.Replication.Groups.Tables;
 /// fences            provider | grain type | state name; or 0 | provider | source group, for a move
 /// moves             name in the catalog | source group
 /// incarnations      group
+/// sites             peer id
 /// </code>
 /// </remarks>
 /// <typeparam name="TCommand">The type of a decoded command.</typeparam>

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.Raft.Diagnostics;
@@ -61,7 +62,7 @@ internal static class Alarms
         new("ready", Fails, "A silo is not ready", "alarms.md#a-silo-is-live-but-not-ready")
         {
             When = "a replica is out of service, waits for its peers, knows no leader, has more than 1,000 entries to apply, "
-                + "or is new while a voter is lost",
+                + "or is new while a lost silo is not replaced",
             Remedy = "Check that a majority of the silos runs, and that they reach each other.",
             Check = WithReplicas<ReplicasReadyCheck>,
         },
@@ -120,6 +121,18 @@ internal static class Alarms
         {
             When = "a shard is new, or has too few replicas",
             Remedy = "Start the missing silos, and stop no other. 'orleans-replication shards' shows each reason.",
+        },
+        new("zones", Warns, "A group would not survive the loss of a zone", "alarms.md#a-group-needs-one-zone")
+        {
+            When = "silos have a `Zone`, and a group or shard has no majority without one of the zones",
+            Remedy = "Run silos in three zones, and give each its Zone. The votes then spread by themselves.",
+            Check = Of<SiteAlarms>(sites => sites.Zones),
+        },
+        new("standby", Warns, "A standby lacks data", "alarms.md#a-standby-lacks-data")
+        {
+            When = "a standby is not connected, or one of its copies is more than 30 s old",
+            Remedy = "Start the standby, and check its network and disk. Remove one that is gone for good.",
+            Check = Of<SiteAlarms>(sites => sites.Standbys),
         },
         new("catalog", Fails, "Settings and catalog differ", "alarms.md#a-silo-contradicts-the-catalog")
         {

@@ -14,13 +14,13 @@ namespace Orleans.Replication.Hosting.Health;
 /// Readiness: every replica of this silo is in service, is a member, is not in quarantine, knows its leader, and has applied nearly all committed entries. A disk that is nearly full makes the
 /// result degraded, not unhealthy.
 /// <para>
-/// A new silo is not ready before a lost voter is replaced. Otherwise, an orchestrator that replaces all silos and their disks, one after the other, would remove the next voter too early. The group
+/// A new silo is not ready before a lost one is replaced (<see cref="Newcomer"/>). Otherwise, an orchestrator that replaces all silos and their disks, one after the other, would remove the next voter too early. The group
 /// would lose its majority, and the data with it.
 /// </para>
 /// </summary>
 internal sealed class ReplicasReadyCheck(
     ReplicationManager manager, IOptions<RaftReplicationOptions> options, KnownSets sets, KnownSilos? silos = null,
-    JoinClient? joining = null) : IHealthCheck
+    JoinClient? joining = null, Newcomer? newcomer = null) : IHealthCheck
 {
     /// <summary>Maximum number of committed entries that are not applied yet. Under load, a few always are.</summary>
     private const long MaxApplyLag = 1_000;
@@ -31,6 +31,10 @@ internal sealed class ReplicasReadyCheck(
         {
             var groups = manager.GetStatus();
             var reasons = groups.Select(Judge).OfType<string>().ToList();
+            if (reasons.Count > 0 && joining?.Refusal is { } refusal)
+                reasons.Add($"The request to join was refused: {refusal}");
+            if (newcomer?.WaitsFor is { } repairs)
+                reasons = [.. reasons.Union(repairs).DefaultIfEmpty("This silo is new, and checks whether it must replace a lost one.")];
             if (reasons.Count > 0)
                 return Task.FromResult(new HealthCheckResult(context.Registration.FailureStatus, string.Join(' ', reasons)));
 
@@ -63,11 +67,7 @@ internal sealed class ReplicasReadyCheck(
         if (group.Leader is null || group.Role is RaftRole.Candidate)
             return $"Group '{group.Name}' has no leader that this silo knows. A majority of its voters must run and reach each other: {string.Join(", ", group.Members)}.";
         if (FindLostVoter(group) is { } lost)
-        {
-            return $"Group '{group.Name}' has lost voter {lost}, which has not connected since this silo started. If the leader cannot reach it either, it is replaced after "
-                + $"{nameof(RaftOptions.DeadVoterGracePeriod)} ({options.Value.DeadVoterGracePeriod}). If it is running, check the network between it and this silo. Do not stop another voter meanwhile.";
-        }
-
+            return Newcomer.DescribeLostVoter(group.Name, lost, options.Value);
         if (WaitsForVote(group))
         {
             return $"Group '{group.Name}' lacks a voter, and this silo has no vote yet. It gets one when it has caught up, "
@@ -85,15 +85,15 @@ internal sealed class ReplicasReadyCheck(
     private bool WaitsForVote(RaftGroupStatus group)
     {
         var voters = group.Members.Count(member => member.Role == RaftMemberRole.Voter);
-        return group.Role == RaftRole.Learner && options.Value.AutoAdmit
+        return group.Role == RaftRole.Learner && options.Value is { AutoAdmit: true, Standby: false }
             && voters % 2 == 0 && voters < options.Value.MaxVoters && !sets.IsShard(group.Name);
     }
 
     /// <summary>
-    /// Finds a voter that this silo has to replace. A voter that was connected since this silo started is expected back: it may only be restarting. A new silo may vote already, but until the lost
-    /// voter is removed, the group has one voter more and survives no other failure.
+    /// Finds a voter that this silo has to replace. A voter that was connected since this silo started is expected back: it may only be restarting.
     /// </summary>
-    private string? FindLostVoter(RaftGroupStatus group) => options.Value.ReplaceDeadVoters && silos is not null && (group.Role == RaftRole.Learner || joining?.HasAsked == true)
+    private string? FindLostVoter(RaftGroupStatus group) =>
+        options.Value is { ReplaceDeadVoters: true, Standby: false } && silos is not null && group.Role == RaftRole.Learner && !sets.IsShard(group.Name)
         ? group.Members.FirstOrDefault(member => member.Role == RaftMemberRole.Voter && silos.IsUnseen(member.Id))?.Id
         : null;
 }

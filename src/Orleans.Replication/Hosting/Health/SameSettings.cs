@@ -91,6 +91,7 @@ internal sealed partial class SameSettings(IServiceProvider services, TimeProvid
         if (options.Discovery.Count > 0)
             yield return (nameof(options.Voters), options.Voters);
         yield return (nameof(options.AutoAdmit), options.AutoAdmit);
+        yield return (nameof(options.MaxMembers), options.MaxMembers);
         yield return (nameof(options.ReplaceDeadVoters), options.ReplaceDeadVoters);
         yield return (nameof(options.OperationsVersion), options.OperationsVersion);
         yield return (nameof(options.Groups), string.Join(',', options.Groups.Order(StringComparer.Ordinal)));

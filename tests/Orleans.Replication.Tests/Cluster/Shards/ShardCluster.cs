@@ -22,6 +22,9 @@ internal sealed class ShardCluster(Random random, int count, int replicas, int m
     /// <summary>The silos, except the lost ones.</summary>
     public Dictionary<string, SiloPresence> Silos { get; } = [];
 
+    /// <summary>The zones of the silos that have one.</summary>
+    public Dictionary<string, string> Zones { get; } = [];
+
     /// <summary>The number of replicas that were copied to another silo.</summary>
     public int Copies { get; private set; }
 
@@ -54,6 +57,7 @@ internal sealed class ShardCluster(Random random, int count, int replicas, int m
             Silos = Silos,
             Groups = [.. _groups.Select(group => HasMajority(group) ? group : null)],
             Prepared = [.. _prepared.Select((silos, i) => Silos.Keys.Where(IsRunning).Select(silo => new FounderReport(silo, FounderState.Ready) { Folder = silos.Contains(silo) ? $"{silo}/{i}" : string.Empty }))],
+            Zones = new(Zones),
             MaxMoves = maxMoves,
         });
         var changed = !ReferenceEquals(Map, next);

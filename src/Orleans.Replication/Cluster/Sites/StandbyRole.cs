@@ -1,0 +1,68 @@
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Model;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Storage;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Cluster.Sites;
+
+/// <summary>Decides whether a silo with <see cref="RaftReplicationOptions.Standby"/> can be one.</summary>
+internal sealed partial class StandbyRole(
+    IReplicationHost host, KnownSets sets, IOptions<RaftReplicationOptions> options, ILoggerFactory loggers)
+{
+    private const string Option = $"{nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.Standby)}";
+
+    private readonly ILogger _logger = loggers.CreateLogger(LogCategories.ReplicationHost);
+
+    /// <summary>Returns why a cluster cannot have a standby; null if it can.</summary>
+    public static string? RefuseIn(RaftGroup cluster) => cluster.ClusterVersion >= SiteTable.FirstVersion ? null
+        : $"{Option} needs cluster version {SiteTable.FirstVersion}, and the cluster has {cluster.ClusterVersion}. An older silo "
+            + "could give the standby a vote. Update all silos, and run 'orleans-replication raise-version'.";
+
+    /// <summary>Switches the option off for a folder that <c>recover</c> has made the only voter.</summary>
+    public static void EndAfterRecovery(RaftReplicationOptions value)
+    {
+        if (value.Standby && GroupFolder.WasRecovered(value.DataDirectory ?? string.Empty, ReplicationGroups.Default))
+            (value.Standby, value.WasStandby) = (false, true);
+    }
+
+    /// <summary>Checks a silo that has caught up, or has waited for that in vain.</summary>
+    /// <exception cref="ReplicationConfigurationException">The silo cannot be a standby.</exception>
+    public void RequireAllowed()
+    {
+        if (options.Value.WasStandby)
+            LogRecovered();
+        if (!options.Value.Standby)
+            return;
+        if (host.Groups.FirstOrDefault(group => !sets.IsShard(group.Name) && Votes(group)) is { } voting)
+        {
+            throw new ReplicationConfigurationException(
+                $"{Option} is set, but this silo is a voter of group '{voting.Name}'. Remove the setting. To make this machine "
+                + "a standby, run 'orleans-replication members remove' for it, and start it with an empty data folder.");
+        }
+
+        // A replica that is still catching up may not know the version yet.
+        var cluster = host.GetGroup(ReplicationGroups.Default);
+        if (cluster is { IsServing: true, Started.Engine.Staleness: not null } && RefuseIn(cluster) is { } refusal)
+            throw new ReplicationConfigurationException($"{refusal} Until then, start this silo without the setting.");
+    }
+
+    private static bool Votes(RaftGroup group) => group.Role is RaftRole.Follower or RaftRole.Candidate or RaftRole.Leader;
+
+    [LoggerMessage(Level = LogLevel.Warning, Message =
+        "The cluster was recovered from this silo, so it is no longer a standby. It votes and runs grains. Remove its setting Standby.")]
+    private partial void LogRecovered();
+
+    /// <summary>Leaves only the runtime's own classes in the manifest of a standby, so that no silo places a grain there.</summary>
+    internal sealed class WithoutGrains(IOptions<RaftReplicationOptions> replication) : IPostConfigureOptions<GrainTypeOptions>
+    {
+        public void PostConfigure(string? name, GrainTypeOptions options)
+        {
+            if (replication.Value.Standby)
+                options.Classes.RemoveWhere(type => type.Assembly != typeof(Silo).Assembly && !type.IsAssignableTo(typeof(SystemTarget)));
+        }
+    }
+}
