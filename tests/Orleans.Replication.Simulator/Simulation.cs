@@ -9,9 +9,6 @@ internal sealed class Simulation
 {
     private const int HistoryLines = 60;
 
-    /// <summary>Ends a run that spins. The largest worlds need a tenth of this.</summary>
-    private const long MaxSteps = 20_000_000;
-
     private readonly Queue<string> _history = [];
     private readonly List<Machine> _machines = [];
     private readonly string _folder;
@@ -20,7 +17,7 @@ internal sealed class Simulation
     {
         OrleansHooks.Reset();
         RuntimeHooks.Seed(seed);
-        _folder = folder;
+        (Seed, _folder) = (seed, folder);
 
         // The first numbers of neighbouring seeds are similar, so the seed is spread first.
         Dice = new Random(HashCode.Combine(seed));
@@ -28,6 +25,11 @@ internal sealed class Simulation
         Network = new Network(this);
         Platform.Current = new SimulatedPlatform(this);
     }
+
+    public int Seed { get; }
+
+    /// <summary>Ends a run that spins. The largest random worlds need a tenth of this.</summary>
+    public long MaxSteps { get; set; } = 20_000_000;
 
     public Random Dice { get; }
 

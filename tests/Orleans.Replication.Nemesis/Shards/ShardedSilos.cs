@@ -57,6 +57,9 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
     /// <summary>Further arguments of each silo. They replace earlier ones with the same name.</summary>
     public string[] Arguments { get; init; } = [];
 
+    /// <summary>Further arguments of the silo with this index.</summary>
+    public Func<int, string[]> ArgumentsOf { get; init; } = _ => [];
+
     /// <summary>Set at the end of a successful drill. Otherwise, the data and the logs are kept.</summary>
     public bool IsDone { get; set; }
 
@@ -240,6 +243,7 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
                 $"--Orleans:Replication:Shards:{Set}:Count", $"{count}",
                 $"--Orleans:Replication:Shards:{Set}:Replicas", $"{Replicas}",
                 .. Arguments,
+                .. ArgumentsOf(index),
             ],
             ports[2],
             Path.Combine(_folder.FullName, $"{name}.log"),

@@ -28,6 +28,9 @@ internal sealed class Link(Simulation sim, Machine from, Machine to)
 
     public double BytesPerSecond => (Megabits ?? sim.Network.Megabits) * 1e6 / 8;
 
+    /// <summary>The writes of all streams, and their ends.</summary>
+    public long SentMessages { get; private set; }
+
     public long SentBytes { get; private set; }
 
     /// <summary>The bytes that the streams have accepted, and not sent yet.</summary>
@@ -77,6 +80,7 @@ internal sealed class Link(Simulation sim, Machine from, Machine to)
             var bytes = Math.Min(end.NextWriteBytes, turnBytes);
             var duration = Seconds(bytes / BytesPerSecond);
             SentBytes += bytes;
+            SentMessages += bytes == end.NextWriteBytes ? 1 : 0;
             sim.Scheduler.Mix(bytes);
             if (end.SendNext(bytes, duration + (OneWay * (0.9 + (0.2 * sim.Dice.NextDouble())))))
                 _turns.Enqueue(end);

@@ -8,6 +8,7 @@ using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Lifecycle;
@@ -33,6 +34,8 @@ internal sealed class Silo(SiloCluster cluster, Machine machine) : Peer(cluster.
 
     /// <summary>The settings of the next start.</summary>
     public SiloSettings Settings { get; set; } = SiloSettings.Right;
+
+    public Site Site { get; set; }
 
     /// <summary>The backup that the next start is given.</summary>
     public string? RestoreFrom { get; set; }
@@ -219,7 +222,7 @@ internal sealed class Silo(SiloCluster cluster, Machine machine) : Peer(cluster.
             .AddRaftReplication(options =>
             {
                 cluster.Configure(options, Machine);
-                options.RestoreFrom = RestoreFrom;
+                (options.RestoreFrom, options.Zone, options.Standby) = (RestoreFrom, Site.Zone, Site.IsStandby);
             });
         foreach (var (name, history) in cluster.Histories)
             services.AddReplicatedTable(name, (_, _) => new LedgerTable(history, Machine, () => cluster.HasOther(this, name)));

@@ -12,6 +12,10 @@ internal sealed record SiloLayout
 
     public int Voters { get; init; } = 3;
 
+    public int MaxMembers { get; init; } = 16;
+
+    public bool ClocksDrift { get; init; } = true;
+
     public int Shards { get; init; }
 
     public int Replicas { get; init; } = 3;
@@ -46,7 +50,7 @@ internal sealed class SiloCluster
         Silos =
         [
             .. Enumerable.Range(0, layout.Silos).Select(i => new Silo(
-                this, sim.AddMachine($"{(char)('A' + i)}", Conditions.DrawClockRate(sim)))),
+                this, sim.AddMachine(i < 26 ? $"{(char)('A' + i)}" : $"M{i}", layout.ClocksDrift ? Conditions.DrawClockRate(sim) : 1))),
         ];
         Histories = Enumerable.Range(0, layout.Shards).Select(i => ShardSets.GroupOf(Set, i)).Prepend(ReplicationGroups.Default)
             .Concat(layout.HasFurtherGroup ? [FurtherGroup] : []).ToDictionary(name => name, name => new History(sim, name));
@@ -98,6 +102,7 @@ internal sealed class SiloCluster
         options.Discovery = [.. names.Select(name => $"{name}:{Port}")];
         (options.ClusterId, options.ClusterSecret, options.DataDirectory) = ("simulated", "the secret of all silos", machine.Folder);
         (options.Voters, options.DeadVoterGracePeriod, options.LogSegmentBytes) = (Layout.Voters, Layout.GracePeriod, 64 << 10);
+        options.MaxMembers = Layout.MaxMembers;
         if (Layout.HasFurtherGroup)
             options.Groups.Add(FurtherGroup);
         if (Layout.Shards > 0)

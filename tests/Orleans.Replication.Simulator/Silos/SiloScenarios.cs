@@ -1,3 +1,6 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Cluster.Joining;
+
 namespace Orleans.Replication.Simulator.Silos;
 
 /// <summary>Scripts for discovery, joining and the shard controller.</summary>
@@ -115,6 +118,18 @@ internal static class SiloScenarios
         await cluster.RequireSettledAsync(cluster.Silos);
     }
 
+    [Scenario]
+    public static async Task The_last_founder_returns_with_its_key_and_an_empty_disk(Simulation sim)
+    {
+        var cluster = new SiloCluster(sim, new() { HasFurtherGroup = true, GracePeriod = Seconds(5) });
+        await StartAsync(cluster, cluster.Silos);
+        foreach (var founder in cluster.Silos)
+        {
+            founder.Wipe(keepsKey: founder == cluster.Silos[^1]);
+            await StartAsync(cluster, [founder], all: cluster.Silos);
+        }
+    }
+
     /// <summary>The leader sends an entry while it flushes it, so the new silo has an entry that no voter has.</summary>
     [Scenario]
     public static async Task A_silo_asks_to_join_again_if_the_leader_has_lost_the_entry_that_added_it(Simulation sim)
@@ -176,6 +191,22 @@ internal static class SiloScenarios
             link.Fault = LinkFault.Cut;
         sim.Require(await leader.SetLeavingAsync(leader, leaves: true), "The majority has not stored the request.");
         sim.Require(!await behind.SetLeavingAsync(leader, leaves: false), "A request was confirmed, but not stored.");
+    }
+
+    [Scenario]
+    public static async Task A_silo_beyond_the_limit_gets_the_reason_and_joins_when_there_is_room(Simulation sim)
+    {
+        JoinClient? last = null;
+        var cluster = new SiloCluster(sim, new() { Silos = 7, MaxMembers = 6 })
+        {
+            Starting = services => last = services.GetRequiredService<JoinClient>(),
+        };
+        await StartAsync(cluster, [.. cluster.Silos.Take(6)]);
+        cluster.Start([cluster.Silos[6]]);
+        await sim.Delay(Seconds(10));
+        sim.Require(last!.Refusal?.Contains("has 6 members, and MaxMembers is 6", StringComparison.Ordinal) == true, $"{last.Refusal}");
+        cluster.Silos[0].Retire();
+        await cluster.RequireSettledAsync([.. cluster.Silos.Skip(1)]);
     }
 
     private static Task StartAsync(SiloCluster cluster, IReadOnlyList<Silo> silos, IReadOnlyList<Silo>? all = null)

@@ -23,6 +23,7 @@ internal sealed class MachineActs(ApplicationWorld world)
         await _deployment.WaitForAsync(_deployment.Silos, "ready", "shards");
         var silo = _sim.Pick(_deployment.Silos);
         var lost = silo.PeerId;
+        await world.Terminal.RequireAsync($"can-stop {lost} --destroy");
         _sim.Note($"the disk is lost: {silo}");
         silo.Wipe();
         _sim.Spawn(silo.StartAsync);

@@ -109,11 +109,12 @@ internal sealed class Node(Deployment deployment, string id, Role role)
         }
     }
 
-    /// <summary>Ends the process, and empties the disk. The next process has a new identity.</summary>
-    public void Wipe()
+    /// <summary>Ends the process, and empties the disk. Without a copy of the key, the next process has a new identity.</summary>
+    public void Wipe(bool keepsKey = false)
     {
         Machine.Wipe();
-        PeerId = DrawPeerId();
+        if (!keepsKey)
+            PeerId = DrawPeerId();
     }
 
     private ServiceProvider Build(Running running, Settings settings)

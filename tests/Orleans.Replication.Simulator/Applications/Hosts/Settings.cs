@@ -32,6 +32,12 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     /// <summary>True if there is also a silo without a replica.</summary>
     public bool HasWorker { get; init; }
 
+    /// <summary>True if the fourth of the <see cref="Silos"/> is a standby.</summary>
+    public bool HasStandby { get; init; }
+
+    /// <summary>True if the silos are in three zones, in turn.</summary>
+    public bool HasZones { get; init; }
+
     public bool HasClient { get; init; }
 
     public bool CallsOverLibp2p { get; init; }
@@ -69,7 +75,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     {
         var (hasWorker, hasShards) = (sim.Chance(0.35), sim.Chance(0.3));
         var streamPlace = hasShards && sim.Chance(0.5) ? Set : hasWorker ? ReplicationGroups.Default : Group;
-        return new(new(sim, sim.Pick(OldKeys.Redis, OldKeys.AdoNet)), new(sim, OldKeys.Redis))
+        Settings drawn = new(new(sim, sim.Pick(OldKeys.Redis, OldKeys.AdoNet)), new(sim, OldKeys.Redis))
         {
             Silos = sim.Pick(1, 3, 3, 3, 4),
             HasWorker = hasWorker,
@@ -86,6 +92,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             Version = sim.Chance(0.2) ? sim.Dice.Next(ClusterVersions.Unstated, ClusterVersions.Newest) : ClusterVersions.Newest,
             Store = sim.Chance(0.3) ? sim.Pick(StorePhase.Before, StorePhase.MovingOut) : StorePhase.Here,
         };
+        return drawn is { Silos: 4, Version: >= 4 } ? drawn with { HasStandby = sim.Chance(0.5), HasZones = sim.Chance(0.5) } : drawn;
     }
 
     public void Apply(ISiloBuilder silo, Node node)
@@ -125,7 +132,8 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     }
 
     public override string ToString() =>
-        $"{Silos} silos{(HasWorker ? ", a worker" : "")}{(HasClient ? ", a client" : "")}, version {Version}, "
+        $"{Silos} silos{(HasZones ? " in zones" : "")}{(HasStandby ? " with a standby" : "")}"
+        + $"{(HasWorker ? ", a worker" : "")}{(HasClient ? ", a client" : "")}, version {Version}, "
         + $"data in {Place}, streams in {StreamPlace}, {Store}";
 
     private static void ConfigureAccess(RaftAccessOptions options, Node node) =>
@@ -146,6 +154,8 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
         (options.ClusterSecret, options.AdminToken, options.AccessToken) = (Secret + "-cluster", Secret, Secret + "-access");
         (options.DataDirectory, options.RestoreFrom, options.LogSegmentBytes) = (node.Machine.Folder, RestoreFrom, 64 << 10);
         options.DeadVoterGracePeriod = TimeSpan.FromHours(1);
+        var number = node.Machine.Id[0] - 'A';
+        (options.Zone, options.Standby) = (HasZones ? $"zone-{number % 3}" : null, HasStandby && number == 3);
         options.Groups.Add(Group);
         if (IsRelaxed)
             (options.MinElectionTimeout, options.MaxElectionTimeout) = (Seconds(2), Seconds(3));
