@@ -15,7 +15,8 @@ public static partial class RaftReplicationExtensions
 {
     /// <summary>
     /// Uses libp2p for Orleans' own connections, so that grain calls are encrypted and authenticated, need no ports besides the one of the replicas, and reach silos behind NATs. Only members of the
-    /// silo's groups can connect as silos, and only processes with the <see cref="RaftReplicationOptions.AccessToken"/> as clients. Call it on every silo of the cluster, and on its clients.
+    /// silo's groups can connect as silos, and only processes with the <see cref="RaftReplicationOptions.AccessToken"/>
+    /// or the <see cref="RaftReplicationOptions.GatewayToken"/> as clients. Call it on every silo of the cluster, and on its clients.
     /// </summary>
     /// <remarks>
     /// The silo then has an address of the form <c>fd4f:524c:…</c> in Orleans, which is derived from its peer id. <see cref="EndpointOptions.AdvertisedIPAddress"/> and the listening endpoints are not
@@ -37,7 +38,7 @@ public static partial class RaftReplicationExtensions
         services.AddOptions<RaftReplicationOptions>().PostConfigure<IOptions<SiloMessagingOptions>>((options, messages) => options.OrleansMessageBytes = LargestMessage(messages.Value));
         services.AddSingleton(provider => new OrleansListener<SiloReply>(new RpcCallers { Members = true }, provider.GetRequiredService<IOptions<ClusterOptions>>()));
         services.AddSingleton(provider => new OrleansListener<ClientReply>(
-            new RpcCallers { Members = true, Token = provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.AccessTokens() },
+            ClientsOf(provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value),
             provider.GetRequiredService<IOptions<ClusterOptions>>()));
         services.AddSingleton<RpcService>(provider => provider.GetRequiredService<OrleansListener<SiloReply>>());
         services.AddSingleton<RpcService>(provider => provider.GetRequiredService<OrleansListener<ClientReply>>());
@@ -51,6 +52,7 @@ public static partial class RaftReplicationExtensions
     /// <summary>
     /// Connects to silos that use libp2p for Orleans' own connections (<see cref="UseLibp2pTransport(ISiloBuilder)"/>). Also gets the gateways from the silos, and adds <see cref="IReplicationGroup"/>
     /// to the client's services. Needs <see cref="RaftAccessOptions.Seeds"/> and the <see cref="RaftAccessOptions.AccessToken"/>.
+    /// For grain calls alone, the <see cref="RaftAccessOptions.GatewayToken"/> is enough.
     /// </summary>
     /// <param name="builder">The client.</param>
     /// <param name="configure">Sets options. Runs after the configuration section <c>Orleans:Replication</c> is bound.</param>
@@ -66,10 +68,14 @@ public static partial class RaftReplicationExtensions
         services.AddOptions<RaftGatewayListOptions>().PostConfigure<IOptions<RaftAccessOptions>>(
             (gateways, access) => gateways.Seeds = [.. access.Value.Seeds.Union(gateways.Seeds)]);
         services.AddOptions<RaftAccessOptions>().PostConfigure<IOptions<ClientMessagingOptions>>((options, messages) => options.OrleansMessageBytes = LargestMessage(messages.Value));
+        services.PostConfigure<RaftAccessOptions>(options => options.AccessToken ??= options.GatewayToken);
         services.AddSingleton<ClientConnections>();
         Replace<IConnectionFactory, ClientConnections>(services);
         return builder;
     }
+
+    private static RpcCallers ClientsOf(RaftReplicationOptions options) =>
+        new() { Members = true, Token = options.AccessTokens(), OtherToken = options.GatewayTokens() };
 
     /// <summary>Replaces the factories that Orleans has registered. Their keys are private objects of Orleans, but the registrations contain them.</summary>
     private static void Replace<TService, TImplementation>(IServiceCollection services)

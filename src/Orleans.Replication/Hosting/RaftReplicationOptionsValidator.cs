@@ -90,6 +90,7 @@ internal sealed class RaftReplicationOptionsValidator(IOptions<RaftReplicationOp
             (nameof(value.JoinToken), "silos", value.JoinToken, value.PreviousJoinToken),
             (nameof(value.AdminToken), "operators", value.AdminToken, value.PreviousAdminToken),
             (nameof(value.AccessToken), "clients", value.AccessToken, value.PreviousAccessToken),
+            (nameof(value.GatewayToken), "callers of grains", value.GatewayToken, value.PreviousGatewayToken),
         ];
         foreach (var (name, callers, current, previous) in secrets.Where(secret => !string.IsNullOrEmpty(secret.Previous)))
         {
@@ -226,6 +227,12 @@ internal sealed class RaftReplicationOptionsValidator(IOptions<RaftReplicationOp
             value.AccessToken is null || (value.AccessToken != value.AdminToken && value.AccessToken != value.JoinToken),
             nameof(value.AccessToken),
             $"is the same as the {nameof(value.AdminToken)} or the {nameof(value.JoinToken)}, so every client would have the rights of an operator or a member. Write another secret.");
+        RequireSecret(nameof(value.GatewayToken), value.GatewayToken);
+        string?[] stronger = [value.AccessToken, value.AdminToken, value.JoinToken, value.ClusterSecret];
+        Require(
+            value.GatewayToken is null || !stronger.Contains(value.GatewayToken),
+            nameof(value.GatewayToken),
+            "is the same as another token or secret, so its holders could do more than call grains. Write another secret.");
     }
 
     private static void ValidateConnections(RaftReplicationOptions value)

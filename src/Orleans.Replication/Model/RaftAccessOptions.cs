@@ -24,6 +24,13 @@ public sealed class RaftAccessOptions
     [Redact]
     public string? PreviousAccessToken { get; set; }
 
+    /// <summary>
+    /// The <see cref="RaftReplicationOptions.GatewayToken"/> of the silos, which is used if there is no <see cref="AccessToken"/>.
+    /// Only for a client with <c>UseLibp2pTransport</c> that just calls grains. Default: none.
+    /// </summary>
+    [Redact]
+    public string? GatewayToken { get; set; }
+
     /// <summary>The <see cref="RaftReplicationOptions.ClusterId"/> of the silos: 1 to 128 characters. Default: <see cref="ClusterOptions.ClusterId"/>.</summary>
     public string? ClusterId { get; set; }
 

@@ -150,6 +150,20 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     public string? PreviousAccessToken { get; set; }
 
     /// <summary>
+    /// A secret for clients that only call grains: 16 to 1,024 characters, the same on every silo. It allows them to find the
+    /// gateways, also by a name, and to connect with <c>UseLibp2pTransport</c>. It gives no direct access to data. Default: none.
+    /// </summary>
+    [Redact]
+    public string? GatewayToken { get; set; }
+
+    /// <summary>
+    /// The <see cref="GatewayToken"/> before a change. While it is set, this silo serves clients that have either value.
+    /// Default: none; an empty text is none too.
+    /// </summary>
+    [Redact]
+    public string? PreviousGatewayToken { get; set; }
+
+    /// <summary>
     /// Names of additional groups. The group <c>default</c> always exists. Each name has 1 to 64 letters, digits, '-', '_' or '.'. Each group has its own log and leader, so several groups can
     /// write in parallel. Must be the same on every silo. Default: none.
     /// </summary>

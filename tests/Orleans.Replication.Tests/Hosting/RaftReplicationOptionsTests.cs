@@ -87,6 +87,17 @@ public sealed class RaftReplicationOptionsTests
     }
 
     [Fact]
+    public void A_gateway_token_that_is_short_or_has_other_rights_is_refused()
+    {
+        var (one, other) = (new string('x', 16), new string('y', 16));
+        Refused("RaftReplicationOptions.GatewayToken has 5 characters", options => options.GatewayToken = "short");
+        Refused("RaftReplicationOptions.GatewayToken is the same as", options => options.GatewayToken = options.AccessToken = one);
+        Refused(
+            "RaftReplicationOptions.PreviousGatewayToken is also a value of AdminToken",
+            options => (options.GatewayToken, options.PreviousGatewayToken, options.AdminToken) = (one, other, other));
+    }
+
+    [Fact]
     public void Invalid_connection_limits_are_refused()
     {
         Refused("RaftReplicationOptions.KeepAliveInterval is 00:00:00. Write 00:00:00.1000000 or more.", options => options.KeepAliveInterval = TimeSpan.Zero);

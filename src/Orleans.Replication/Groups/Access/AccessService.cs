@@ -62,7 +62,7 @@ internal sealed class AccessService(
                 if (command.Table is IStatesTable.TableName or ICollectionsTable.TableName)
                     CheckOrigin(command, call.Peer);
                 else if (command.Table is not (LoadTable.TableName or FenceTable.TableName or ReplacementTable.TableName))
-                    IRemoteTable.Require(group, command.Table);
+                    await RequireRightAsync(group, command, call.Peer, cancellationToken).ConfigureAwait(false);
                 else if (!IsMember(call.Peer))
                     throw new ArgumentException($"Table '{command.Table}' is only for silos with a replica. Nothing was written.");
                 call.MayHaveChanged = true;
@@ -136,6 +136,16 @@ internal sealed class AccessService(
             call.RequireVersion(call.Group.ClusterVersion, "The calling silo");
         else if (call.Group.Replica is { } replica)
             call.RequireVersion(replica.Versions.Table.LayoutOf(IStatesTable.TableName), "The states have a new format. The client");
+    }
+
+    private async ValueTask RequireRightAsync(RaftGroup group, Command command, string peer, CancellationToken cancellationToken)
+    {
+        if (IRemoteTable.Require(group, command.Table) is IRestrictedTable table && !IsMember(peer)
+            && await table.FindForbiddenAsync(group, command, cancellationToken).ConfigureAwait(false) is { } forbidden)
+        {
+            throw new ArgumentException(
+                $"A caller with the {nameof(RaftReplicationOptions.AccessToken)} may not {forbidden}. Nothing was written.");
+        }
     }
 
     private bool IsMember(string peer) => host.Groups.Any(group => group.Name == ReplicationGroups.Default && group.IsMember(peer));

@@ -10,7 +10,7 @@ namespace Orleans.Replication.Groups.Catalog;
 /// The catalog, in the group <c>default</c>: a record for each name, and an empty header. Every change writes the header,
 /// and expects the version of the header from which it was planned.
 /// </summary>
-internal sealed class CatalogTable() : ProviderTable<CatalogChange>(TableName), IRemoteTable, IVersionedTable
+internal sealed class CatalogTable() : ProviderTable<CatalogChange>(TableName), IRestrictedTable, IVersionedTable
 {
     public const string TableName = "catalog";
 
@@ -48,6 +48,27 @@ internal sealed class CatalogTable() : ProviderTable<CatalogChange>(TableName), 
         {
             return CatalogContent.Empty;
         }
+    }
+
+    /// <remarks>A silo without a replica registers its names, uses its permits, and marks moves from and to other stores.</remarks>
+    public async ValueTask<string?> FindForbiddenAsync(RaftGroup group, Command command, CancellationToken cancellationToken)
+    {
+        var change = Read(command.Key.Span, command.Payload);
+        if (change.Remove.Count > 0)
+            return "remove a name from the catalog";
+        if (change.Put.Any(entry => DataNames.KindOf(entry.Name) == DataNames.Group))
+            return "add or change a group in the catalog";
+        await group.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
+        using var table = group.OpenSnapshot(TableName);
+        var catalog = Read(table);
+        if (!(command.ExpectedVersion > 0 && command.ExpectedVersion <= catalog.Version))
+            return "change a catalog that it has not read";
+
+        // With an older version, the command changes nothing.
+        return command.ExpectedVersion == catalog.Version && change.Put.Any(ChangesMove) ? "begin or change a move" : null;
+
+        bool ChangesMove(CatalogEntry next) => catalog.Find(next.Name) is var entry
+            && (!Equals(next.Move, entry?.Move) || (entry is { Move.IsActive: true } && next.Places[0] != entry.Places[0]));
     }
 
     public override void Changed(in RecordChange change) => _isChanged = true;

@@ -96,7 +96,9 @@ internal abstract class ProviderTable<TCommand>(string name) : IReplicatedTable,
     /// <inheritdoc cref="IReplicatedTable.RunsOnFullDisk"/>
     protected virtual bool RunsOnFullDisk(in TCommand command) => false;
 
-    private TCommand Read(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
+    /// <summary>Decodes and validates a command.</summary>
+    /// <exception cref="UnreadableStateException">The command is malformed, or has a later format.</exception>
+    protected TCommand Read(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload)
     {
         try
         {
@@ -117,17 +119,25 @@ internal abstract class ProviderTable<TCommand>(string name) : IReplicatedTable,
         new($"A command for table '{name}' is malformed, or newer than the version of the leader. Update the leader's silo, or the sender of the command.", error);
 }
 
+/// <summary>A remote table with commands that no release sends from a client or from a silo without a replica.</summary>
+internal interface IRestrictedTable : IRemoteTable
+{
+    /// <summary>Checks a command of a caller that is not a member, on the silo that has received it.</summary>
+    /// <returns>What the caller may not do, such as "remove a name"; null to allow the command.</returns>
+    ValueTask<string?> FindForbiddenAsync(RaftGroup group, Command command, CancellationToken cancellationToken);
+}
+
 /// <summary>Marks a table that clients and silos without a replica may access.</summary>
 internal interface IRemoteTable
 {
     /// <summary>Checks that a table exists, and that clients and silos without a replica may access it.</summary>
     /// <exception cref="ReplicationConfigurationException">This silo has no such table.</exception>
     /// <exception cref="ArgumentException">Only silos with a replica may access the table.</exception>
-    static void Require(RaftGroup group, string table)
+    static IRemoteTable Require(RaftGroup group, string table)
     {
         var found = group.Tables.FirstOrDefault(known => known.Name == table)
             ?? throw new ReplicationConfigurationException($"Group '{group.Name}' has no table '{table}' on silo {group.LocalId}. Add the provider or feature that uses this table to the silos with replicas too.");
-        if (found is not IRemoteTable)
-            throw new ArgumentException($"Table '{table}' is only for silos with a replica. Nothing was written.");
+        return found as IRemoteTable
+            ?? throw new ArgumentException($"Table '{table}' is only for silos with a replica. Nothing was written.");
     }
 }

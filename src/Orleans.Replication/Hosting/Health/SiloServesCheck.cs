@@ -1,14 +1,17 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Hosting.Health;
 
 /// <summary>Readiness: this silo is an active member of its cluster, so it serves grain calls. In a client, the check is always healthy.</summary>
-internal sealed class SiloServesCheck(ISiloStatusOracle? silo = null) : IHealthCheck
+internal sealed class SiloServesCheck(ISiloStatusOracle? silo = null, JoinWait? join = null) : IHealthCheck
 {
     public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default) => Task.FromResult(silo?.CurrentStatus switch
     {
         null or SiloStatus.Active => HealthCheckResult.Healthy(),
+        SiloStatus.Joining when join?.Reason is { } reason =>
+            new HealthCheckResult(context.Registration.FailureStatus, $"The silo is starting. {reason}"),
         SiloStatus.None or SiloStatus.Created or SiloStatus.Joining =>
             new HealthCheckResult(context.Registration.FailureStatus, "The silo is starting. It serves grain calls when its groups have a leader, and when it has joined the cluster."),
         var status => new HealthCheckResult(context.Registration.FailureStatus, $"The silo is stopping ({status})."),

@@ -88,18 +88,22 @@ internal sealed partial class RpcHost : IDisposable
     {
         if (callers.Token?.IsProof(hello.Token, peer, _self) == true || callers.Everyone || callers.Administrators.Contains(peer) || (callers.Members && IsMember(peer, hello.Group)))
             return;
+        if (callers.OtherToken?.IsProof(hello.Token, peer, _self) == true)
+            return;
+        var option = callers.Token?.Option + (callers.OtherToken is { IsSet: true } other ? $" or {other.Option}" : "");
         throw new RpcException(
             FailureKind.NotAllowed,
             callers.Members && hello.Token.Length == 0
-                ? $"Peer {peer} is not a member of {(hello.Group.Length == 0 ? "a group of this silo" : "this group")}, nor in its Administrators, and sent no {callers.Token?.Option}. "
+                ? $"Peer {peer} is not a member of {(hello.Group.Length == 0 ? "a group of this silo" : "this group")}, nor in its Administrators, and sent no {option}. "
                     + "Use the identity of a current member or an administrator, or the token."
-                : $"The caller's {callers.Token?.Option} differs from the one of this silo. Write the same one on both.");
+                : $"The caller's {option} differs from the one of this silo. Write the same one on both.");
     }
 
     /// <summary>Counts a request with the previous value of a secret, and logs one each minute. Operators wait for their end.</summary>
     public void NotePreviousSecret(RpcCallers callers, string peer, Hello hello)
     {
-        if (callers.Token is not { } token || !token.IsProofOfPrevious(hello.Token, peer, _self))
+        var token = callers.OtherToken?.IsProof(hello.Token, peer, _self) == true ? callers.OtherToken : callers.Token;
+        if (token is null || !token.IsProofOfPrevious(hello.Token, peer, _self))
             return;
         _previous.Add(1, new KeyValuePair<string, object?>("option", token.Option));
         if (_previousLoggedAt.TryGetValue(token.Option, out var at) && Time.GetElapsedTime(at) < TimeSpan.FromMinutes(1))

@@ -70,8 +70,11 @@ internal sealed record RpcCallers
     /// <summary>Every peer that knows this token may use the service.</summary>
     public RpcToken? Token { get; init; }
 
+    /// <summary>A second token that is enough for this service.</summary>
+    public RpcToken? OtherToken { get; init; }
+
     /// <summary>True if unknown peers may connect to use the service.</summary>
-    public bool IsOpen => Everyone || Token is { IsSet: true };
+    public bool IsOpen => Everyone || Token is { IsSet: true } || OtherToken is { IsSet: true };
 }
 
 /// <summary>A request from a caller that may use the service.</summary>

@@ -86,10 +86,15 @@ internal static class RpcTokens
     public static RpcToken AccessTokens(this RaftReplicationOptions options) =>
         new(nameof(options.AccessToken), options.AccessToken, options.PreviousAccessToken);
 
+    public static RpcToken GatewayTokens(this RaftReplicationOptions options) =>
+        new(nameof(options.GatewayToken), options.GatewayToken, options.PreviousGatewayToken);
+
     /// <summary>The tokens of the tool and of clients.</summary>
     public static RpcToken TokensOfCallers(this RaftReplicationOptions options) => new(
-        $"{nameof(options.AdminToken)} or {nameof(options.AccessToken)}",
-        options.AdminToken, options.PreviousAdminToken, options.AccessToken, options.PreviousAccessToken)
+        $"{nameof(options.AdminToken)} or {nameof(options.AccessToken)}"
+            + (options.GatewayToken is null ? "" : $" or {nameof(options.GatewayToken)}"),
+        options.AdminToken, options.PreviousAdminToken, options.AccessToken, options.PreviousAccessToken,
+        options.GatewayToken, options.PreviousGatewayToken)
     { IsUnion = true };
 
     public static RpcToken AccessTokens(this RaftAccessOptions options) =>

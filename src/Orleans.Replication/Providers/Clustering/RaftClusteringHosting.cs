@@ -46,7 +46,9 @@ public static partial class RaftReplicationExtensions
         services.TryAddSingleton<LifecycleLoops>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, TableNews>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, StoppingSilos>();
-        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, LostProcesses>();
+        services.AddSingleton<LostProcesses>().AddSingleton<JoinWait>();
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<LostProcesses>());
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<JoinWait>());
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, SameTransport>();
         services.AddSingleton(CreateHandshake);
         services.AddOptions<SiloConnectionOptions>().PostConfigure<ClusterHandshake>((options, handshake) => handshake.AddTo(options));
@@ -126,7 +128,8 @@ public static partial class RaftReplicationExtensions
         var section = services.GetService<IConfiguration>()?.GetSection(RaftReplicationOptions.ConfigurationSection);
         if (options.Seeds is null or [])
             options.Seeds = [.. access.Seeds ?? []];
-        options.AccessToken ??= access.AccessToken ?? section?[nameof(access.AccessToken)];
+        options.AccessToken ??= access.AccessToken ?? section?[nameof(access.AccessToken)]
+            ?? options.GatewayToken ?? access.GatewayToken ?? section?[nameof(access.GatewayToken)];
         options.PreviousAccessToken ??= access.PreviousAccessToken ?? section?[nameof(access.PreviousAccessToken)];
     }
 

@@ -9,7 +9,7 @@ public sealed class RaftClusteringOptions
     public string Group { get; set; } = ReplicationGroups.Default;
 
     /// <summary>
-    /// Whether this silo votes at once against a silo whose process has exited, without waiting for missed probes. A process has exited if its replica is disconnected and its silo address refuses
+    /// Whether this silo votes at once against a silo whose process has exited, without waiting for missed probes. A process has exited if a connection is lost and its silo address refuses
     /// connections. The number of votes needed does not change (<see cref="ClusterMembershipOptions.NumVotesForDeathDeclaration"/>). Orleans' probes detect processes that hang and machines that fail.
     /// Default: true.
     /// </summary>

@@ -23,6 +23,13 @@ public sealed class RaftGatewayListOptions
     [Redact]
     public string? PreviousAccessToken { get; set; }
 
+    /// <summary>
+    /// The <see cref="RaftReplicationOptions.GatewayToken"/> of the silos, which is used if there is no <see cref="AccessToken"/>.
+    /// Default: <c>Orleans:Replication:GatewayToken</c> in the configuration.
+    /// </summary>
+    [Redact]
+    public string? GatewayToken { get; set; }
+
     /// <summary>Time limit for connecting to one silo and receiving its answer. Other silos are asked in parallel much earlier. Default: 5 s; 100 ms to 1 minute.</summary>
     public TimeSpan RequestTimeout { get; set; } = TimeSpan.FromSeconds(5);
 }

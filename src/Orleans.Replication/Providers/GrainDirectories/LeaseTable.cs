@@ -8,8 +8,9 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.GrainDirectories;
 
 /// <summary>Stores a <see cref="LeaseRecord"/> for each silo, and runs the <see cref="LeaseKeeper"/> on the leader.</summary>
-internal sealed class LeaseTable(TimeProvider time)
-    : ProviderTable<LeaseRequest>(TableName), IRemoteTable, IVersionedTable, IUrgentTable, IPipelinedTable
+/// <param name="services">The services of the silo; null outside of one.</param>
+internal sealed class LeaseTable(TimeProvider time, IServiceProvider? services = null)
+    : ProviderTable<LeaseRequest>(TableName), IRestrictedTable, IVersionedTable, IUrgentTable, IPipelinedTable
 {
     public const string TableName = "activation-leases";
 
@@ -31,7 +32,7 @@ internal sealed class LeaseTable(TimeProvider time)
 
     /// <summary>Gives every group this table. Only that of the group <c>default</c> is used.</summary>
     public static void Register(IServiceCollection services) =>
-        GroupTables.Register(services, (provider, _) => new LeaseTable(provider.GetService<TimeProvider>() ?? TimeProvider.System));
+        GroupTables.Register(services, (provider, _) => new LeaseTable(provider.GetService<TimeProvider>() ?? TimeProvider.System, provider));
 
     /// <summary>Encodes a request.</summary>
     public static Command ToCommand(LeaseRequest request)
@@ -51,6 +52,26 @@ internal sealed class LeaseTable(TimeProvider time)
         for (var i = 0; i < records.Length; i++)
             records[i] = Read(ref reader);
         return new(isGranted, nextEnd, records);
+    }
+
+    /// <inheritdoc/>
+    /// <remarks>A silo asks for its own lease, and bars dead silos. Those without a replica cannot be told apart.</remarks>
+    public async ValueTask<string?> FindForbiddenAsync(RaftGroup group, Command command, CancellationToken cancellationToken)
+    {
+        var request = Read(command.Key.Span, command.Payload);
+        if (services?.GetService<ISiloStatusOracle>() is not { } silos)
+            return null;
+        if (request.Silo.Equals(silos.SiloAddress) || services.GetService<ISiloPeers>()?.Identify([request.Silo])?.Contains(null) == false)
+            return $"change the lease of silo {request.Silo}, which has replicas";
+        foreach (var silo in request.Dead.Where(silo => silos.GetApproximateSiloStatus(silo) == SiloStatus.Active))
+        {
+            // The caller may know of a death before this silo does.
+            var row = await services.GetRequiredService<IMembershipTable>().ReadRowAsync(silo, cancellationToken).ConfigureAwait(false);
+            if (row.TryGet(silo)?.Item1.Status == SiloStatus.Active)
+                return $"end the lease of silo {silo}, which is active";
+        }
+
+        return null;
     }
 
     /// <inheritdoc/>

@@ -124,7 +124,7 @@ internal sealed class Node(Deployment deployment, string id, Role role)
         surroundings.AddTo(services);
         services.Configure<ClusterOptions>(options => options.ClusterId = options.ServiceId = "simulated");
         if (role == Role.Client)
-            services.AddOrleansClient(client => settings.Apply(client, this));
+            services.AddOrleansClient(client => (settings.Client ?? settings.Apply)(client, this));
         else
             services.AddOrleans(silo => settings.Apply(silo, this));
         surroundings.ReplaceOrleansParts(services, hasSockets: !settings.CallsOverLibp2p);

@@ -69,6 +69,9 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     /// <summary>For scenarios: further settings of each silo.</summary>
     public Action<ISiloBuilder>? More { get; init; }
 
+    /// <summary>For scenarios: replaces the settings of the client.</summary>
+    public Action<IClientBuilder, Node>? Client { get; init; }
+
     public static Settings Default(Simulation sim) => new(new(sim, OldKeys.Redis), new(sim, OldKeys.Redis));
 
     public static Settings Draw(Simulation sim)

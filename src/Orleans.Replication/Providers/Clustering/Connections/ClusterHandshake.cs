@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Net;
 using System.Security.Cryptography;
 using System.Text;
 using Microsoft.AspNetCore.Connections;
@@ -23,6 +24,9 @@ internal sealed partial class ClusterHandshake(IOptions<ClusterOptions> cluster,
 
     private string? _lastRefused;
 
+    /// <summary>Raised when a connection with a silo of this cluster has ended. Handlers must not block.</summary>
+    public event Action<EndPoint?>? Closed;
+
     /// <summary>Adds the handshake to the connections between silos. It runs after everything that the application has added, such as TLS.</summary>
     public void AddTo(SiloConnectionOptions options)
     {
@@ -33,7 +37,14 @@ internal sealed partial class ClusterHandshake(IOptions<ClusterOptions> cluster,
     private ConnectionDelegate Greet(ConnectionDelegate next) => async connection =>
     {
         await GreetAsync(connection).ConfigureAwait(false);
-        await next(connection).ConfigureAwait(false);
+        try
+        {
+            await next(connection).ConfigureAwait(false);
+        }
+        finally
+        {
+            Closed?.Invoke(connection.RemoteEndPoint);
+        }
     };
 
     private async Task GreetAsync(ConnectionContext connection)

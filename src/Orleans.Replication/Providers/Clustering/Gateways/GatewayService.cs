@@ -9,7 +9,8 @@ namespace Orleans.Replication.Providers.Clustering.Gateways;
 
 /// <summary>
 /// Returns the gateways of the cluster, and the members of its group, from the replica of this silo. This does not need a quorum, so the list may be old. With
-/// <see cref="RaftClusteringOptions.ServeGateways"/>, every peer can use this service; without it, peers with the <see cref="RaftReplicationOptions.AccessToken"/>.
+/// <see cref="RaftClusteringOptions.ServeGateways"/>, every peer can use this service; without it, peers with the <see cref="RaftReplicationOptions.AccessToken"/>
+/// or the <see cref="RaftReplicationOptions.GatewayToken"/>.
 /// </summary>
 internal sealed class GatewayService(
     IOptions<RaftClusteringOptions> options, IOptions<RaftReplicationOptions> access, IOptions<ClusterOptions> cluster, IReplicationHost replication)
@@ -19,6 +20,7 @@ internal sealed class GatewayService(
     {
         Everyone = options.Value.ServeGateways,
         Token = access.Value.AccessTokens(),
+        OtherToken = access.Value.GatewayTokens(),
     };
 
     public override string Cluster => cluster.Value.ClusterId;

@@ -34,7 +34,8 @@ internal sealed class RaftGatewayListOptionsValidator(IOptions<RaftGatewayListOp
             throw Invalid(
                 nameof(value.AccessToken),
                 $"is missing, so the client cannot check who answers at {SiloSeeds.Show(name)}. Write the AccessToken of the silos here, "
-                + "or in Orleans:Replication:AccessToken. Or write the seed with its peer id: /ip4/10.0.0.1/tcp/4001/p2p/12D3KooW…");
+                + "or in Orleans:Replication:AccessToken. A client that only calls grains can use their GatewayToken instead. "
+                + "Or write the seed with its peer id: /ip4/10.0.0.1/tcp/4001/p2p/12D3KooW…");
         }
 
         if (seeds.Names.Count > 0 && !Secrets.IsGood(value.AccessToken))

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using System.Net;
 using System.Net.Sockets;
@@ -7,6 +8,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Transport;
+using Orleans.Replication.Providers.Clustering.Connections;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Clustering.Membership;
@@ -14,19 +16,18 @@ namespace Orleans.Replication.Providers.Clustering.Membership;
 /// <summary>
 /// Votes against silos whose process has certainly exited, without waiting for missed probes. Orleans' own probes continue, and detect all other failures.
 /// <para>
-/// A process has certainly exited if a member of the group is disconnected, <em>and</em> the silo's endpoint refuses connections twice in a row. The number of refusing silos must not exceed the
-/// number of disconnected members. Otherwise a refusal proves nothing: the silos may not listen at all, as in some tests, or a firewall may refuse the connections.
+/// A process has certainly exited if its endpoint refuses connections twice in a row. But silos may not listen at all, as in
+/// some tests, or a firewall may refuse the connections. So the refusing silos with replicas must not outnumber the disconnected
+/// members. For a silo without a replica, this silo's own endpoint must not refuse.
 /// </para>
 /// </summary>
 /// <remarks>
-/// Checks when a connection with a member is lost, and once before Orleans validates that all active silos are reachable. The second check is needed because a silo cannot join while a dead silo is
-/// active in the table, and after a power failure no other silo may be there to vote. A silo without a replica has no connections with members, and does nothing.
+/// Checks when a connection with a member, or one of Orleans' connections, is lost. <see cref="JoinWait"/> also calls it: a silo
+/// cannot join while a dead silo is active in the table, and after a power failure no other silo may be there to vote.
+/// A silo without a replica has no connections with members, so it votes only against silos like itself.
 /// </remarks>
 internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecycle>, IDisposable
 {
-    /// <summary>The stage directly before Orleans validates the connections to all active silos.</summary>
-    private const int BeforeConnectionsAreValidated = ServiceLifecycleStage.Active - 101;
-
     private const int MaxLooks = 12;
 
     /// <summary>Minimum number of checks after a lost connection, because the silo's endpoint may close a moment later.</summary>
@@ -34,7 +35,9 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
 
     private static readonly TimeSpan BetweenLooks = TimeSpan.FromMilliseconds(250);
 
-    private readonly IMembershipTable _table;
+    private readonly RaftMembershipTable _table;
+    private readonly ISiloPeers _peers;
+    private readonly ClusterHandshake _connections;
     private readonly IClusterMembershipService _membership;
     private readonly KnownSilos? _silos;
     private readonly ILocalSiloDetails _self;
@@ -46,8 +49,13 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
     private readonly EndPointProbe _refuses;
     private readonly SemaphoreSlim _lost = new(0, 1);
 
+    /// <summary>The machines whose connections have ended since the last check began. A cluster may have too many to probe all.</summary>
+    private readonly ConcurrentDictionary<IPAddress, bool> _closed = [];
+
     public LostProcesses(
-        IMembershipTable table,
+        RaftMembershipTable table,
+        ISiloPeers peers,
+        ClusterHandshake connections,
         IClusterMembershipService membership,
         ILocalSiloDetails self,
         IOptions<ClusterMembershipOptions> options,
@@ -59,29 +67,39 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
         EndPointProbe? refuses = null)
     {
         _refuses = refuses ?? ClosedEndPoint.RefusesAsync;
-        _loops = loops;
+        (_loops, _peers, _connections) = (loops, peers, connections);
         (_table, _membership, _silos, _self, _time) = (table, membership, silos, self, time);
         _logger = loggers.CreateLogger(LogCategories.LostProcesses);
         _options = options.Value;
-        _isOn = silos is not null && clustering.Value.VoteAgainstLostProcesses && _options.LivenessEnabled;
+        _isOn = clustering.Value.VoteAgainstLostProcesses && _options.LivenessEnabled;
         _silos?.Lost += OnLost;
+        _connections.Closed += OnClosed;
     }
 
     /// <inheritdoc/>
     public void Participate(ISiloLifecycle observer)
     {
         ArgumentNullException.ThrowIfNull(observer);
-        if (!_isOn)
-            return;
-        observer.Subscribe(nameof(LostProcesses), BeforeConnectionsAreValidated, token => LookAsync(atLeast: 1, token));
-        _loops.Subscribe(observer, nameof(LostProcesses), ServiceLifecycleStage.Active, RunAsync);
+        if (_isOn)
+            _loops.Subscribe(observer, nameof(LostProcesses), ServiceLifecycleStage.Active, RunAsync);
     }
+
+    /// <summary>Checks for a silo that has not joined yet.</summary>
+    public Task LookBeforeJoinAsync(CancellationToken cancellationToken) =>
+        _isOn ? LookAsync(isJoining: true, cancellationToken) : Task.CompletedTask;
 
     /// <inheritdoc/>
     public void Dispose()
     {
         _silos?.Lost -= OnLost;
+        _connections.Closed -= OnClosed;
         _lost.Dispose();
+    }
+
+    private void OnClosed(EndPoint? remote)
+    {
+        if (_isOn && _closed.TryAdd((remote as IPEndPoint)?.Address.MapToIPv6() ?? IPAddress.None, true))
+            OnLost();
     }
 
     private void OnLost()
@@ -101,27 +119,36 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
         while (true)
         {
             await _lost.WaitAsync(cancellationToken).ConfigureAwait(false);
-            await LookAsync(LooksBehindLoss, cancellationToken).ConfigureAwait(false);
+            await LookAsync(isJoining: false, cancellationToken).ConfigureAwait(false);
         }
     }
 
     /// <summary>Checks repeatedly while a process seems to have exited.</summary>
-    /// <param name="atLeast">Minimum number of checks.</param>
-    /// <param name="cancellationToken">Cancels the checks.</param>
     [SuppressMessage("Design", "CA1031", Justification = "Not needed for correctness: the probes of the runtime detect the same failure later.")]
-    private async Task LookAsync(int atLeast, CancellationToken cancellationToken)
+    private async Task LookAsync(bool isJoining, CancellationToken cancellationToken)
     {
+        var closed = isJoining ? null : _closed.Keys.Where(machine => _closed.TryRemove(machine, out _)).ToList();
         var refused = new HashSet<SiloAddress>();
         var voted = new HashSet<SiloAddress>();
         try
         {
-            for (var look = 1; look <= MaxLooks && _silos!.Missing > 0; look++)
+            // A silo without a replica has no copy of the table.
+            var rows = _silos is null ? await _table.ReadActiveAsync(cancellationToken).ConfigureAwait(false) : null;
+            var remote = rows?.Where(row => !row.HasReplicas).Select(row => row.Entry.SiloAddress);
+            for (var look = 1; look <= MaxLooks; look++)
             {
-                var silent = await FindRefusingAsync(cancellationToken).ConfigureAwait(false);
-                if (silent.Count == 0 && look >= atLeast)
+                var (members, workers) = ListSuspects(remote, closed?.Union(_closed.Keys).ToList());
+                if (members.Count + workers.Count == 0)
                     return;
-                var isCertain = silent.Count <= _silos.Missing;
-                foreach (var silo in silent.Where(silo => isCertain && refused.Contains(silo) && !voted.Contains(silo)))
+                var silent = await FindRefusingAsync([.. members, .. workers], cancellationToken).ConfigureAwait(false);
+                if (silent.Count == 0 && (isJoining || look >= LooksBehindLoss))
+                    return;
+                var lost = silent.Intersect(refused).Except(voted).ToList();
+                if (silent.Count(members.Contains) > _silos?.Missing)
+                    lost.RemoveAll(members.Contains);
+                if (lost.Exists(workers.Contains) && await RefusesAsync(_self.SiloAddress, cancellationToken).ConfigureAwait(false))
+                    lost.RemoveAll(workers.Contains);
+                foreach (var silo in lost)
                 {
                     if (await VoteAsync(silo, cancellationToken).ConfigureAwait(false) == DeathVoteOutcome.Cast)
                         voted.Add(silo);
@@ -141,13 +168,34 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
         }
     }
 
-    /// <summary>Finds the active silos whose endpoints refuse connections.</summary>
-    private async Task<IReadOnlyList<SiloAddress>> FindRefusingAsync(CancellationToken cancellationToken)
+    /// <summary>Lists the active silos to probe: those with replicas, and those without.</summary>
+    /// <param name="remote">The silos without a replica; null to find them in the local table.</param>
+    /// <param name="closed">The machines whose connections have ended; null while this silo joins.</param>
+    private (List<SiloAddress> Members, List<SiloAddress> Workers) ListSuspects(IEnumerable<SiloAddress>? remote, List<IPAddress>? closed)
     {
-        var others = _membership.CurrentSnapshot.Members.Values
+        var all = _membership.CurrentSnapshot.Members;
+        var others = all.Values
             .Where(member => member.Status == SiloStatus.Active && !member.SiloAddress.Endpoint.Equals(_self.SiloAddress.Endpoint))
             .Select(member => member.SiloAddress)
             .ToList();
+        var workers = others.Intersect(remote ?? _peers.Identify(others)?[null] ?? []).ToList();
+        var members = others.Except(workers).ToList();
+
+        // A joining silo has never reached the others, and may be behind a firewall. An active member is the better judge.
+        if (closed is null && members.Count > 0)
+            workers.Clear();
+
+        // Behind a proxy or a NAT, the address of a connection does not show its silo.
+        if (closed?.Except(all.Keys.Select(MachineOf)).Any() == false)
+            workers.RemoveAll(silo => !closed.Contains(MachineOf(silo)));
+        return (_silos?.Missing > 0 ? members : [], workers);
+
+        static IPAddress MachineOf(SiloAddress silo) => silo.Endpoint.Address.MapToIPv6();
+    }
+
+    /// <summary>Finds the silos whose endpoints refuse connections.</summary>
+    private async Task<IReadOnlyList<SiloAddress>> FindRefusingAsync(List<SiloAddress> others, CancellationToken cancellationToken)
+    {
         var refuses = await Task.WhenAll(others.Select(silo => RefusesAsync(silo, cancellationToken))).ConfigureAwait(false);
         return [.. others.Where((_, i) => refuses[i])];
     }
@@ -155,7 +203,7 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
     /// <summary>True if the machine refuses connections at each known endpoint of the silo's process.</summary>
     private async Task<bool> RefusesAsync(SiloAddress silo, CancellationToken cancellationToken)
     {
-        var probes = _silos!.EndPointsOf(silo.Endpoint).Select(endPoint => _refuses(endPoint, _time, cancellationToken));
+        var probes = (_silos?.EndPointsOf(silo.Endpoint) ?? [silo.Endpoint]).Select(endPoint => _refuses(endPoint, _time, cancellationToken));
         var refuses = await Task.WhenAll(probes).ConfigureAwait(false);
         return refuses.Length > 0 && refuses.All(refused => refused);
     }
@@ -170,7 +218,7 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
         return outcome;
     }
 
-    [LoggerMessage(Level = LogLevel.Warning, Message = "The process of silo {Silo} has exited: a member of the group is disconnected, and the silo's endpoint refuses connections. Vote against the silo: {Outcome}")]
+    [LoggerMessage(Level = LogLevel.Warning, Message = "The process of silo {Silo} has exited: its endpoint refuses connections. Vote against the silo: {Outcome}")]
     private partial void LogVoted(SiloAddress silo, DeathVoteOutcome outcome);
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "Could not check whether the silo process has exited, or could not vote on it. Orleans' probes will detect it.")]

@@ -13,7 +13,7 @@ namespace Orleans.Replication.Providers.Clustering.Membership;
 /// conditions, is one command.
 /// </summary>
 internal sealed class MembershipStateTable()
-    : ProviderTable<MembershipCommand>(TableName), IRemoteTable, IUrgentTable, IPipelinedTable
+    : ProviderTable<MembershipCommand>(TableName), IRestrictedTable, IUrgentTable, IPipelinedTable
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "membership";
@@ -39,6 +39,11 @@ internal sealed class MembershipStateTable()
 
     /// <summary>Reads the peer id of a silo's replicas; null if the silo has none.</summary>
     public static string? ReadPeer(MembershipKeys keys, SiloAddress silo, IStateReader state) => state.TryGet(keys.Peer(silo), out var record) ? FieldReader.Record(record.Value).Text() : null;
+
+    /// <inheritdoc/>
+    /// <remarks>Each silo votes in the rows of the others, and declares them dead.</remarks>
+    public ValueTask<string?> FindForbiddenAsync(RaftGroup group, Command command, CancellationToken cancellationToken) =>
+        new(Read(command.Key.Span, command.Payload) is MembershipCommand.Write { Peer.Length: > 0 } ? "register a silo with replicas" : null);
 
     /// <inheritdoc/>
     protected override MembershipCommand Decode(ref FieldReader payload) => MembershipCommand.Decode(ref payload);

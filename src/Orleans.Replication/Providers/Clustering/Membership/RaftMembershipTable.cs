@@ -105,6 +105,14 @@ internal sealed partial class RaftMembershipTable : IMembershipTable
         return new([.. MembershipStateTable.ReadRows(_keys, snapshot).Select(ToRow)], ReadVersion(snapshot));
     }
 
+    /// <summary>Reads the active silos, and whether each has replicas.</summary>
+    public async Task<List<(MembershipEntry Entry, bool HasReplicas)>> ReadActiveAsync(CancellationToken cancellationToken)
+    {
+        using var snapshot = await ReadAsync(_all, cancellationToken).ConfigureAwait(false);
+        return [.. MembershipStateTable.ReadRows(_keys, snapshot).Where(row => row.Entry.Status == SiloStatus.Active)
+            .Select(row => (row.Entry, MembershipStateTable.ReadPeer(_keys, row.Entry.SiloAddress, snapshot) is not null))];
+    }
+
     /// <inheritdoc/>
     public Task<bool> InsertRowAsync(MembershipEntry entry, TableVersion tableVersion, CancellationToken cancellationToken = default) =>
         WriteRowAsync(entry, 0, tableVersion, _peer() ?? string.Empty, cancellationToken);
