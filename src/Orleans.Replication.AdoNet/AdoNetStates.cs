@@ -82,10 +82,38 @@ internal sealed class AdoNetStates : IOldStates, IDisposable
         }
     }
 
+    public async Task<long> CountRemindersAsync(CancellationToken cancellationToken)
+    {
+        var connection = await _source.OpenConnectionAsync(cancellationToken).ConfigureAwait(false);
+        await using var closing = connection.ConfigureAwait(false);
+        using var command = connection.CreateCommand();
+        command.CommandText = $"SELECT COUNT(*) FROM OrleansRemindersTable WHERE ServiceId = {_marker}ServiceId";
+        AddParameters(command, ("ServiceId", ServiceId));
+        try
+        {
+            return Convert.ToInt64(await command.ExecuteScalarAsync(cancellationToken).ConfigureAwait(false), CultureInfo.InvariantCulture);
+        }
+        catch (DbException error) when (!error.IsTransient && connection.State == System.Data.ConnectionState.Open)
+        {
+            // The database has no such table. Drivers share no code for that.
+            return 0;
+        }
+    }
+
     public void Dispose()
     {
         if (_ownsSource)
             _source.Dispose();
+    }
+
+    private static void AddParameters(DbCommand command, params (string Name, object Value)[] values)
+    {
+        foreach (var (name, value) in values)
+        {
+            var parameter = command.CreateParameter();
+            (parameter.ParameterName, parameter.Value) = (name, value);
+            command.Parameters.Add(parameter);
+        }
     }
 
     /// <remarks>Drivers differ in the types that they return for numbers.</remarks>
@@ -98,13 +126,7 @@ internal sealed class AdoNetStates : IOldStates, IDisposable
         using var command = connection.CreateCommand();
         command.CommandText = "SELECT GrainTypeString, GrainTypeHash, GrainIdHash, GrainIdN0, GrainIdN1, GrainIdExtensionString, PayloadBinary "
             + $"FROM OrleansStorage WHERE GrainIdHash >= {_marker}FirstHash AND GrainIdHash <= {_marker}LastHash AND ServiceId = {_marker}ServiceId";
-        foreach (var (name, value) in new (string, object)[] { ("FirstHash", first), ("LastHash", last), ("ServiceId", ServiceId) })
-        {
-            var parameter = command.CreateParameter();
-            (parameter.ParameterName, parameter.Value) = (name, value);
-            command.Parameters.Add(parameter);
-        }
-
+        AddParameters(command, ("FirstHash", first), ("LastHash", last), ("ServiceId", ServiceId));
         var reader = await command.ExecuteReaderAsync(cancellationToken).ConfigureAwait(false);
         await using var ending = reader.ConfigureAwait(false);
         var cursor = first.ToString(CultureInfo.InvariantCulture);
@@ -120,8 +142,8 @@ internal sealed class AdoNetStates : IOldStates, IDisposable
     {
         var (name, first, second) = (reader.GetString(0), NumberOf(reader, 3), NumberOf(reader, 4));
         var (extension, payload) = (reader.GetValue(5) as string, reader.GetValue(6) as byte[]);
-        return _keys.FindKeys(name, (int)NumberOf(reader, 1), (int)NumberOf(reader, 2), first, second, extension)
-            .Select(key => new OldRow(OldKeys.OfRow(name, key), payload, cursor))
+        var keys = _keys.FindKeys(name, (int)NumberOf(reader, 1), (int)NumberOf(reader, 2), first, second, extension).Distinct().ToList();
+        return keys.Select(key => new OldRow(OldKeys.OfRow(name, key), payload, cursor) { HasTwin = keys.Count > 1 })
             .DefaultIfEmpty(new(
                 OldKeys.OfRow(name, string.Create(CultureInfo.InvariantCulture, $"{first},{second},{extension}")),
                 null,

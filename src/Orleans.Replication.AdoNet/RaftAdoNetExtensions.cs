@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
@@ -36,6 +37,18 @@ public static class RaftAdoNetExtensions
             services.GetRequiredService<IOptionsMonitor<AdoNetGrainStorageOptions>>().Get(name),
             options.ServiceId ?? services.GetProviderClusterOptions(name).Value.ServiceId,
             name));
+        return builder;
+    }
+
+    /// <inheritdoc cref="MoveStatesFromAdoNet(ISiloBuilder, string, Action{AdoNetGrainStorageOptions}, Action{StateMoveInOptions})"/>
+    [OverloadResolutionPriority(-1)]
+    public static ISiloBuilder MoveStatesFromAdoNet(
+        this ISiloBuilder builder, string name, Action<OptionsBuilder<AdoNetGrainStorageOptions>> configureDatabase,
+        Action<StateMoveInOptions>? configureOptions = null)
+    {
+        ArgumentNullException.ThrowIfNull(configureDatabase);
+        builder.MoveStatesFromAdoNet(name, (AdoNetGrainStorageOptions _) => { }, configureOptions);
+        configureDatabase(builder.Services.AddOptions<AdoNetGrainStorageOptions>(name));
         return builder;
     }
 }

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
@@ -32,6 +33,18 @@ public static class RaftRedisExtensions
         StatesMoveIn.Add(builder.Services, name, configureOptions, (services, options) => new RedisStates(
             services.GetRequiredService<IOptionsMonitor<RedisStorageOptions>>().Get(name),
             options.ServiceId ?? services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId));
+        return builder;
+    }
+
+    /// <inheritdoc cref="MoveStatesFromRedis(ISiloBuilder, string, Action{RedisStorageOptions}, Action{StateMoveInOptions})"/>
+    [OverloadResolutionPriority(-1)]
+    public static ISiloBuilder MoveStatesFromRedis(
+        this ISiloBuilder builder, string name, Action<OptionsBuilder<RedisStorageOptions>> configureRedis,
+        Action<StateMoveInOptions>? configureOptions = null)
+    {
+        ArgumentNullException.ThrowIfNull(configureRedis);
+        builder.MoveStatesFromRedis(name, (RedisStorageOptions _) => { }, configureOptions);
+        configureRedis(builder.Services.AddOptions<RedisStorageOptions>(name));
         return builder;
     }
 }

@@ -54,7 +54,10 @@ internal sealed class RedisStates : IOldStates, IDisposable
     public async Task<byte[]?> FindAsync(byte[] key, CancellationToken cancellationToken)
     {
         var database = (await ConnectAsync(cancellationToken).ConfigureAwait(false)).GetDatabase();
-        var data = await database.HashGetAsync((byte[])[.. _prefix, .. key], "data").WaitAsync(cancellationToken).ConfigureAwait(false);
+
+        // A replica may be behind, or may have started without its data.
+        var data = await database.HashGetAsync((byte[])[.. _prefix, .. key], "data", CommandFlags.DemandMaster)
+            .WaitAsync(cancellationToken).ConfigureAwait(false);
         return data.IsNullOrEmpty ? null : (byte[]?)data;
     }
 
@@ -73,7 +76,7 @@ internal sealed class RedisStates : IOldStates, IDisposable
             {
                 var here = $"{EndPointCollection.ToString(servers[i])} {position}";
                 object[] arguments = [position, "MATCH", pattern, "COUNT", PageKeys.ToString(CultureInfo.InvariantCulture)];
-                var page = await server.ExecuteAsync(connection.GetDatabase().Database, "SCAN", arguments)
+                var page = await server.ExecuteAsync(connection.GetDatabase().Database, "SCAN", arguments, CommandFlags.DemandMaster)
                     .WaitAsync(cancellationToken).ConfigureAwait(false);
                 position = (string)page[0]!;
                 foreach (var keys in ((byte[][])page[1]!).Chunk(ParallelReads))
@@ -86,6 +89,10 @@ internal sealed class RedisStates : IOldStates, IDisposable
             while (position != "0");
         }
     }
+
+    public async Task<long> CountRemindersAsync(CancellationToken cancellationToken) =>
+        await (await ConnectAsync(cancellationToken).ConfigureAwait(false)).GetDatabase()
+            .SortedSetLengthAsync($"{ServiceId}/reminders", flags: CommandFlags.DemandMaster).WaitAsync(cancellationToken).ConfigureAwait(false);
 
     public void Dispose()
     {
@@ -118,7 +125,10 @@ internal sealed class RedisStates : IOldStates, IDisposable
             ?? throw new IOException("Redis has no connected primary.");
         if (connection.GetServer(any) is not { ServerType: ServerType.Cluster } member)
             return [any];
-        var cluster = await member.ClusterNodesAsync().ConfigureAwait(false)
+
+        // The client refuses CLUSTER NODES without allowAdmin, but sends it itself when it reads its configuration.
+        await connection.ConfigureAsync().ConfigureAwait(false);
+        var cluster = member.ClusterConfiguration
             ?? throw new IOException("Redis has not listed the nodes of its cluster.");
         return [.. cluster.Nodes.Where(node => !node.IsReplica && node.Slots.Count > 0).Select(node => node.EndPoint!)
             .OrderBy(EndPointCollection.ToString, StringComparer.Ordinal)];

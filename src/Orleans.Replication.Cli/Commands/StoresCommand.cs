@@ -30,6 +30,7 @@ internal sealed class StoresCommand : RemoteCommand
             move.Problems,
             WaitingRows = move.Waiting,
             move.Examples,
+            Unplaced = move.Unplaced.Select(rows => new { rows.Kind, rows.Rows, rows.Remedy, rows.Examples, rows.IsAccepted }),
         });
         report.Write(new { Moves = json }, people =>
         {
@@ -63,9 +64,9 @@ internal sealed class StoresCompareCommand : RemoteCommand
     private const string CompareText = "Starts a comparison of both stores now. The move is not complete until that has found all equal.";
 
     private const string AcceptText = """
-        Decides all conflicts of a move for this cluster, and compares again.
+        Decides all conflicts of a move for this cluster, accepts the rows that 'stores' lists, and compares again.
 
-        A move in ignores what the old store has for these rows. A move out overwrites them in the target.
+        A move in deletes nothing, but grains that do not find their row then start empty. A move out overwrites the conflicts in the target.
         """;
 
     private readonly bool _accepts;

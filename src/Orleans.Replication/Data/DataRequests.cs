@@ -2,7 +2,6 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Messages;
-using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
@@ -46,8 +45,6 @@ internal sealed partial class DataRequests(
 
                 // Before that version, the lines may go to a silo that does not know these fields.
                 request.Read.KnowsChecks &= cluster.ClusterVersion >= LineCheck.Since;
-                if (request.Read.Form is DataForm.Export or DataForm.Count)
-                    RequireCopied(reader.Map, request.Read.Provider);
                 var destination = new ChunkStream(answer.SendAsync);
                 await using (destination.ConfigureAwait(false))
                 {
@@ -78,6 +75,8 @@ internal sealed partial class DataRequests(
     {
         var decoder = new LineDecoder(reader.Map, request, writer.MaxBytes, services);
         var entries = await decoder.DecodeAsync(cancellationToken).ConfigureAwait(false);
+        var moves = new RunningMoves(reader.Map, services);
+        await moves.PrepareChangeAsync(entries.Select(entry => entry.Id), cancellationToken).ConfigureAwait(false);
         foreach (var same in entries.GroupBy(entry => entry.Place.Layout))
             await same.Key.PrepareLoadAsync(same, request.Writes, services, cancellationToken).ConfigureAwait(false);
         var import = new EntryImport(request, reader, writer, services);
@@ -94,6 +93,7 @@ internal sealed partial class DataRequests(
                 .ExceptBy(import.Existing.Select(entry => entry.Line), entry => entry.Line).Select(entry => entry.Id);
             reply.MayBeActive = request.Writes && (request.Deactivates || request.HasEtag)
                 && !await new LoadNotice(services, time, _logger).SendAsync(written, areNew: import.Expected == 0).ConfigureAwait(false);
+            await moves.FollowAsync(request.Writes ? written : []).ConfigureAwait(false);
         }
 
         if (request is { Writes: true, HasEtag: true } && entries is [{ Head: not null } put])
@@ -103,16 +103,6 @@ internal sealed partial class DataRequests(
         }
 
         return reply;
-    }
-
-    /// <summary>An export would lack the data that is still in another store.</summary>
-    private void RequireCopied(DataMap map, string provider)
-    {
-        var unfinished = map.Select(provider.Length == 0 ? null : provider).Select(selected => MoveMark.In(routes, selected.Name))
-            .FirstOrDefault(mark => mark is { Exists: true, IsCopied: false });
-        if (unfinished is not null)
-            throw new RpcException(FailureKind.Rejected,
-                $"'{unfinished.Name}' has not copied all data yet. Wait until 'stores' shows it as complete.");
     }
 
     private async Task<DataReply> DeleteAsync(
@@ -132,6 +122,8 @@ internal sealed partial class DataRequests(
             Provider = request.Provider.Length > 0 ? request.Provider : null,
             Name = request.HasName ? request.Name : null,
         };
+        var moves = new RunningMoves(reader.Map, services);
+        await moves.PrepareReadAsync(filter, grain, cancellationToken).ConfigureAwait(false);
         var found = await reader.ReadAsync(filter, grain, withValues: false, cancellationToken)
             .Where(record => record.Part is null).ToListAsync(cancellationToken).ConfigureAwait(false);
 
@@ -146,8 +138,9 @@ internal sealed partial class DataRequests(
                 : new RpcException(FailureKind.Invalid, $"The grain has {all}. Add the name, or --provider.");
         }
 
+        await moves.PrepareChangeAsync([entry], cancellationToken).ConfigureAwait(false);
         var isInOtherStore = !layout.Tombstone.IsEmpty && new[] { DataNames.MoveIn, DataNames.MoveOut }
-            .Any(kind => reader.Map.Catalog.Find(DataNames.Of(kind, entry.Provider)) is not null);
+            .Any(kind => routes.View.Catalog.Find(DataNames.Of(kind, entry.Provider)) is not null);
         if (isInOtherStore && layout.IsCleared(head.Value))
         {
             throw new RpcException(
@@ -168,6 +161,7 @@ internal sealed partial class DataRequests(
 
         LogChanged(peer, "deleted", entry);
         var isNoticed = await new LoadNotice(services, time, _logger).SendAsync([entry], areNew: false).ConfigureAwait(false);
+        await moves.FollowAsync([entry]).ConfigureAwait(false);
         return new() { Changed = entry.ToString(), MayBeActive = !isNoticed };
     }
 

@@ -30,6 +30,7 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         var grain = request.Form == DataForm.Get
             ? GrainKeys.Of(request.ExactGrain) ?? reader.Map.ParseGrain(request.Grain)
             : default(GrainId?);
+        await new RunningMoves(reader.Map, services).PrepareReadAsync(filter, grain, cancellationToken).ConfigureAwait(false);
         _hasChecks = request.KnowsChecks;
         using var lines = new LineWriter(destination);
         if (request.Form == DataForm.Export)

@@ -56,6 +56,7 @@ internal sealed class ClaimSource(IServiceProvider services) : IClaimSource, IGr
         services.TryAddSingleton<IClaimSource>(provider => provider.GetRequiredService<ClaimSource>());
         services.AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<ClaimSource>());
         StoreMoves.AddTo(services);
+        StateDeclarations.AddTo(services);
         AgentRestart.AddTo(services);
         services.AddSingleton<CatalogCheck>();
         services.AddSingleton<ICatalogCheck>(provider => provider.GetRequiredService<CatalogCheck>());

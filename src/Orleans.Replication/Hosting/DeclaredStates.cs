@@ -3,7 +3,6 @@ using Orleans.Metadata;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Data;
 using Orleans.Replication.Providers;
-using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Hosting;
@@ -11,14 +10,13 @@ namespace Orleans.Replication.Hosting;
 /// <inheritdoc cref="IDeclaredStates"/>
 internal sealed class DeclaredStates(
     GrainClassMap classes, IEnumerable<ProviderClaim> providers, IServiceProviderIsKeyedService registered)
-    : IDeclaredStates, IStateDeclarations
+    : IDeclaredStates
 {
     private readonly GrainClaims _claims = new(providers.Select(provider => provider.Name).ToHashSet(), registered);
 
     /// <summary>Adds what a silo with replicas needs to show and change the data of grains.</summary>
     public static void AddDataRequests(IServiceCollection services) => services
         .AddSingleton<ILifecycleParticipant<ISiloLifecycle>, ReplacementKeeper>()
-        .AddSingleton<IStateDeclarations, DeclaredStates>()
         .AddSingleton<IDeclaredStates, DeclaredStates>().AddSingleton<DataUsage>().AddSingleton<IDataRequests, DataRequests>();
 
     public bool HasClass(GrainType grainType) => FindClass(grainType) is not null;
@@ -28,17 +26,13 @@ internal sealed class DeclaredStates(
     public Type? FindDeclaration(GrainType grainType, string place, string stateName) =>
         FindClass(grainType) is { } found ? _claims.FindDeclaration(found, place, stateName) : null;
 
-    public Type? TypeOf(string provider, StateId state) =>
-        FindDeclaration(state.Grain.Type, provider, state.Name) is { } declared ? RecordLayout.Of(provider)?.TypeIn(declared) : null;
+    private Type? FindClass(GrainType grainType) => FindClass(classes, grainType) is { ContainsGenericParameters: false } found ? found : null;
 
-    public bool IsElsewhere(string provider, StateId state) =>
-        FindClass(state.Grain.Type) is { } found && _claims.PlacesOf(found, state.Name).ToList() is [_, ..] places && !places.Contains(provider);
-
-    private Type? FindClass(GrainType grainType)
+    public static Type? FindClass(GrainClassMap classes, GrainType grainType)
     {
         try
         {
-            return classes.TryGetGrainClass(grainType, out var found) && !found.ContainsGenericParameters ? found : null;
+            return classes.TryGetGrainClass(grainType, out var found) ? found : null;
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {

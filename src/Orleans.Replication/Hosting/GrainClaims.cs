@@ -35,10 +35,6 @@ internal sealed class GrainClaims(IReadOnlySet<string> providers, IServiceProvid
     public Type? FindDeclaration(Type grainClass, string place, string stateName) =>
         StatesOf(grainClass).FirstOrDefault(state => state.Place == place && state.Name == stateName).Declared;
 
-    /// <summary>Returns the places in which a class declares a state.</summary>
-    public IEnumerable<string?> PlacesOf(Type grainClass, string stateName) =>
-        StatesOf(grainClass).Where(state => state.Name == stateName).Select(state => state.Place);
-
     public string? Find<TProvider>(string kind, string? name)
     {
         var isDefault = string.IsNullOrWhiteSpace(name);
@@ -57,7 +53,7 @@ internal sealed class GrainClaims(IReadOnlySet<string> providers, IServiceProvid
         }
     }
 
-    private IEnumerable<Declaration> StatesOf(Type grainClass) => (
+    public IEnumerable<Declaration> StatesOf(Type grainClass) => (
         from parameter in grainClass.GetConstructors().SelectMany(constructor => constructor.GetParameters())
         from facet in parameter.GetCustomAttributes().OfType<IFacetMetadata>().Take(1)
         from kind in RecordLayout.All

@@ -1,3 +1,5 @@
+using Orleans.Replication.Cluster.Messages;
+
 namespace Orleans.Replication;
 
 /// <summary>Reports on the moves of states and reminders from and to other stores. A service of every silo.</summary>
@@ -13,8 +15,8 @@ public interface IStoreMoves
     /// </summary>
     /// <param name="name">A <see cref="StoreMoveStatus.Name"/>.</param>
     /// <param name="acceptConflicts">
-    /// True decides all conflicts for this cluster. A move in ignores what the old store has for them. A move out overwrites
-    /// it in the target.
+    /// True decides all conflicts for this cluster, and accepts the <see cref="StoreMoveStatus.Unplaced"/> rows that are listed
+    /// now. A move in keeps the old values too. A move out overwrites them in the target.
     /// </param>
     /// <exception cref="ArgumentException">No silo runs such a move.</exception>
     /// <exception cref="ReplicationException">The group <c>default</c> has not answered.</exception>
@@ -52,8 +54,38 @@ public sealed class StoreMoveStatus
     /// <summary>The rows that are stored here under their old key, and that no grain has read yet.</summary>
     public long WaitingRows { get; internal init; }
 
-    /// <summary>Describes some of the late rows, conflicts and problems of the last pass.</summary>
+    /// <summary>Describes some of the late rows, conflicts and problems of the last pass, and all unplaced rows.</summary>
     public IReadOnlyList<string> Examples { get; internal init; } = [];
+
+    /// <summary>The rows of a move in that no grain will read. The move is not complete until they are accepted.</summary>
+    public IReadOnlyList<UnplacedRows> Unplaced { get; internal init; } = [];
+}
+
+/// <summary>Rows of an old store that no grain will read, all for the same reason.</summary>
+public sealed class UnplacedRows
+{
+    internal UnplacedRows(ListedRows listed) => Listed = listed;
+
+    /// <summary>The reason, with the grain class or the state name.</summary>
+    public string Kind => Listed.Kind;
+
+    /// <summary>The number of rows; 0 if the reason is that the old store is empty.</summary>
+    public long Rows => Listed.Rows;
+
+    /// <summary>What to change so that grains read the rows.</summary>
+    public string Remedy => Listed.Remedy;
+
+    /// <summary>Names some of the rows.</summary>
+    public IReadOnlyList<string> Examples => Listed.Examples;
+
+    /// <summary>True if an operator has decided to go on without the rows.</summary>
+    public bool IsAccepted => Listed.IsAccepted;
+
+    internal ListedRows Listed { get; }
+
+    /// <summary>Returns all properties in one line.</summary>
+    public override string ToString() => $"{(IsAccepted ? "Accepted: " : "")}{Kind}{(Rows > 0 ? $": {Rows} rows" : "")}"
+        + $"{(Examples.Count > 0 ? $", such as {string.Join(", ", Examples)}" : "")}. {Remedy}";
 }
 
 /// <summary>How far a move from or to another store is.</summary>
@@ -68,7 +100,7 @@ public enum StoreMovePhase
     /// <summary>All rows were copied once. No comparison has found all equal since the last difference.</summary>
     Comparing = 2,
 
-    /// <summary>The other store fails, or there are conflicts or problems.</summary>
+    /// <summary>The other store fails, or there are conflicts, problems, or unplaced rows to accept.</summary>
     NeedsAttention = 3,
 
     /// <summary>All is equal. After a move in, the old store can go. After a move out, the application can switch.</summary>

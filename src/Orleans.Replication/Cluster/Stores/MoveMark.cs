@@ -26,6 +26,9 @@ internal sealed class MoveMark(DataRoutes routes, string name)
     /// <summary>True once the cluster has all rows of the old store. It then never reads them through again.</summary>
     public bool IsCopied => Entry?.Places[0] == Copied;
 
+    /// <summary>True if release 0.2.0 has completed the move. It did not check that grains find the rows.</summary>
+    public bool IsUnchecked => Entry is { IsChecked: false } entry && entry.Places[0] == Copied;
+
     /// <summary>The old store that <see cref="IsCopied"/> is about (<see cref="StoreOf"/>); empty if there is none.</summary>
     public string Store => Entry?.Store ?? "";
 
@@ -36,6 +39,11 @@ internal sealed class MoveMark(DataRoutes routes, string name)
     public string MissingSetting =>
         $"'{name}' has not copied all data yet, and this silo has no setting for the old store. Add the setting again. To give "
         + $"the rest of the data up instead: orleans-replication catalog forget {CatalogConflict.ForShell(name)} --at ADDRESS";
+
+    /// <summary>The providers with data of grains that have no move out.</summary>
+    public IEnumerable<string> Staying => routes.View.Catalog.Entries.Select(entry => entry.Name).Where(provider =>
+        DataNames.KindOf(provider) is DataNames.Storage or DataNames.Reminders or DataNames.Journals or DataNames.DurableJournals
+            or DataNames.Transactions && !Out(routes, provider).Exists);
 
     private CatalogEntry? Entry => routes.View.Catalog.Find(name);
 
@@ -49,8 +57,10 @@ internal sealed class MoveMark(DataRoutes routes, string name)
     public static string StoreOf(string? serviceId, string address) =>
         Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{serviceId}\n{address}")), 0, 8);
 
+    public static bool IsCopying(CatalogEntry? entry) => entry?.Places[0] == Copying;
+
     /// <summary>True if the cluster has all rows of this store.</summary>
-    public bool HasCopied(string store) => Entry is { } entry && entry.Places[0] == Copied && entry.Store == store;
+    public bool HasCopied(string store, string? keyFormat) => Entry is { } entry && entry.Places[0] == Copied && Has(entry, store, keyFormat);
 
     /// <summary>Waits until this silo's catalog can be trusted. Call it before the properties decide anything.</summary>
     public Task ConfirmAsync(bool isWrite, CancellationToken cancellationToken) =>
@@ -78,6 +88,7 @@ internal sealed class MoveMark(DataRoutes routes, string name)
                     Generation = 1,
                     Places = { prepare is null ? Copied : Copying },
                     Added = catalog.Version,
+                    IsChecked = prepare is null,
                 };
                 entry.Store = store;
                 if (keyFormat is not null)
@@ -90,22 +101,27 @@ internal sealed class MoveMark(DataRoutes routes, string name)
     }
 
     /// <summary>Sets <see cref="IsCopied"/>, unless the move has begun again with another store.</summary>
-    public Task SetCopiedAsync(string store, CancellationToken cancellationToken) =>
-        SetAsync(entry => entry.Store == store && entry.Places[0] != Copied, Copied, store, cancellationToken);
+    public Task SetCopiedAsync(string store, string? keyFormat, CancellationToken cancellationToken) =>
+        SetAsync(entry => Has(entry, store, keyFormat) && entry.Places[0] != Copied, Copied, store, keyFormat, cancellationToken);
 
-    /// <summary>Begins the move again, with another store.</summary>
-    public Task ReopenAsync(string store, CancellationToken cancellationToken) =>
-        SetAsync(entry => entry.Store != store, Copying, store, cancellationToken);
+    /// <summary>Begins the move again, with another store or key format.</summary>
+    public Task ReopenAsync(string store, string? keyFormat, CancellationToken cancellationToken) =>
+        SetAsync(entry => !Has(entry, store, keyFormat), Copying, store, keyFormat, cancellationToken);
 
-    private async Task SetAsync(Func<CatalogEntry, bool> isDue, string phase, string store, CancellationToken cancellationToken)
+    private static bool Has(CatalogEntry entry, string store, string? keyFormat) =>
+        entry.Store == store && entry.Serializers.FirstOrDefault() == keyFormat;
+
+    private async Task SetAsync(
+        Func<CatalogEntry, bool> isDue, string phase, string store, string? keyFormat, CancellationToken cancellationToken)
     {
         while (Entry is { } known && isDue(known))
         {
             var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
             if (catalog.Find(name)?.Clone() is { } entry && isDue(entry))
             {
-                entry.Places[0] = phase;
-                entry.Store = store;
+                (entry.Places[0], entry.Store, entry.IsChecked) = (phase, store, phase == Copied);
+                if (keyFormat is not null)
+                    entry.Serializers[0] = keyFormat;
                 await PutAsync(catalog, entry, cancellationToken).ConfigureAwait(false);
             }
 

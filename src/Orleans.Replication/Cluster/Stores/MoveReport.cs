@@ -7,30 +7,37 @@ namespace Orleans.Replication.Cluster.Stores;
 internal static class MoveReport
 {
     /// <param name="obstacle">Why the move cannot begin or continue, as far as this silo knows.</param>
-    public static StoreMoveStatus Describe(MoveMark mark, StoreProgress progress, MoveSilos silos, string? obstacle)
+    /// <param name="isLast">True if all other moves in are known to be complete. They may use the same store.</param>
+    public static StoreMoveStatus Describe(MoveMark mark, StoreProgress progress, MoveSilos silos, string? obstacle, bool isLast = false)
     {
-        var (phase, summary) = Judge(mark, progress, silos, obstacle);
+        var (phase, summary) = Judge(mark, progress, silos, obstacle, isLast);
+        var unplaced = progress.Listed.Select(rows => new UnplacedRows(new(rows) { IsAccepted = progress.HasAccepted(rows) })).ToList();
         return new()
         {
             Name = mark.Name,
             Phase = phase,
-            Summary = summary,
+            Summary = summary + Warning(mark, progress),
             Rows = progress.RowsSoFar > 0 && phase != StoreMovePhase.Complete ? progress.RowsSoFar : progress.Rows,
             LateRows = progress.LateRows,
-            Conflicts = progress.Conflicts,
+            Conflicts = progress.Conflicts + progress.Undecided().Where(rows => rows.IsConflict).Sum(rows => rows.Rows),
             Problems = progress.Problems,
             WaitingRows = progress.Waiting,
-            Examples = [.. progress.Examples],
+            Examples = [.. progress.Examples, .. unplaced.Select(rows => rows.ToString())],
+            Unplaced = unplaced,
         };
     }
 
-    private static (StoreMovePhase Phase, string Summary) Judge(MoveMark mark, StoreProgress progress, MoveSilos silos, string? obstacle)
+    private static (StoreMovePhase Phase, string Summary) Judge(
+        MoveMark mark, StoreProgress progress, MoveSilos silos, string? obstacle, bool isLast)
     {
         var name = CatalogConflict.ForShell(mark.Name);
+        var question = mark.IsUnchecked ? null : Question(mark, progress);
+        if (obstacle is not null && progress.Undecided().Any(rows => rows.Kind == RowKind.Empty.Text && rows.Store != mark.Store))
+            return (StoreMovePhase.NeedsAttention, obstacle);
         if (!mark.Exists)
             return (StoreMovePhase.Waiting, obstacle ?? "The move begins in a moment.");
         if (mark.IsCopied && silos.Runner is null && silos.Lacking.Count == silos.All.Count)
-            return (StoreMovePhase.Complete, "The old store is no longer used.");
+            return question is null ? (StoreMovePhase.Complete, "The old store is no longer used.") : (StoreMovePhase.NeedsAttention, question);
         if (silos.Runner is null)
         {
             return (StoreMovePhase.Waiting, "No silo with a replica has the setting of the move. Add it. To give the move up instead"
@@ -42,9 +49,10 @@ internal static class MoveReport
 
         // A move in may have begun again since the progress was read. During a move out, a silo that has joined since the pass
         // began may have written without the setting.
-        var isCurrent = mark.IsMoveIn ? mark.IsCopied : !silos.All.Except(progress.Silos).Any();
+        var hasNewSilo = silos.All.Except(progress.Silos).Any();
+        var isCurrent = mark.IsMoveIn ? mark.IsCopied && question is null : !hasNewSilo;
         if (progress.IsEqual && progress.Requested == progress.Answered && isCurrent)
-            return (StoreMovePhase.Complete, Completion(mark, progress));
+            return (StoreMovePhase.Complete, Completion(mark, progress, isLast));
         if (progress.Error.Length > 0)
             return (StoreMovePhase.NeedsAttention, $"The move has failed, and tries again: {progress.Error}");
         if (progress.Passes == 0)
@@ -64,6 +72,9 @@ internal static class MoveReport
                 + $"orleans-replication stores compare {name} --at ADDRESS");
         }
 
+        // A new silo may have the corrected setting, or the missing class.
+        if (question is not null && !hasNewSilo)
+            return (StoreMovePhase.NeedsAttention, question);
         return (StoreMovePhase.Comparing, (mark.IsMoveIn, progress.Changed) switch
         {
             (true, > 0) => $"{progress.Changed} rows of the old store were new or changed, and are copied now. Stop whatever still writes to it.",
@@ -72,10 +83,26 @@ internal static class MoveReport
         });
     }
 
-    private static string Completion(MoveMark mark, StoreProgress progress) => mark.IsMoveIn
-        ? $"All {progress.Rows} rows are here, and the old store can go. Remove the setting of the move first."
+    /// <returns>Null if nothing waits for the operator's acceptance.</returns>
+    private static string? Question(MoveMark mark, StoreProgress progress) => progress.Undecided().ToList() is [var first, ..] all
+        ? (all.Sum(rows => rows.Rows) is > 0 and var count ? $"No grain will read {count} rows. " : "")
+            + $"{first.Kind}. {first.Remedy} {(all.Count > 1 ? $"'stores' lists {all.Count - 1} more kinds. " : "")}"
+            + "Keep the old store until that is corrected. To go on as it is, which deletes nothing but lets grains without "
+            + $"their row start empty: orleans-replication stores accept {CatalogConflict.ForShell(mark.Name)} --at ADDRESS"
+        : null;
+
+    private static string Warning(MoveMark mark, StoreProgress progress) => !mark.IsUnchecked ? ""
+        : " Warning: an earlier release has completed this move, without checking that grains read the rows. "
+            + (Question(mark, progress) ?? (progress.IsReviewed ? "A later check has left nothing to decide." : "No check has finished since."));
+
+    private static string Completion(MoveMark mark, StoreProgress progress, bool isLast) => mark.IsMoveIn
+        ? $"All {progress.Rows} rows are here"
+            + (mark.IsUnchecked && (!progress.IsReviewed || progress.Undecided().Any()) ? "."
+                : isLast ? ", and the old store can go. Remove the setting of the move first."
+                : ". Keep the old store until all moves are complete.")
             + (progress.Waiting > 0 ? $" {progress.Waiting} rows are kept under their old key until a grain reads them." : "")
             + (progress.Error.Length > 0 ? $" The last comparison has failed: {progress.Error}" : "")
         : $"All {progress.Rows} rows are equal in the target, and each write goes to both stores. Stop all silos, then start them "
-            + "with the target as their provider." + (progress.Waiting > 0 ? $" {progress.Waiting} rows without a grain stay behind." : "");
+            + "with the target as their provider." + (progress.Waiting > 0 ? $" {progress.Waiting} rows without a grain stay behind." : "")
+            + (mark.Staying.ToList() is [_, ..] staying ? $" No move copies the data of {string.Join(", ", staying)}." : "");
 }

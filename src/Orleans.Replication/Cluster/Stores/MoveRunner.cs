@@ -94,9 +94,9 @@ internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogg
         var end = await ChangeAsync(progress => Finish(progress, start, pass, silos), stopping).ConfigureAwait(false);
         _lastError = null;
         var summary = MoveReport.Describe(move.Mark, end, move.Silos, obstacle: null).Summary;
-        if (!isFirst && !pass.IsClean)
+        if (!isFirst && (!pass.IsClean || end.Undecided().Any()))
             LogDifferences(Name, summary, string.Join(' ', pass.Examples));
-        else if (end.IsEqual != start.IsEqual || isFirst)
+        else if (end.IsEqual != start.IsEqual || isFirst || pass.Accepts)
             LogProgress(Name, summary);
 
         async Task CheckpointAsync(MovePass running, CancellationToken cancellationToken)

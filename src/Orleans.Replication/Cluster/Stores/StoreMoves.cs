@@ -75,11 +75,13 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
 
     public async Task<IReadOnlyList<StoreMoveStatus>> GetStatusAsync(CancellationToken cancellationToken = default)
     {
-        List<StoreMoveStatus> all = [];
+        List<(MoveMark Mark, Func<bool, StoreMoveStatus> Describe)> all = [];
         foreach (var mark in Marks)
         {
             var (move, silos) = (Find(mark.Name), MoveSilos.Read(services, mark.Name));
-            var progress = mark.Exists ? await StoreMoveTable.ReadAsync(routes, mark.Name, cancellationToken).ConfigureAwait(false) : new();
+            var progress = await ReadAsync(mark, cancellationToken).ConfigureAwait(false);
+            if (mark.IsUnchecked && !progress.IsReviewed)
+                services.GetService<IRowReviews>()?.Start(mark);
 
             // No silo may be told that the setting can go while its own catalog still requires it.
             if (progress.IsEqual && mark is { IsMoveIn: true, IsCopied: false })
@@ -88,22 +90,33 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
                 ? mark.IsCopied ? null : mark.IsMoveIn ? mark.MissingSetting : silos.Obstacle
                 : move.HasOtherStore ? move.Refusal ?? OtherStore
                 : mark.Exists ? move.Obstacle : move.Refusal;
-            all.Add(MoveReport.Describe(mark, progress, silos, obstacle));
+            all.Add((mark, isLast => MoveReport.Describe(mark, progress, silos, obstacle, isLast)));
         }
 
-        return all;
+        var areAllIn = all.TrueForAll(move => !move.Mark.IsMoveIn || move.Describe(false).Phase == StoreMovePhase.Complete);
+        return [.. all.Select(move => move.Describe(areAllIn))];
     }
 
     public async Task CompareAsync(string name, bool acceptConflicts = false, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(name);
-        if (!DataNames.IsMove(name) || !new MoveMark(routes, name).Exists || MoveSilos.Read(services, name).Runner is null)
+        var mark = Marks.FirstOrDefault(known => known.Name == name);
+        var isRun = mark is { Exists: true } && MoveSilos.Read(services, name).Runner is not null;
+
+        // An empty store is accepted before its move begins. Stored rows can be checked after the setting is gone.
+        if (mark is null || !(isRun || (acceptConflicts
+            ? (await ReadAsync(mark, cancellationToken).ConfigureAwait(false)).Listed.Count > 0
+            : services.GetService<IRowReviews>()?.Start(mark) == true)))
             throw new ArgumentException($"No silo runs a move named '{MovePass.Printable(name)}'. 'stores' lists the moves. Nothing was changed.");
-        await StoreMoveTable.ChangeAsync(
-            routes,
-            name,
-            progress => (progress.Requested, progress.Accepts) = (progress.Requested + 1, progress.Accepts || acceptConflicts),
-            cancellationToken).ConfigureAwait(false);
+        await StoreMoveTable.ChangeAsync(routes, name, Request, cancellationToken).ConfigureAwait(false);
+
+        void Request(StoreProgress progress)
+        {
+            if (isRun)
+                (progress.Requested, progress.Accepts) = (progress.Requested + 1, progress.Accepts || acceptConflicts);
+            if (acceptConflicts)
+                progress.AcceptListed();
+        }
     }
 
     /// <summary>Answers <c>orleans-replication stores</c>.</summary>
@@ -122,9 +135,13 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
             Problems = status.Problems,
             Waiting = status.WaitingRows,
             Examples = { status.Examples },
+            Unplaced = { status.Unplaced.Select(rows => rows.Listed) },
         });
         return new() { Moves = { reports } };
     }
+
+    private async Task<StoreProgress> ReadAsync(MoveMark mark, CancellationToken cancellationToken) =>
+        routes.View.Catalog.Version > 0 ? await StoreMoveTable.ReadAsync(routes, mark.Name, cancellationToken).ConfigureAwait(false) : new();
 
     private StoreMove? Find(string name) => Own.FirstOrDefault(move => move.Mark.Name == name);
 }

@@ -43,6 +43,9 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     /// <summary>Providers add the types of the members to what they write. <see cref="ReadAsync"/> checks them.</summary>
     public RecordedTypes Members => field ??= new(services.GetRequiredService<SerializerSessionPool>());
 
+    /// <summary>True on a silo that is not started. It cannot look up the names that a cluster has recorded.</summary>
+    public bool IsOffline { get; init; }
+
     private AliasHistory History => field ??= services.GetRequiredService<AliasHistory>();
 
     private TimeProvider Time => services.GetService<TimeProvider>() ?? TimeProvider.System;
@@ -171,7 +174,7 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
         var type = services.GetServices<FormerTypeName>().LastOrDefault(former => former.Name == name)?.Type
             ?? types.GetValueOrDefault(name)
             ?? types.Values.FirstOrDefault(moved => moved.FullName == name);
-        var aliases = type is null ? await History.FindAsync(name, cancellationToken).ConfigureAwait(false) : [];
+        var aliases = type is null && !IsOffline ? await History.FindAsync(name, cancellationToken).ConfigureAwait(false) : [];
         if (aliases.Where(types.ContainsKey).Select(alias => types[alias]).Distinct().ToList() is [var only])
             type = only;
         if (type is null)

@@ -17,7 +17,7 @@ namespace Orleans.Replication.Providers.Journals;
 /// <summary>A named log-consistency provider. Creates the log views of journaled grains.</summary>
 internal sealed class RaftLogConsistencyProvider(
     string name, RaftLogConsistencyOptions options, Func<GrainId, IGroupClient> group, int maxCommandBytes, RenamedTypes renamed,
-    Serializer views, DataRoutes routes)
+    Serializer views, DataRoutes routes, IOldRowGuard? oldRows)
     : ILogViewAdaptorFactory
 {
     /// <summary>Creates the provider with a name.</summary>
@@ -31,7 +31,8 @@ internal sealed class RaftLogConsistencyProvider(
             services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.MaxCommandBytes,
             services.GetRequiredService<RenamedTypes>(),
             services.GetRequiredService<Serializer>(),
-            services.GetRequiredService<DataRoutes>());
+            services.GetRequiredService<DataRoutes>(),
+            services.GetService<IOldRowGuard>());
     }
 
     /// <summary>False, because the journal stores the events itself.</summary>
@@ -54,6 +55,8 @@ internal sealed class RaftLogConsistencyProvider(
         return new RaftLogViewAdaptor<TLogView, TLogEntry>(
             hostGrain, initialState, services, journal, options.GrainStorageSerializer, renamed, maxCommandBytes)
         {
+            RequireNew = oldRows is null ? null : () => oldRows.RequireNoRowAsync(services.GrainId, grainTypeName),
+
             // A cluster has a catalog from version 3 on.
             Snapshots = settings is null
                 ? null

@@ -50,6 +50,9 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     /// <summary>Null for a view without <see cref="StoredViewAttribute"/>.</summary>
     public ViewSnapshots<TView>? Snapshots { get; init; }
 
+    /// <summary>Throws if an empty journal has its data elsewhere. Null after the first read.</summary>
+    public Func<Task>? RequireNew { get; set; }
+
     /// <inheritdoc/>
     TView ILogViewRead<TView, TEvent>.ConfirmedView => Complete().ConfirmedView;
 
@@ -256,6 +259,9 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
         // A snapshot could contain the batch, which must be found among the events.
         var snapshot = _position.Count == 0 && batch is null && Snapshots is not null ? await Snapshots.ReadAsync().ConfigureAwait(true) : null;
         using var reading = await journal.OpenAsync(snapshot?.Position ?? _position).ConfigureAwait(true);
+        if (reading.Position.Count == 0 && RequireNew is not null)
+            await RequireNew().ConfigureAwait(true);
+        RequireNew = null;
         if (snapshot is not null && !reading.Restarted)
         {
             (_view, _position) = snapshot.Value;

@@ -8,7 +8,6 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Model;
-using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 using Orleans.Serialization.Serializers;
@@ -37,8 +36,8 @@ internal sealed partial class RaftGrainStorage(
     /// <summary>Reads states whose classes were renamed; null to use only the serializer.</summary>
     public RenamedTypes? Renamed { get; init; }
 
-    /// <summary>Takes part in moves from and to other stores; null to ignore them.</summary>
-    public StateMoves? Moves { get; init; }
+    /// <summary>The command that clears a state.</summary>
+    public ReadOnlyMemory<byte> Cleared => options.DeleteStateOnClear ? GrainRecord.Deletion : GrainRecord.Tombstone;
 
     /// <summary>Returns the grain whose code is running, if any.</summary>
     public Func<GrainId?>? Caller { get; init; }
@@ -57,7 +56,6 @@ internal sealed partial class RaftGrainStorage(
             name == ProviderConstants.DEFAULT_PUBSUB_PROVIDER_NAME ? services.GetRequiredService<ShutdownLimit>() : null)
         {
             Renamed = services.GetService<RenamedTypes>(),
-            Moves = new(services, name),
             Caller = () => contexts?.GrainContext?.GrainId,
         };
     }
@@ -81,28 +79,9 @@ internal sealed partial class RaftGrainStorage(
     {
         try
         {
-            // Only the grain decides transactions. Another reader must not invalidate the grain's etag.
-            var fences = TransactionFence.Guards(typeof(T)) && Caller?.Invoke() == grainId;
+            var fences = Fences<T>(grainId);
             var record = await FindAsync(grainId, stateName, cancellationToken).ConfigureAwait(false);
-            if (record is null && Moves is { Exist: true })
-                record = await FindMovedAsync<T>(Moves, new(grainId, stateName), cancellationToken).ConfigureAwait(false);
-            if (fences)
-            {
-                var key = GrainStorageTable.Key(name, grainId, stateName);
-                record = await TransactionFence.RewriteAsync(group(grainId), key, record, cancellationToken).ConfigureAwait(false);
-            }
-
-            if (record is { } found && GrainRecord.Decode(found.Value) is { Kind: GrainRecordKind.State, State: var bytes })
-            {
-                grainState.State = await DeserializeAsync<T>(stateName, grainId, bytes, found.Version, cancellationToken).ConfigureAwait(false);
-                grainState.RecordExists = true;
-            }
-            else
-            {
-                grainState.State = CreateState<T>();
-                grainState.RecordExists = false;
-            }
-            grainState.ETag = ETagOf(record?.Version ?? 0);
+            await LoadAsync(stateName, grainId, record, fences, grainState, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (e is not (UnreadableRecordException or OperationCanceledException))
         {
@@ -115,13 +94,8 @@ internal sealed partial class RaftGrainStorage(
     {
         try
         {
-            var record = await GrainStateSerializer.WriteAsync(options.GrainStorageSerializer, grainState.State, cancellationToken).ConfigureAwait(false);
-            record = Renamed?.Members.Append<T>(options.GrainStorageSerializer, record, GrainRecord.HeaderBytes) ?? record;
-            var moves = await PrepareMovesAsync<T>(new(grainId, stateName), grainState.ETag, cancellationToken).ConfigureAwait(false);
-            var version = await ChangeAsync("write", stateName, grainId, record, grainState.ETag, cancellationToken).ConfigureAwait(false);
-            if (moves is not null)
-                await moves.FinishAsync<T>(new(grainId, stateName), isClear: false, cancellationToken).ConfigureAwait(false);
-            grainState.ETag = ETagOf(version);
+            var record = await EncodeAsync(grainState.State, cancellationToken).ConfigureAwait(false);
+            grainState.ETag = await ChangeAsync("write", stateName, grainId, record, grainState.ETag, cancellationToken).ConfigureAwait(false);
             grainState.RecordExists = true;
         }
         catch (Exception e) when (e is not (InconsistentStateException or OperationCanceledException))
@@ -136,14 +110,7 @@ internal sealed partial class RaftGrainStorage(
         try
         {
             var fresh = CreateState<T>();
-            var moves = await PrepareMovesAsync<T>(new(grainId, stateName), grainState.ETag, cancellationToken).ConfigureAwait(false);
-            var deletes = options.DeleteStateOnClear
-                && (moves is null || !await moves.NeedsTombstoneAsync(new(grainId, stateName), cancellationToken).ConfigureAwait(false));
-            var record = deletes ? GrainRecord.Deletion : GrainRecord.Tombstone;
-            var version = await ChangeAsync("clear", stateName, grainId, record, grainState.ETag, cancellationToken).ConfigureAwait(false);
-            if (moves is not null)
-                await moves.FinishAsync<T>(new(grainId, stateName), isClear: true, cancellationToken).ConfigureAwait(false);
-            grainState.ETag = ETagOf(version);
+            grainState.ETag = await ChangeAsync("clear", stateName, grainId, Cleared, grainState.ETag, cancellationToken).ConfigureAwait(false);
             grainState.RecordExists = false;
             grainState.State = fresh;
         }
@@ -153,48 +120,36 @@ internal sealed partial class RaftGrainStorage(
         }
     }
 
-    /// <returns>Null if the provider has no move.</returns>
-    private async ValueTask<StateMoves?> PrepareMovesAsync<T>(StateId state, string? etag, CancellationToken cancellationToken)
+    /// <summary>Only the grain decides transactions. Another reader must not invalidate its etag. Call it before any await.</summary>
+    public bool Fences<T>(GrainId grainId) => TransactionFence.Guards(typeof(T)) && Caller?.Invoke() == grainId;
+
+    /// <summary>Sets a state from its record.</summary>
+    public async ValueTask LoadAsync<T>(
+        string stateName, GrainId grainId, StateRecord? record, bool fences, IGrainState<T> grainState, CancellationToken cancellationToken)
     {
-        if (Moves is null)
-            return null;
-        await Moves.ConfirmAsync(cancellationToken).ConfigureAwait(false);
-        if (!Moves.Exist)
-            return null;
-        await Moves.PrepareAsync(cancellationToken).ConfigureAwait(false);
-
-        // A write without a read must conflict with a row of the old store, as it would have there.
-        if (etag is null)
-            await AdoptAsync<T>(Moves, state, cancellationToken).ConfigureAwait(false);
-        return Moves;
-    }
-
-    /// <summary>Returns the record of a state that had none, if the old store has a row for it.</summary>
-    private async Task<StateRecord?> FindMovedAsync<T>(StateMoves moves, StateId state, CancellationToken cancellationToken)
-    {
-        if (!await AdoptAsync<T>(moves, state, cancellationToken).ConfigureAwait(false)
-            || await FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false) is not { } record)
-            return null;
-        await moves.FinishAsync<T>(state, isClear: false, cancellationToken).ConfigureAwait(false);
-        return record;
-    }
-
-    private Task<bool> AdoptAsync<T>(StateMoves moves, StateId state, CancellationToken cancellationToken)
-    {
-        return moves.AdoptAsync(state, CanReadAsync, cancellationToken);
-
-        async ValueTask<bool> CanReadAsync(byte[] payload)
+        if (fences)
         {
-            try
-            {
-                await DeserializeAsync<T>(state.Name, state.Grain, payload, version: 0, cancellationToken).ConfigureAwait(false);
-                return true;
-            }
-            catch (UnreadableRecordException)
-            {
-                return false;
-            }
+            var key = GrainStorageTable.Key(name, grainId, stateName);
+            record = await TransactionFence.RewriteAsync(group(grainId), key, record, cancellationToken).ConfigureAwait(false);
         }
+
+        if (record is { } found && GrainRecord.Decode(found.Value) is { Kind: GrainRecordKind.State, State: var bytes })
+        {
+            grainState.State = await DeserializeAsync<T>(stateName, grainId, bytes, found.Version, cancellationToken).ConfigureAwait(false);
+            grainState.RecordExists = true;
+        }
+        else
+        {
+            grainState.State = CreateState<T>();
+            grainState.RecordExists = false;
+        }
+        grainState.ETag = ETagOf(record?.Version ?? 0);
+    }
+
+    public async ValueTask<ReadOnlyMemory<byte>> EncodeAsync<T>(T state, CancellationToken cancellationToken)
+    {
+        var record = await GrainStateSerializer.WriteAsync(options.GrainStorageSerializer, state, cancellationToken).ConfigureAwait(false);
+        return Renamed?.Members.Append<T>(options.GrainStorageSerializer, record, GrainRecord.HeaderBytes) ?? record;
     }
 
     private async ValueTask<T?> DeserializeAsync<T>(string stateName, GrainId grainId, ReadOnlyMemory<byte> state, long version, CancellationToken cancellationToken)
@@ -211,7 +166,7 @@ internal sealed partial class RaftGrainStorage(
         }
     }
 
-    private ValueTask<StateRecord?> FindAsync(GrainId grainId, string stateName, CancellationToken cancellationToken)
+    public ValueTask<StateRecord?> FindAsync(GrainId grainId, string stateName, CancellationToken cancellationToken)
     {
         var key = GrainStorageTable.Key(name, grainId, stateName);
         return shutdown is null
@@ -223,7 +178,8 @@ internal sealed partial class RaftGrainStorage(
         ? group(grainId).ProposeAsync(command, cancellationToken)
         : shutdown.LimitAsync(group(grainId), command, static (access, command, stop) => access.ProposeAsync(command, stop), cancellationToken);
 
-    private async Task<long> ChangeAsync(
+    /// <returns>The new etag.</returns>
+    public async Task<string?> ChangeAsync(
         string operation, string stateName, GrainId grainId, ReadOnlyMemory<byte> record, string? etag, CancellationToken cancellationToken)
     {
         var expected = 0L;
@@ -236,7 +192,7 @@ internal sealed partial class RaftGrainStorage(
 
         var command = new Command(GrainStorageTable.TableName, GrainStorageTable.Key(name, grainId, stateName), record, expected);
         var result = await ProposeAsync(grainId, command, cancellationToken).ConfigureAwait(false);
-        return result.Status == CommandStatus.Ok ? result.Version : throw Conflict(operation, stateName, grainId, result.Version, etag);
+        return result.Status == CommandStatus.Ok ? ETagOf(result.Version) : throw Conflict(operation, stateName, grainId, result.Version, etag);
     }
 
     private InconsistentStateException Conflict(string operation, string stateName, GrainId grainId, long storedVersion, string? etag)
@@ -250,13 +206,13 @@ internal sealed partial class RaftGrainStorage(
             etag);
     }
 
-    private RaftGrainStorageException Failed(string operation, string stateName, GrainId grainId, Exception cause) =>
+    public RaftGrainStorageException Failed(string operation, string stateName, GrainId grainId, Exception cause) =>
         new($"Failed to {operation} state '{stateName}' of grain {grainId} in storage '{name}': {cause.Message}", cause);
 
     // A record that does not exist has version 0 and no etag.
     private static string? ETagOf(long version) => version == 0 ? null : VersionETag.Format(version);
 
-    private T CreateState<T>() => activators.GetActivator<T>().Create();
+    public T CreateState<T>() => activators.GetActivator<T>().Create();
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "Conflict: cannot {Operation} state {StateName} of {GrainId} in storage {Storage}: stored etag {Stored}, activation's etag {ETag}")]
     private partial void LogConflict(string operation, string stateName, GrainId grainId, string storage, string? stored, string? etag);

@@ -7,8 +7,8 @@ using Orleans.Providers;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Storage;
+using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Runtime;
-using Orleans.Runtime.Hosting;
 
 namespace Orleans.Hosting;
 
@@ -76,7 +76,7 @@ public static class RaftGrainStorageServiceCollectionExtensions
         // Do not replace a factory that the application has registered.
         if (services.LastOrDefault(service => service.ServiceType == typeof(IPersistentStateFactory)) is not { } factory || factory.ImplementationType == typeof(PersistentStateFactory))
             services.Replace(ServiceDescriptor.Singleton<IPersistentStateFactory, RaftPersistentStateFactory>());
-        services.AddGrainStorage(name, RaftGrainStorage.Create);
+        MovingGrainStorage.AddTo(services, name);
         return services;
     }
 

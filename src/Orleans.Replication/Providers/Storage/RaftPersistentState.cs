@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Core;
+using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Runtime;
 using Orleans.Storage;
 
@@ -17,7 +18,7 @@ internal sealed class RaftPersistentState<TState> : IPersistentState<TState>, IL
     private UnreadableRecordException? _unreadable;
     private bool _isLoaded;
 
-    public RaftPersistentState(string stateName, IGrainContext activation, RaftGrainStorage storage)
+    public RaftPersistentState(string stateName, IGrainContext activation, IGrainStorage storage)
     {
         _activation = activation;
         _stored = _bridge = new(stateName, activation, storage);
@@ -140,6 +141,6 @@ internal sealed class RaftPersistentStateFactory : IPersistentStateFactory
         var storage = string.IsNullOrWhiteSpace(config.StorageName)
             ? context.ActivationServices.GetService<IGrainStorage>()
             : context.ActivationServices.GetKeyedService<IGrainStorage>(config.StorageName);
-        return storage is RaftGrainStorage raft ? new RaftPersistentState<TState>(config.StateName, context, raft) : _others.Create<TState>(context, config);
+        return storage is MovingGrainStorage raft ? new RaftPersistentState<TState>(config.StateName, context, raft) : _others.Create<TState>(context, config);
     }
 }

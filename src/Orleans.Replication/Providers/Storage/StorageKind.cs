@@ -52,7 +52,8 @@ internal sealed class StorageKind()
     public override async Task PrepareLoadAsync(
         IEnumerable<DecodedEntry> entries, bool writes, IServiceProvider services, CancellationToken cancellationToken)
     {
-        var rows = entries.Where(entry => entry.Id.Grain.Type == MovedRow.Type);
+        var rows = entries.Where(entry => entry.Id.Grain.Type == MovedRow.Type
+            && !entry.Id.Name.StartsWith(MovedRow.Conflict, StringComparison.Ordinal));
         foreach (var row in rows.DistinctBy(entry => (entry.Id.Provider, entry.Id.Name)))
         {
             var (mark, format) = (MoveMark.In(services.GetRequiredService<DataRoutes>(), row.Id.Provider), row.Id.Name);
@@ -62,6 +63,8 @@ internal sealed class StorageKind()
                     $"Line {row.Line} is a row of a former store whose kind does not fit '{mark.Name}' in this cluster.");
             }
 
+            if (MoveMark.Out(services.GetRequiredService<DataRoutes>(), row.Id.Provider) is { Exists: true, Name: var leaving })
+                throw new ArgumentException($"Line {row.Line} is a row of a former store, which cannot be imported during '{leaving}'.");
             if (writes)
                 await mark.AddAsync(format, store: "", prepare: null, cancellationToken).ConfigureAwait(false);
         }

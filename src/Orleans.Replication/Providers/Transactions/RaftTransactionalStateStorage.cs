@@ -43,6 +43,9 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     /// <summary>Reads states whose classes were renamed; null to use only the serializer.</summary>
     public RenamedTypes? Renamed { get; init; }
 
+    /// <summary>Throws if a blank state has its data elsewhere.</summary>
+    public Func<Task>? RequireNew { get; init; }
+
     /// <summary>Reads the state. No write that began earlier, on any silo, can take effect afterwards.</summary>
     /// <remarks>
     /// Orleans aborts a transaction whose commit it does not find here. So a load is a fence: it writes the header
@@ -55,6 +58,8 @@ internal sealed class RaftTransactionalStateStorage<TState>(
         for (var attempt = 0; attempt < LoadFence.MaxAttempts; attempt++)
         {
             var (state, version, metadata) = await ReadAllAsync().ConfigureAwait(false);
+            if (_blank is null && IsBlank(state) && RequireNew is not null)
+                await RequireNew().ConfigureAwait(false);
             if (_own is not { } own || own.Version != version)
             {
                 var fence = CommandOf(new(metadata, [], null, null), version);
@@ -180,6 +185,8 @@ internal sealed class RaftTransactionalStateStorageFactory(
     /// <inheritdoc cref="RaftTransactionalStateStorage{TState}.Renamed"/>
     public RenamedTypes? Renamed { get; init; }
 
+    public IOldRowGuard? OldRows { get; init; }
+
     /// <summary>Creates the provider with a name.</summary>
     public static RaftTransactionalStateStorageFactory Create(IServiceProvider services, string name)
     {
@@ -191,6 +198,7 @@ internal sealed class RaftTransactionalStateStorageFactory(
             services.GetRequiredService<Serializer>())
         {
             Renamed = services.GetService<RenamedTypes>(),
+            OldRows = services.GetService<IOldRowGuard>(),
         };
     }
 
@@ -213,6 +221,7 @@ internal sealed class RaftTransactionalStateStorageFactory(
             serializer)
         {
             Renamed = Renamed,
+            RequireNew = OldRows is null ? null : () => OldRows.RequireNoRowAsync(grainId, stateName),
         };
 }
 

@@ -9,11 +9,12 @@ using Orleans.Storage;
 namespace Orleans.Replication.Tests.Cluster.Stores;
 
 /// <summary>A store in memory, with the keys of a real one. It can be down, and can hold its scans.</summary>
-internal sealed class FakeStates(string format) : IOldStates, IGrainStorage
+internal class FakeStates(string format) : IOldStates, IGrainStorage
 {
     private readonly ConcurrentDictionary<IdSpan, byte[]> _rows = [];
 
-    public string KeyFormat => format;
+    /// <summary>The format that a move is told, which may be wrong.</summary>
+    public string KeyFormat { get => field ?? format; set; }
 
     public string ServiceId => "test";
 

@@ -1,8 +1,11 @@
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Concurrency;
+using Orleans.EventSourcing;
 using Orleans.Providers;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Runtime;
 using Orleans.Storage;
+using Orleans.Transactions.Abstractions;
 
 namespace Orleans.Replication.Tests.Cluster.Stores;
 
@@ -49,6 +52,41 @@ public sealed class TextNoteGrain([PersistentState("note", Notes.Provider)] IPer
 public sealed class GenericNoteGrain<T>([PersistentState("a/b", Notes.Provider)] IPersistentState<Note> note) : Grain, IGenericNote<T>
 {
     public Task<string?> Read() => Task.FromResult(note.State.Text);
+}
+
+public interface IDiary : IGrainWithStringKey
+{
+    /// <summary>Returns the whole text.</summary>
+    Task<string?> Append(string? text);
+}
+
+[StorageProvider(ProviderName = Notes.Provider), LogConsistencyProvider(ProviderName = Notes.Provider)]
+public sealed class JournaledNoteGrain : JournaledGrain<Note, Note>, IDiary
+{
+    public async Task<string?> Append(string? text)
+    {
+        if (text is not null)
+            await RaiseConditionalEvent(new Note { Text = text });
+        return State.Text;
+    }
+
+    protected override void TransitionState(Note state, Note @event) => state.Text += @event.Text;
+}
+
+public interface IDeed : IGrainWithStringKey
+{
+    Task Activate();
+
+    [Transaction(TransactionOption.Create)]
+    Task<string?> Append(string? text);
+}
+
+[Reentrant]
+public sealed class TransactionalNoteGrain([TransactionalState("deed", Notes.Provider)] ITransactionalState<Note> deed) : Grain, IDeed
+{
+    public Task<string?> Append(string? text) => deed.PerformUpdate<string?>(note => note.Text += text);
+
+    public Task Activate() => Task.CompletedTask;
 }
 
 /// <summary>Reads and writes notes in any storage, as an activation would.</summary>

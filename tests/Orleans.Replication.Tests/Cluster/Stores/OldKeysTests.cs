@@ -6,10 +6,10 @@ namespace Orleans.Replication.Tests.Cluster.Stores;
 
 public sealed class OldKeysTests
 {
-    private static readonly StateMapping Numbers = new(GrainType.Create("number"), typeof(NumberNoteGrain), "state");
-    private static readonly StateMapping OtherNumbers = new(GrainType.Create("other"), typeof(OtherNumberNoteGrain), "state");
-    private static readonly StateMapping Guids = new(GrainType.Create("guid"), typeof(GuidNoteGrain), "state");
-    private static readonly StateMapping Texts = new(GrainType.Create("text"), typeof(TextNoteGrain), "state");
+    private static readonly StateMapping Numbers = StateMapping.Of(GrainType.Create("number"), typeof(NumberNoteGrain), "state");
+    private static readonly StateMapping OtherNumbers = StateMapping.Of(GrainType.Create("other"), typeof(OtherNumberNoteGrain), "state");
+    private static readonly StateMapping Guids = StateMapping.Of(GrainType.Create("guid"), typeof(GuidNoteGrain), "state");
+    private static readonly StateMapping Texts = StateMapping.Of(GrainType.Create("text"), typeof(TextNoteGrain), "state");
 
     [Fact]
     public void A_key_of_Redis_with_two_slashes_names_its_state() =>

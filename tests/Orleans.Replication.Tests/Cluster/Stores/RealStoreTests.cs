@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Globalization;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Persistence;
 using Orleans.Replication.Benchmarks.Databases;
@@ -163,6 +164,7 @@ public sealed class RealStoreTests : IDisposable
             await ChangeAsync(old.Services, Other, 20, text: null, hours: 0);
         });
         Report("filled the old store");
+        await RehearseAsync(store);
 
         ConcurrentBag<StoreMoveOptions> limited = [];
         Action<ISiloBuilder> setting = silo => store.MoveFrom(silo.MoveRemindersFrom(store.UseReminders), options =>
@@ -191,7 +193,7 @@ public sealed class RealStoreTests : IDisposable
         Report("moved in");
 
         // No silo has the setting for the old store from here on.
-        setting = silo => store.AddStorage(silo.MoveStatesTo(Notes.Provider, Other, StatesOut).MoveRemindersTo(store.UseReminders, Often));
+        setting = silo => store.AddStorage(silo.MoveStatesTo(Notes.Provider, Other, Often).MoveRemindersTo(store.UseReminders, Often));
         for (var i = 0; i < 3; i++)
             await silos.RestartAsync((runner + i) % 3);
         await AssertEqualAsync(silos.Services(0), Notes.Provider);
@@ -203,13 +205,20 @@ public sealed class RealStoreTests : IDisposable
         await UseOldSiloAsync(store, old => AssertEqualAsync(old.Services, Other));
         Report("moved out and compared");
 
-        void StatesOut(StateMoveOutOptions options)
-        {
-            Often(options);
-            options.LeaveWaitingRows = store.HasOldHashes;
-        }
-
         static void Often(StoreMoveOptions options) => options.CompareInterval = TimeSpan.FromSeconds(1);
+    }
+
+    /// <summary>Without a move of reminders, they are the only finding.</summary>
+    private async Task RehearseAsync(Store store)
+    {
+        await using var silo = TestSilo.CreateAlone(silo => store.MoveFrom(
+            silo.AddRaftReplication(options => options.DataDirectory = Path.Combine(_folder, "unused")).AddRaftGrainStorage(Notes.Provider),
+            _ => { }));
+        var rehearsal = Assert.Single(await StoreRehearsal.RunAsync(silo.Services.GetRequiredService<IHost>(), Token));
+        Assert.Equal(_hours.Count(hours => hours > 0), Assert.Single(rehearsal.Unplaced).Rows);
+        Assert.Equal(
+            _states.Where((state, i) => state.Name == "note" && _texts[i] is not null).Count(),
+            rehearsal.RowsByClass[typeof(TextNoteGrain).FullName!]);
     }
 
     private static async Task UseOldSiloAsync(Store store, Func<TestSilo, Task> use)
@@ -294,7 +303,7 @@ public sealed class RealStoreTests : IDisposable
         TestContext.Current.TestOutputHelper!.WriteLine($"{Count} states: {step} after {_clock.Elapsed.TotalSeconds:F1} s");
 
     /// <param name="TakesBraces">Orleans' ADO.NET provider throws a <see cref="FormatException"/> for a key with braces.</param>
-    /// <param name="HasOldHashes">True if the keys "a" and "0+a" share a row. The copy for the unused key keeps waiting.</param>
+    /// <param name="HasOldHashes">True if the keys "a" and "0+a" share a row.</param>
     private sealed record Store(
         Action<ISiloBuilder> AddStorage, Action<ISiloBuilder> UseReminders,
         Action<ISiloBuilder, Action<StateMoveInOptions>> MoveFrom, bool TakesBraces, bool HasOldHashes = false);

@@ -4,29 +4,18 @@ using Orleans.Replication.Data;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
-using Orleans.Serialization;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Tests.Cluster.Stores;
 
 /// <summary>The rules of moves from and to other stores, with stores in memory. <see cref="RealStoreTests"/> has the real ones.</summary>
-public sealed class StoreMoveTests
+public sealed class StoreMoveTests : StoreMoveSteps
 {
-    private const string In = "move-in/storage/notes";
-    private const string Out = "move-out/storage/notes";
-    private const string RemindersIn = "move-in/reminders";
-
-    private static readonly StateId A = Id("a"), B = Id("b"), C = Id("c"), D = Id("d");
-
-    private readonly FakeReminders _reminders = new();
-    private readonly TaskCompletionSource _scans = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private Action<ISiloBuilder> _setting = _ => { };
-
     [Fact]
     [Trait("Takes", "long")]
     public async Task A_copy_that_has_read_its_rows_long_ago_replaces_no_write_and_no_clear()
     {
-        var old = new FakeStates(OldKeys.Redis) { Hold = _scans.Task };
+        var old = new FakeStates(OldKeys.Redis) { Hold = Scans.Task };
         await using var silos = await StartAsync(MoveIn(old, [A, B, C, D]));
         var storage = silos.Services(0).Storage();
 
@@ -39,7 +28,7 @@ public sealed class StoreMoveTests
             (await Assert.ThrowsAsync<RaftGrainStorageException>(() => storage.ReadNoteAsync(C))).Message,
             StringComparison.Ordinal);
         old.IsDown = false;
-        _scans.SetResult();
+        Scans.SetResult();
         var status = await WaitAsync(silos, In, StoreMovePhase.Complete);
         old.IsDown = true;
 
@@ -81,14 +70,14 @@ public sealed class StoreMoveTests
     [Trait("Takes", "long")]
     public async Task Without_the_setting_a_silo_fails_for_all_that_is_not_copied()
     {
-        var old = new FakeStates(OldKeys.Redis) { Hold = _scans.Task };
-        await _reminders.UpsertRow(Reminder(A));
-        _reminders.RefusesRanges = true;
+        var old = new FakeStates(OldKeys.Redis) { Hold = Scans.Task };
+        await Reminders.UpsertRow(Reminder(A));
+        Reminders.RefusesRanges = true;
         await using var silos = await StartAsync(MoveIn(old, [A, B]) + MoveRemindersIn);
         Assert.Equal("old a", await silos.Services(0).Storage().ReadNoteAsync(A));
         Assert.NotNull(await RemindersOf(silos).ReadRow(A.Grain, "r"));
 
-        _setting = silo => silo.UseRaftReminderService();
+        Setting = silo => silo.UseRaftReminderService();
         await silos.RestartAsync(0);
 
         var storage = silos.Services(0).Storage();
@@ -108,7 +97,7 @@ public sealed class StoreMoveTests
         var (first, second) = (Id("5", "one"), Id("5", "two"));
         await using var silos = await StartAsync(MoveIn(new(OldKeys.AdoNet), [first, A, B]));
         Assert.Equal(3, (await WaitAsync(silos, In, StoreMovePhase.Complete)).WaitingRows);
-        _setting = _ => { };
+        Setting = _ => { };
         await silos.RestartAsync(0);
         var storage = silos.Services(0).Storage();
 
@@ -128,7 +117,7 @@ public sealed class StoreMoveTests
     {
         var old = new FakeStates(OldKeys.Redis);
         await using var silos = await StartAsync(_ => { }, count: 3);
-        _setting = MoveIn(old, [A]);
+        Setting = MoveIn(old, [A]);
         await silos.RestartAsync(0);
 
         var error = await Assert.ThrowsAsync<RaftGrainStorageException>(() => silos.Services(0).Storage().ReadNoteAsync(A));
@@ -144,12 +133,16 @@ public sealed class StoreMoveTests
     [Trait("Takes", "long")]
     public async Task An_empty_old_store_is_taken_for_a_wrong_setting()
     {
-        await using var silos = await StartAsync(MoveIn(new(OldKeys.Redis), []));
+        await using var silos = await StartAsync(MoveIn(new(OldKeys.Redis), []) + MoveRemindersIn);
 
         var error = await Assert.ThrowsAsync<RaftGrainStorageException>(() => silos.Services(0).Storage().ReadNoteAsync(A));
 
         Assert.Contains("no state of the service 'test'", error.Message, StringComparison.Ordinal);
         Assert.Contains("AllowEmptyStore", (await silos.Services(0).StatusAsync(In)).Summary, StringComparison.Ordinal);
+        await RemindersOf(silos).UpsertRow(Reminder(A));
+        Assert.DoesNotContain("can go", (await AcceptAsync(silos, In)).Summary, StringComparison.Ordinal);
+        Assert.Contains("can go", (await AcceptAsync(silos, RemindersIn)).Summary, StringComparison.Ordinal);
+        Assert.Null(await CallAsync(silos, A));
     }
 
     [Theory]
@@ -187,18 +180,18 @@ public sealed class StoreMoveTests
     [Trait("Takes", "long")]
     public async Task A_removed_reminder_does_not_come_back_and_late_changes_are_found()
     {
-        await Task.WhenAll(_reminders.UpsertRow(Reminder(A)), _reminders.UpsertRow(Reminder(B)), _reminders.UpsertRow(Reminder(C)));
-        _reminders.RefusesRanges = true;
+        await Task.WhenAll(Reminders.UpsertRow(Reminder(A)), Reminders.UpsertRow(Reminder(B)), Reminders.UpsertRow(Reminder(C)));
+        Reminders.RefusesRanges = true;
         await using var silos = await StartAsync(MoveRemindersIn);
         var (table, moves) = (RemindersOf(silos), silos.Services(0).GetRequiredService<IStoreMoves>());
 
         Assert.True(await table.RemoveRow(A.Grain, "r", (await table.ReadRow(A.Grain, "r"))!.ETag!));
         await table.UpsertRow(Reminder(B, hours: 2));
-        _reminders.IsDown = true;
+        Reminders.IsDown = true;
         await Assert.ThrowsAsync<ReplicationUnavailableException>(() => table.ReadRow(C.Grain, "r"));
-        (_reminders.IsDown, _reminders.RefusesRanges) = (false, false);
+        (Reminders.IsDown, Reminders.RefusesRanges) = (false, false);
         await WaitAsync(silos, RemindersIn, StoreMovePhase.Complete);
-        await Task.WhenAll(_reminders.UpsertRow(Reminder(B, hours: 3)), _reminders.UpsertRow(Reminder(C, hours: 4)));
+        await Task.WhenAll(Reminders.UpsertRow(Reminder(B, hours: 3)), Reminders.UpsertRow(Reminder(C, hours: 4)));
         await moves.CompareAsync(RemindersIn);
         var status = await WaitAsync(silos, RemindersIn, StoreMovePhase.NeedsAttention);
 
@@ -215,7 +208,7 @@ public sealed class StoreMoveTests
 
         // Without a row, all would be equal although the target is down.
         await silos.Services(0).Storage().WriteNoteAsync(A, "before the move");
-        _setting = silo => silo.MoveStatesTo(Notes.Provider, "target").Services.AddKeyedSingleton<IGrainStorage>("target", target);
+        Setting = silo => silo.MoveStatesTo(Notes.Provider, "target").Services.AddKeyedSingleton<IGrainStorage>("target", target);
         await silos.RestartAsync(0);
         await WaitAsync(silos, Out, StoreMovePhase.NeedsAttention);
         var (storage, moves) = (silos.Services(0).Storage(), silos.Services(0).GetRequiredService<IStoreMoves>());
@@ -251,17 +244,17 @@ public sealed class StoreMoveTests
     {
         await using var silos = await StartAsync(MoveIn(new(OldKeys.Redis), [A]));
         await WaitAsync(silos, In, StoreMovePhase.Complete);
-        _setting = MoveIn(new(OldKeys.Redis) { Address = "renamed" }, [A]);
+        Setting = MoveIn(new(OldKeys.Redis) { Address = "renamed" }, [A]);
         await silos.RestartAsync(0);
         Assert.Equal(["old a", null], await ReadAsync(silos.Services(0).Storage(), A, D));
         await WaitAsync(silos, In, StoreMovePhase.Complete);
 
-        _setting = MoveIn(new(OldKeys.Redis) { Address = "second", Hold = _scans.Task }, [B, C]);
+        Setting = MoveIn(new(OldKeys.Redis) { Address = "second", Hold = Scans.Task }, [B, C]);
         await silos.RestartAsync(0);
 
         Assert.Equal(["old a", "old b", null], await ReadAsync(silos.Services(0).Storage(), A, B, D));
         Assert.NotEqual(StoreMovePhase.Complete, (await silos.Services(0).StatusAsync(In)).Phase);
-        _scans.SetResult();
+        Scans.SetResult();
         await WaitAsync(silos, In, StoreMovePhase.NeedsAttention);
         await silos.Services(0).GetRequiredService<IStoreMoves>().CompareAsync(In, acceptConflicts: true);
         await WaitAsync(silos, In, StoreMovePhase.Complete);
@@ -273,10 +266,11 @@ public sealed class StoreMoveTests
     public async Task Providers_that_share_a_store_keep_no_copy_of_each_others_states()
     {
         var (old, note) = (new FakeStates(OldKeys.Redis), Id("n", "textnote"));
-        await _reminders.UpsertRow(Reminder(A));
+        await Reminders.UpsertRow(Reminder(A));
         await using var silos = await StartAsync(MoveIn(old, [note]) + MoveIn(old, [note], "second") + MoveRemindersIn
             + (silo => silo.AddRaftGrainStorage("second")));
-        foreach (var move in (string[])[In, "move-in/storage/second", RemindersIn])
+        Assert.Equal(0, Assert.Single((await AcceptAsync(silos, "move-in/storage/second")).Unplaced).Rows);
+        foreach (var move in (string[])[In, RemindersIn])
             await WaitAsync(silos, move, StoreMovePhase.Complete);
 
         var usage = await silos.Services(0).GetRequiredService<DataUsage>().MeasureAsync(TestContext.Current.CancellationToken);
@@ -284,47 +278,5 @@ public sealed class StoreMoveTests
         Assert.Equal("old n", await silos.Services(0).Storage().ReadNoteAsync(note));
         Assert.DoesNotContain(usage.Rows, row => row.Provider == "storage/second" || row.IsUnused);
         Assert.Contains(usage.Rows, row => row.Provider == RemindersIn);
-    }
-
-    private static StateId Id(string key, string type = "one") => new(GrainId.Create(type, key), "note");
-
-    private static ReminderEntry Reminder(StateId state, int hours = 1) =>
-        new() { GrainId = state.Grain, ReminderName = "r", StartAt = DateTime.UtcNow.Date.AddDays(20), Period = TimeSpan.FromHours(hours) };
-
-    private static IReminderTable RemindersOf(TestSilos silos) => silos.Services(0).GetRequiredService<IReminderTable>();
-
-    private static async Task<List<string?>> ReadAsync(IGrainStorage storage, params StateId[] states) =>
-        [.. await Task.WhenAll(states.Select(storage.ReadNoteAsync))];
-
-    private static Action<ISiloBuilder> MoveIn(FakeStates old, StateId[] rows, string name = Notes.Provider) =>
-        silo => StatesMoveIn.Add(silo.Services, name, null, (services, _) =>
-        {
-            old.Serializer = new JsonGrainStorageSerializer(services.GetRequiredService<OrleansJsonSerializer>());
-            foreach (var row in rows)
-                old.Put(row, $"old {row.Grain.Key}");
-            return old;
-        });
-
-    private static async Task<StoreMoveStatus> WaitAsync(TestSilos silos, string move, StoreMovePhase phase)
-    {
-        StoreMoveStatus? status = null;
-        await Wait.UntilAsync($"{move} is {phase}", async () => (status = await silos.Services(0).StatusAsync(move)).Phase == phase);
-        return status!;
-    }
-
-    private static async Task<HealthReportEntry> CheckAsync(TestSilos silos) =>
-        (await silos.Services(0).GetRequiredService<HealthCheckService>()
-            .CheckHealthAsync(check => check.Tags.Contains("stores"))).Entries.Single().Value;
-
-    private void MoveRemindersIn(ISiloBuilder silo) => silo.MoveRemindersFrom(old => old.Services.AddSingleton<IReminderTable>(_reminders));
-
-    private Task<TestSilos> StartAsync(Action<ISiloBuilder> setting, short count = 1)
-    {
-        _setting = setting;
-        return TestSilos.CreateAsync(count, silo =>
-        {
-            silo.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
-            _setting(silo.AddRaftGrainStorage(Notes.Provider, options => options.DeleteStateOnClear = true));
-        });
     }
 }

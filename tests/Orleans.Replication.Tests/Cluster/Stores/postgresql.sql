@@ -7,7 +7,7 @@ CREATE TABLE OrleansStorage (
     PayloadBinary bytea, Version integer,
     UNIQUE NULLS NOT DISTINCT (GrainIdHash, GrainTypeHash, GrainIdN0, GrainIdN1, GrainTypeString, GrainIdExtensionString, ServiceId));
 
-CREATE TABLE Reminders (
+CREATE TABLE OrleansRemindersTable (
     ServiceId text, GrainId text, ReminderName text, StartTime timestamptz(3) NOT NULL, Period bigint NOT NULL,
     GrainHash integer NOT NULL, Version integer NOT NULL, PRIMARY KEY (ServiceId, GrainId, ReminderName));
 
@@ -15,7 +15,7 @@ INSERT INTO OrleansQuery
 SELECT name, replace(replace(query,
     '{state}', 'GrainIdHash = @GrainIdHash AND GrainTypeHash = @GrainTypeHash AND GrainIdN0 = @GrainIdN0 AND GrainIdN1 = @GrainIdN1
         AND GrainTypeString = @GrainTypeString AND GrainIdExtensionString IS NOT DISTINCT FROM @GrainIdExtensionString AND ServiceId = @ServiceId'),
-    '{reminders}', 'SELECT GrainId, ReminderName, StartTime, Period, Version FROM Reminders WHERE ServiceId = @ServiceId')
+    '{reminders}', 'SELECT GrainId, ReminderName, StartTime, Period, Version FROM OrleansRemindersTable WHERE ServiceId = @ServiceId')
 FROM (VALUES
     ('ReadFromStorageKey', 'SELECT PayloadBinary, Version FROM OrleansStorage WHERE {state}'),
     ('WriteToStorageKey',
@@ -32,12 +32,13 @@ FROM (VALUES
     ('ReadRangeRows1Key', '{reminders} AND GrainHash > @BeginHash AND GrainHash <= @EndHash'),
     ('ReadRangeRows2Key', '{reminders} AND (GrainHash > @BeginHash OR GrainHash <= @EndHash)'),
     ('UpsertReminderRowKey',
-     'INSERT INTO Reminders VALUES (@ServiceId, @GrainId, @ReminderName, @StartTime, @Period, @GrainHash, 0)
-      ON CONFLICT (ServiceId, GrainId, ReminderName) DO UPDATE SET StartTime = @StartTime, Period = @Period, Version = Reminders.Version + 1
+     'INSERT INTO OrleansRemindersTable VALUES (@ServiceId, @GrainId, @ReminderName, @StartTime, @Period, @GrainHash, 0)
+      ON CONFLICT (ServiceId, GrainId, ReminderName) DO UPDATE SET StartTime = @StartTime, Period = @Period,
+        Version = OrleansRemindersTable.Version + 1
       RETURNING Version'),
     ('DeleteReminderRowKey',
-     'WITH removed AS (DELETE FROM Reminders
+     'WITH removed AS (DELETE FROM OrleansRemindersTable
         WHERE ServiceId = @ServiceId AND GrainId = @GrainId AND ReminderName = @ReminderName AND Version = @Version RETURNING 1)
       SELECT count(*)::integer FROM removed'),
-    ('DeleteReminderRowsKey', 'DELETE FROM Reminders WHERE ServiceId = @ServiceId')
+    ('DeleteReminderRowsKey', 'DELETE FROM OrleansRemindersTable WHERE ServiceId = @ServiceId')
 ) AS queries (name, query);

@@ -2,6 +2,7 @@ using System.Globalization;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Metadata;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
@@ -16,7 +17,7 @@ namespace Orleans.Replication.Providers.Reminders.Moves;
 /// id. A reminder with a receipt is not copied again, so a removed one does not come back.
 /// </summary>
 internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTable old, MoveInOptions options)
-    : StoreMove(services, MoveMark.In(services.GetRequiredService<DataRoutes>(), DataNames.Reminders), options), IDisposable
+    : StoreMove(services, MoveMark.In(services.GetRequiredService<DataRoutes>(), DataNames.Reminders), options), IMoveIn, IDisposable
 {
     private const int BatchRows = 500;
 
@@ -48,6 +49,23 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
                 .ConfigureAwait(false);
     }
 
+    public Task FetchAsync(GrainId grain, string? name, CancellationToken cancellationToken) =>
+        ReadThroughAsync(table => table.ReadRows(grain), cancellationToken);
+
+    public async Task<RowCensus> RehearseAsync(CancellationToken cancellationToken)
+    {
+        var types = Services.GetRequiredService<GrainTypeResolver>();
+        var classes = Services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes.ToLookup(types.GetGrainType);
+        var census = new RowCensus();
+        foreach (var (begin, end) in Enumerable.Range(0, OtherReminderTable.Slices).Select(OtherReminderTable.RangeOf))
+        {
+            var rows = await ReadOldAsync(table => table.ReadRows(begin, end), cancellationToken).ConfigureAwait(false);
+            Judge(rows, type => classes[type].FirstOrDefault()?.ToString(), census);
+        }
+
+        return census.ListIfEmpty();
+    }
+
     public override async Task RunAsync(MovePass pass, CancellationToken cancellationToken)
     {
         // The old store may be the target now. Its changes must not come back.
@@ -57,22 +75,43 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
             return;
         }
 
+        var (census, manifests) = (new RowCensus(), Services.GetRequiredService<IClusterManifestProvider>());
         for (var slice = pass.Cursor.Length == 0 ? 0 : int.Parse(pass.Cursor, CultureInfo.InvariantCulture);
             slice < OtherReminderTable.Slices; slice++)
         {
             var (begin, end) = OtherReminderTable.RangeOf(slice);
             var receipts = await _receipts.ReadRows(begin, end, cancellationToken).ConfigureAwait(false);
             var rows = await ReadOldAsync(table => table.ReadRows(begin, end), cancellationToken).ConfigureAwait(false);
-            await RepeatAsync(() => CopyAsync(rows, pass, cancellationToken), cancellationToken).ConfigureAwait(false);
+            await RepeatAsync(() => CopyAsync(rows, pass, cancellationToken), Time, cancellationToken).ConfigureAwait(false);
+            Judge(rows, type => manifests.Current.AllGrainManifests.Any(silo => silo.Grains.ContainsKey(type)) ? type.ToString() : null, census);
             foreach (var vanished in receipts.Reminders.ExceptBy(rows.Select(ReminderId.Of), ReminderId.Of))
                 await ReportVanishedAsync(vanished, pass, cancellationToken).ConfigureAwait(false);
             await pass.AdvanceAsync(rows.Count, (slice + 1).ToString(CultureInfo.InvariantCulture), cancellationToken).ConfigureAwait(false);
         }
 
-        await Mark.SetCopiedAsync(Store, cancellationToken).ConfigureAwait(false);
+        // The copy does not wait for an acceptance, because silos without a replica have no reminders until it ends.
+        await Mark.SetCopiedAsync(Store, KeyFormat, cancellationToken).ConfigureAwait(false);
+        if (pass.IsFirst)
+            return;
+        await census.ListIfEmpty().SaveAsync(Routes, Mark.Name, Store, cancellationToken).ConfigureAwait(false);
+        await StoreMoveTable.ChangeAsync(Routes, Mark.Name, progress => progress.IsReviewed = true, cancellationToken).ConfigureAwait(false);
     }
 
     public void Dispose() => old.Dispose();
+
+    /// <summary>A reminder has its whole grain id, so it is placed if the grain's class exists.</summary>
+    private static void Judge(IEnumerable<ReminderEntry> rows, Func<GrainType, string?> classOf, RowCensus census)
+    {
+        const string Remedy = "Start a silo that has the class, with its former grain type.";
+        foreach (var row in rows)
+        {
+            var type = new GrainType(DataNames.WithoutArguments(row.GrainId.Type.AsSpan()).ToArray());
+            if (classOf(type) is { } grainClass)
+                census.Place(grainClass);
+            else
+                census.List(new($"No silo has a grain class with the type '{type}'", Remedy), ReminderId.Of(row).ToString());
+        }
+    }
 
     private static string ReceiptsOf(IServiceProvider services) =>
         $"{services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId}\0moved";

@@ -4,12 +4,13 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Reminders.Moves;
 
 /// <summary>Keeps the reminders equal in any other <see cref="IReminderTable"/>. That includes removing those that only it has.</summary>
 internal sealed class RemindersMoveOut(IServiceProvider services, OtherReminderTable target, StoreMoveOptions options)
-    : StoreMoveOut<ReminderId>(services, DataNames.Reminders, options), IDisposable
+    : StoreMoveOut<ReminderId>(services, DataNames.Reminders, options), IMoveOut, IDisposable
 {
     private readonly RaftReminderTable _own = ReminderMoves.TableOf(
         services, services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId);
@@ -17,6 +18,9 @@ internal sealed class RemindersMoveOut(IServiceProvider services, OtherReminderT
     /// <summary>Makes the target follow a change of a reminder.</summary>
     public Task FollowAsync(ReminderId reminder, CancellationToken cancellationToken) =>
         FollowAsync(() => CopyAsync(reminder, cancellationToken), cancellationToken);
+
+    public Task FollowAsync(GrainId grain, string name, CancellationToken cancellationToken) =>
+        FollowAsync(new ReminderId(grain, name), cancellationToken);
 
     public override async Task RunAsync(MovePass pass, CancellationToken cancellationToken)
     {
@@ -34,7 +38,7 @@ internal sealed class RemindersMoveOut(IServiceProvider services, OtherReminderT
             await pass.AdvanceAsync(ours.Count, (slice + 1).ToString(CultureInfo.InvariantCulture), cancellationToken).ConfigureAwait(false);
         }
 
-        await DecideAsync(suspects, pass, cancellationToken).ConfigureAwait(false);
+        await FinishAsync(suspects, pass, cancellationToken).ConfigureAwait(false);
     }
 
     public void Dispose() => target.Dispose();

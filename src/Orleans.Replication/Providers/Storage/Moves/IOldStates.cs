@@ -23,6 +23,9 @@ internal interface IOldStates
     /// <summary>Returns each row that exists during the whole scan at least once, with limited memory.</summary>
     /// <param name="cursor">An <see cref="OldRow.Cursor"/>; empty for all rows.</param>
     IAsyncEnumerable<OldRow> ScanAsync(string cursor, CancellationToken cancellationToken);
+
+    /// <summary>Counts the reminders that Orleans keeps for the service in the same database.</summary>
+    Task<long> CountRemindersAsync(CancellationToken cancellationToken) => Task.FromResult(0L);
 }
 
 /// <summary>A row of the old store.</summary>
@@ -32,5 +35,8 @@ internal interface IOldStates
 /// <param name="Problem">Why the row cannot be used; null if it can.</param>
 internal sealed record OldRow(byte[] Key, byte[]? Payload, string Cursor = "", string? Problem = null)
 {
+    /// <summary>True if a scan also returns the row under <see cref="OldKeys.TwinOf"/>.</summary>
+    public bool HasTwin { get; init; }
+
     public static string Describe(byte[] key) => $"row '{Encoding.UTF8.GetString(key)}'";
 }

@@ -16,6 +16,9 @@ internal sealed record MovedRow(byte[] Key, ulong Hash)
 {
     public static readonly GrainType Type = GrainType.Create("sys.moved-row");
 
+    /// <summary>The start of the state name under which the payload of a row is kept after a conflict.</summary>
+    public const string Conflict = "conflict-";
+
     private const byte HasOwner = 1;
     private const byte HasPayload = 2;
     private const byte Shared = 4;
@@ -60,6 +63,10 @@ internal sealed record MovedRow(byte[] Key, ulong Hash)
             Payload = (flags & HasPayload) != 0 ? reader.Rest().ToArray() : null,
         };
     }
+
+    /// <summary>Returns the payload, also from the owner's record; null if that has changed.</summary>
+    public byte[]? PayloadWith(StateRecord? owner) =>
+        Payload ?? (Hash != 0 && HashOf(owner) == Hash ? GrainRecord.Decode(owner!.Value.Value).State.ToArray() : null);
 
     public byte[] Encode()
     {

@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
@@ -13,10 +14,13 @@ namespace Orleans.Replication.Providers.Storage.Moves;
 /// </summary>
 /// <param name="provider">The name of the storage provider.</param>
 /// <param name="mark">The mark of its move in. It has the format of the keys, which is the state name of each row.</param>
-internal sealed class MovedRows(string provider, GrainRecords records, MoveMark mark)
+internal sealed class MovedRows(string provider, GrainRecords records, MoveMark mark, Func<StateId, bool> isTransactional)
 {
     /// <summary>An upper limit for what a command needs beside a row's payload and three copies of its key.</summary>
     private const int OverheadBytes = 1024;
+
+    /// <summary>A review reads the states of a page at once, and each may be large.</summary>
+    private const int PageRows = 64;
 
     public GrainRecords Records => records;
 
@@ -38,6 +42,28 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
     public MovedRow? Decode(ScannedRecord record) => ReadKey(record.Key.Span) is var id && id.Name == mark.KeyFormat
         ? MovedRow.Decode(id.Grain.Key.AsSpan().ToArray(), new StateRecord(record.Value, record.Version))
         : null;
+
+    /// <summary>Returns all rows, in pages.</summary>
+    public async IAsyncEnumerable<List<MovedRow>> ScanAsync([EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        foreach (var group in records.Route.All())
+        {
+            await foreach (var page in group.ScanAsync(new(GrainStorageTable.TableName, [AllRows]), cancellationToken).ConfigureAwait(false))
+            {
+                foreach (var some in page.Records.Chunk(PageRows))
+                    yield return [.. some.Select(Decode).OfType<MovedRow>()];
+            }
+        }
+    }
+
+    public async Task<Dictionary<StateId, StateRecord?>> FindStatesAsync(IEnumerable<StateId> states, CancellationToken cancellationToken)
+    {
+        var all = states.Distinct().ToList();
+        return all.Zip(await records.FindAsync(all.ConvertAll(KeyOf), cancellationToken).ConfigureAwait(false)).ToDictionary();
+    }
+
+    /// <summary>True if no grain has written or cleared a state. Orleans never clears a transactional one: its tombstone is a fence.</summary>
+    public bool IsBlank(StateId state, StateRecord? record) => record is null || (MovedRow.HashOf(record) == 0 && isTransactional(state));
 
     /// <summary>Returns the row that the old provider would have read for a state; null without a move in.</summary>
     public async Task<MovedRow?> FindAsync(StateId state, CancellationToken cancellationToken) =>
@@ -83,10 +109,12 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
 
         var owned = changed.FindAll(row => row.After.Owner is not null);
         var states = await records.FindAsync([.. owned.Select(row => KeyOf(row.After.Owner!.Value))], cancellationToken).ConfigureAwait(false);
+        List<MovedRow> overruled = [];
         var next = changed.Select(row => row.After).Where(row => row.Owner is null)
-            .Concat(owned.Zip(states, (row, state) => Plan(row.Before, row.After, state, pass)).OfType<MovedRow>()).ToList();
+            .Concat(owned.Zip(states, (row, state) => Plan(row.Before, row.After, state, pass, overruled)).OfType<MovedRow>()).ToList();
         foreach (var row in next.Where(row => row.Owner is null || row.Expected is not null))
             pass.AddChanged(() => OldRow.Describe(row.Key));
+        await KeepAsync(overruled, cancellationToken).ConfigureAwait(false);
         await PutAsync(next, cancellationToken).ConfigureAwait(false);
         await HandOverAsync([.. next.Concat(known.OfType<MovedRow>()).Where(row => row.Expected is not null)], cancellationToken)
             .ConfigureAwait(false);
@@ -103,7 +131,19 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
         var pending = stored.OfType<MovedRow>().Where(row => row.Expected is not null).ToList();
         await records.PutAsync([.. pending.Select(row => (KeyOf(row.Owner!.Value), RecordOf(row), row.Expected!.Value))], cancellationToken)
             .ConfigureAwait(false);
-        await PutAsync([.. pending.Select(Done)], cancellationToken).ConfigureAwait(false);
+
+        // A write or a fence may have come first. After a write, the payload may be the only copy of the row.
+        var states = await FindStatesAsync(pending.Select(row => row.Owner!.Value), cancellationToken).ConfigureAwait(false);
+        var missed = pending.Where(row => MovedRow.HashOf(StateOf(row)) != MovedRow.HashOf(row.Payload))
+            .ToLookup(row => IsBlank(row.Owner!.Value, StateOf(row)));
+        var again = missed[true].Select(row => row with { Expected = StateOf(row)?.Version ?? 0 }).ToList();
+        var now = await FindAsync([.. missed[false].Select(row => row.Key)], cancellationToken).ConfigureAwait(false);
+        await KeepAsync(missed[false].Where((row, i) => now[i]?.Version == row.Version), cancellationToken).ConfigureAwait(false);
+        await PutAsync([.. pending.Except(missed[true]).Select(Done), .. again], cancellationToken).ConfigureAwait(false);
+        if (again.Count > 0)
+            await HandOverAsync(again, cancellationToken).ConfigureAwait(false);
+
+        StateRecord? StateOf(MovedRow row) => states[row.Owner!.Value];
     }
 
     /// <summary>Gives a state without a record the row that the old provider would have read for it.</summary>
@@ -129,25 +169,41 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
             }
 
             // Both grains had this row. Or the grain cannot read it, and must fail: the row stays for a grain that can.
-            if (isReadable || row.Owner is null)
-                await records.PutAsync([(KeyOf(state), RecordOf(row), 0)], cancellationToken).ConfigureAwait(false);
+            if ((isReadable || row.Owner is null)
+                && await records.FindAsync(KeyOf(state), cancellationToken).ConfigureAwait(false) is var record && IsBlank(state, record))
+                await records.PutAsync([(KeyOf(state), RecordOf(row), record?.Version ?? 0)], cancellationToken).ConfigureAwait(false);
             return;
         }
     }
 
     /// <summary>Decides what a new or changed row does to the record of its state.</summary>
     /// <returns>Null for a conflict.</returns>
-    private static MovedRow? Plan(MovedRow? before, MovedRow after, StateRecord? state, MovePass pass)
+    private MovedRow? Plan(MovedRow? before, MovedRow after, StateRecord? state, MovePass pass, List<MovedRow> overruled)
     {
         var stored = MovedRow.HashOf(state);
         if (state is not null && stored == after.Hash)
             return Done(after);
-        if (before?.Owner is null ? state is null : state is not null && stored == before.Hash)
+        if (before?.Owner is null ? IsBlank(after.Owner!.Value, state) : state is not null && stored == before.Hash)
             return after with { Expected = state?.Version ?? 0 };
         if (pass.Accepts)
+        {
+            overruled.Add(after);
             return Done(after);
+        }
+
         pass.AddConflict(after.Owner.ToString()!, "was written in both stores");
         return null;
+    }
+
+    /// <summary>Stores the payloads of rows beside them, for an operator. No grain reads these records.</summary>
+    private Task KeepAsync(IEnumerable<MovedRow> rows, CancellationToken cancellationToken)
+    {
+        var kept =
+            from row in rows
+            where row.Payload is not null
+            let state = new StateId(new GrainId(MovedRow.Type, new IdSpan(row.Key)), $"{MovedRow.Conflict}{row.Hash:x16}")
+            select (KeyOf(state), RecordOf(row), 0L);
+        return records.PutAsync([.. kept], cancellationToken);
     }
 
     private static MovedRow Done(MovedRow row) => row with { Expected = null, Payload = row.IsShared ? row.Payload : null };
@@ -156,6 +212,6 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
 
     private GrainKey KeyOf(byte[] oldKey) => KeyOf(new StateId(new GrainId(MovedRow.Type, new IdSpan(oldKey)), mark.KeyFormat ?? ""));
 
-    private async Task<MovedRow?[]> FindAsync(IReadOnlyList<byte[]> keys, CancellationToken cancellationToken) =>
+    public async Task<MovedRow?[]> FindAsync(IReadOnlyList<byte[]> keys, CancellationToken cancellationToken) =>
         [.. keys.Zip(await records.FindAsync([.. keys.Select(KeyOf)], cancellationToken).ConfigureAwait(false), MovedRow.Decode)];
 }

@@ -10,9 +10,6 @@ internal readonly record struct StateId(GrainId Grain, string Name)
     public override string ToString() => $"state '{Name}' of grain {Grain}";
 }
 
-/// <summary>The operator's statement that a grain class has a state with this name.</summary>
-internal sealed record StateMapping(GrainType Type, Type Class, string StateName);
-
 /// <summary>
 /// The keys of the rows of Orleans' providers. A state has one key, but a key can belong to several states. The keys are stored,
 /// and grains need them after the old store is gone: do not change them.
@@ -52,8 +49,51 @@ internal static class OldKeys
             return new StateId(grain, Encoding.UTF8.GetString(key.AsSpan(last + 1)));
         }
 
-        var candidates = mappings.SelectMany(mapping => format == AdoNet ? OfTable(key, mapping) : OfRedis(format, key, mapping));
-        return candidates.Distinct().Take(2).ToList() is [var only] ? only : null;
+        var readers = mappings.Select(mapping => Fit(format, key, mapping)).OfType<RowReader>();
+        return readers.DistinctBy(reader => reader.State).Take(2).ToList() is [{ IsExact: true } only] ? only.State : null;
+    }
+
+    /// <summary>The inverse of <see cref="Of"/>, for the states of one class and name; null if none of them has the key.</summary>
+    public static RowReader? Fit(string format, byte[] key, StateMapping mapping)
+    {
+        if (mapping.OnlyKey is not { Length: > 0 } only)
+            return format == AdoNet ? FitTable(key, mapping) : FitRedis(format, key, mapping);
+        var state = new StateId(GrainId.Create(mapping.Type, only), mapping.StateName);
+        return Of(format, state).AsSpan().SequenceEqual(key) ? new(mapping, state, IsExact: true) : null;
+    }
+
+    /// <summary>Returns the state name or the grain type of a key. Only mappings of the same group can fit it.</summary>
+    public static string GroupOf(string format, byte[] key) => format == AdoNet
+        ? ReadRow(key).StateName.Split('|')[0]
+        : Encoding.UTF8.GetString(key.AsSpan(0, key.AsSpan().IndexOfAny("/["u8) is >= 0 and var end ? end : key.Length));
+
+    public static string GroupOf(string format, StateMapping mapping) =>
+        GroupOf(format, format == AdoNet ? PrefixOf(mapping.StateName) : Encoding.UTF8.GetBytes(mapping.Type));
+
+    /// <summary>Returns the other format of Redis.</summary>
+    public static string Opposite(string format) => format == Redis ? RedisByGrain : Redis;
+
+    /// <summary>
+    /// Returns where the row of a state is if the move has the wrong format of Redis, or if release 0.2.0 has copied it
+    /// with the hasher of Orleans 3. Null if there is no such key.
+    /// </summary>
+    public static byte[]? Mistaken(string format, StateId state) =>
+        format == AdoNet ? TwinOf(Of(format, state)) : Of(Opposite(format), state);
+
+    /// <summary>With the hasher of Orleans 3, the keys "tea" and "0+tea" have one row. Returns the other key, or null.</summary>
+    public static byte[]? TwinOf(byte[] key)
+    {
+        var (name, grainKey) = ReadRow(key);
+        var text = grainKey.StartsWith("0+", StringComparison.Ordinal) ? grainKey[2..] : grainKey;
+        return text.Length > 0 && KindOf(text) == KeyKinds.Text ? OfRow(name, text == grainKey ? $"0+{text}" : text) : null;
+    }
+
+    /// <summary>Returns the likely states of a reader. A database does not keep the case of a key that reads as a number.</summary>
+    public static IEnumerable<StateId> SpellingsOf(RowReader reader)
+    {
+        yield return reader.State;
+        if (!reader.IsExact && reader.State.Grain.Key.ToString() is var key && KindOf(key) == KeyKinds.Integer)
+            yield return reader.State with { Grain = GrainId.Create(reader.State.Grain.Type, $"{reader.State.Grain.GetIntegerKey():x}") };
     }
 
     /// <summary>Creates a key of the format <see cref="AdoNet"/>.</summary>
@@ -84,28 +124,44 @@ internal static class OldKeys
         return Encoding.UTF8.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{name.Length}:{name}/"));
     }
 
-    private static IEnumerable<StateId?> OfRedis(string format, byte[] key, StateMapping mapping)
+    /// <summary>True for the name of a generic class or grain type without its arguments.</summary>
+    private static bool IsOpen(string name) => name.Contains('`', StringComparison.Ordinal) && !name.EndsWith(']');
+
+    private static KeyKinds KindOf(string grainKey)
     {
-        byte[] start = [.. mapping.Type.AsSpan(), (byte)'/'];
-        var end = format == Redis ? Encoding.UTF8.GetBytes($"/{mapping.StateName}") : [];
-        if (key.Length >= start.Length + end.Length && key.AsSpan().StartsWith(start) && key.AsSpan().EndsWith(end))
-            yield return new StateId(new GrainId(mapping.Type, new IdSpan(key[start.Length..^end.Length])), mapping.StateName);
+        var grain = new GrainId(default, new IdSpan(Encoding.UTF8.GetBytes(grainKey)));
+        var kind = grain.TryGetGuidKey(out _, out var extension) ? KeyKinds.Guid
+            : grain.TryGetIntegerKey(out _, out extension) ? KeyKinds.Integer
+            : KeyKinds.Text;
+        return extension is null || kind == KeyKinds.Text ? kind : kind | KeyKinds.Extension;
     }
 
-    /// <returns>Null stands for the many string keys that one number may have been.</returns>
-    private static IEnumerable<StateId?> OfTable(byte[] key, StateMapping mapping)
+    private static RowReader? FitRedis(string format, byte[] key, StateMapping mapping)
     {
-        var prefix = PrefixOf(mapping.StateName);
-        if (!key.AsSpan().StartsWith(prefix))
-            yield break;
-        var state = new StateId(new GrainId(mapping.Type, new IdSpan(key[prefix.Length..])), mapping.StateName);
-        var (isGuid, isInteger) = (state.Grain.TryGetGuidKey(out _, out _), state.Grain.TryGetIntegerKey(out _, out _));
-        if (Has<IGrainWithStringKey>())
-            yield return isGuid || isInteger ? null : state;
-        if (isGuid ? Has<IGrainWithGuidKey>() || Has<IGrainWithGuidCompoundKey>()
-            : isInteger && (Has<IGrainWithIntegerKey>() || Has<IGrainWithIntegerCompoundKey>()))
-            yield return state;
+        var start = Encoding.UTF8.GetBytes(mapping.Type + (IsOpen(mapping.Type) ? '[' : '/'));
+        var name = Encoding.UTF8.GetBytes($"/{mapping.StateName}");
+        var typeEnd = IsOpen(mapping.Type) ? key.AsSpan().IndexOf("]/"u8) + 1 : start.Length - 1;
+        var keyEnd = format == RedisByGrain ? key.Length
+            : key.AsSpan().EndsWith(name) ? key.Length - name.Length
+            : IsOpen(mapping.StateName) ? key.AsSpan().LastIndexOf([.. name, (byte)'[']) : -1;
+        if (!key.AsSpan().StartsWith(start) || typeEnd == 0 || keyEnd <= typeEnd)
+            return null;
+        var grain = new GrainId(new GrainType(key[..typeEnd]), new IdSpan(key[(typeEnd + 1)..keyEnd]));
+        return format == Redis
+            ? new(mapping, new(grain, Encoding.UTF8.GetString(key.AsSpan(keyEnd + 1))), IsExact: true)
+            : new(mapping, new(grain, mapping.StateName), !IsOpen(mapping.StateName));
+    }
 
-        bool Has<TKey>() => mapping.Class.IsAssignableTo(typeof(TKey));
+    /// <remarks>A row has no generic arguments, and a number may have been any of many string keys.</remarks>
+    private static RowReader? FitTable(byte[] key, StateMapping mapping)
+    {
+        var (name, grainKey) = ReadRow(key);
+        var (kind, takesAny) = (KindOf(grainKey), mapping.Keys.HasFlag(KeyKinds.Text));
+        var hasName = key.AsSpan().StartsWith(PrefixOf(mapping.StateName))
+            || (IsOpen(mapping.StateName) && name.StartsWith($"{mapping.StateName}|", StringComparison.Ordinal));
+        if (!hasName || !(takesAny || mapping.Keys.HasFlag(kind)))
+            return null;
+        var grain = new GrainId(GrainType.Create(mapping.Type), new IdSpan(Encoding.UTF8.GetBytes(grainKey)));
+        return new(mapping, new(grain, mapping.StateName), !IsOpen(mapping.Type) && (kind == KeyKinds.Text || !takesAny));
     }
 }

@@ -28,7 +28,7 @@ public static partial class RaftReplicationExtensions
         var options = StoreMoveOptions.Create(configureOptions);
         StoreMoves.Add(builder.Services, StateMoves.NameOf(DataNames.MoveOut, name), services =>
             target != name && services.GetRequiredService<IServiceProviderIsKeyedService>().IsKeyedService(typeof(IGrainStorage), target)
-                ? new StatesMoveOut(StateMoves.Require(services, name), name, target, options)
+                ? new StatesMoveOut(services, StateMoves.Of(services, name), target, options)
                 : throw new OrleansConfigurationException(
                     $"The states of '{name}' cannot move to '{target}'. Name another storage provider of this silo."));
         return builder;

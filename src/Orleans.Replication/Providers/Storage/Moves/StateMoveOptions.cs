@@ -6,16 +6,16 @@ namespace Orleans.Configuration;
 public sealed class StateMoveInOptions : MoveInOptions
 {
     /// <summary>
-    /// Whether the move begins although the old store has no state. That usually means a wrong database or service id, and every
-    /// grain would start empty. Default: false.
+    /// Accepts in advance that the old store has no state for this provider. That usually means a wrong database or service id,
+    /// and every grain would start empty. Default: false.
     /// </summary>
     public bool AllowEmptyStore { get; set; }
 
     internal List<(Type Class, string StateName)> Mappings { get; } = [];
 
     /// <summary>
-    /// Declares that a grain class has a state with this name. Declare all classes that have the name, or none. A row that fits
-    /// exactly one declaration is stored as the state of that grain at once. Other rows wait until a grain reads them.
+    /// Declares that a grain class has a state with this name. A row that fits this class, and no other, is stored as the state
+    /// of its grain at once. Other rows wait until a grain reads them.
     /// </summary>
     /// <param name="stateName">The name in <see cref="PersistentStateAttribute"/>; "state" for <see cref="Grain{TGrainState}"/>.</param>
     /// <typeparam name="TGrain">The class of the grain, not its interface.</typeparam>
@@ -46,8 +46,8 @@ public sealed class StateMoveOutOptions : StoreMoveOptions
     public IDictionary<string, Type> StateTypes { get; } = new Dictionary<string, Type>();
 
     /// <summary>
-    /// Whether the move is complete without the rows of an earlier move in that no grain has read. They have no grain id, so they
-    /// cannot be written to the target. Default: false.
+    /// Whether the move is complete without the rows of an earlier move in whose grain is not certain. They cannot be written to
+    /// the target. Default: false.
     /// </summary>
     public bool LeaveWaitingRows { get; set; }
 }

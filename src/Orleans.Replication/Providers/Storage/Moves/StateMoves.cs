@@ -4,111 +4,155 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Runtime;
+using Orleans.Storage;
 
 namespace Orleans.Replication.Providers.Storage.Moves;
 
 /// <summary>
-/// What moves from and to other stores add to the calls of a storage provider. Every provider has this, because a move also
-/// concerns silos without its setting. Without a move, it sends no request.
+/// The moves of one storage provider, and its rows from an old store. Every provider has this as a keyed service, because
+/// a move also concerns silos without its setting.
 /// </summary>
 internal sealed class StateMoves
 {
-    private readonly MovedRows _rows;
-    private readonly MoveMark _inMark;
-    private readonly MoveMark _outMark;
-    private readonly StatesMoveIn? _in;
-    private readonly StatesMoveOut? _out;
+    private readonly IServiceProvider _services;
+    private readonly Lazy<StatesMoveIn?> _in;
+    private readonly Lazy<StatesMoveOut?> _out;
+    private Tuple<IReadOnlyList<StateMapping>, RowPlacement>? _placement;
 
     /// <param name="name">The name of the storage provider.</param>
     public StateMoves(IServiceProvider services, string name)
     {
-        _rows = RowsOf(services, name);
-        var routes = _rows.Records.Route.Routes;
-        (_inMark, _outMark) = (new(routes, NameOf(DataNames.MoveIn, name)), new(routes, NameOf(DataNames.MoveOut, name)));
-        _in = services.GetKeyedService<StatesMoveIn>(_inMark.Name);
-        _out = services.GetKeyedService<StatesMoveOut>(_outMark.Name);
+        var options = services.GetRequiredService<IOptionsMonitor<RaftGrainStorageOptions>>().Get(name);
+        var route = services.GetRoute(DataNames.Storage, name, options.Group);
+        (_services, Routes, Serializer) = (services, route.Routes, options.GrainStorageSerializer);
+        Provider = DataNames.Of(DataNames.Storage, name);
+        (InMark, OutMark) = (MoveMark.In(Routes, Provider), MoveMark.Out(Routes, Provider));
+        Rows = new(name, new(services, route, GrainStorageTable.TableName), InMark, IsTransactional);
+        _in = new(() => services.GetKeyedService<StatesMoveIn>(InMark.Name));
+        _out = new(() => services.GetKeyedService<StatesMoveOut>(OutMark.Name));
     }
 
-    /// <summary>True if the provider has or had a move. Valid after a call of the group has returned, or after <see cref="ConfirmAsync"/>.</summary>
-    public bool Exist => _in is not null || _out is not null || _inMark.Exists || _outMark.Exists;
+    /// <summary>The provider's name in the catalog.</summary>
+    public string Provider { get; }
 
-    private bool IsCopied => _in?.IsCopied ?? _inMark.IsCopied;
+    public DataRoutes Routes { get; }
+
+    public IGrainStorageSerializer Serializer { get; }
+
+    public MovedRows Rows { get; }
+
+    public MoveMark InMark { get; }
+
+    public MoveMark OutMark { get; }
+
+    /// <summary>Null if this silo lacks the setting.</summary>
+    public StatesMoveIn? In => _in.Value;
+
+    /// <inheritdoc cref="In"/>
+    public StatesMoveOut? Out => _out.Value;
+
+    /// <summary>True if the provider has or had a move in. Valid once the catalog is confirmed.</summary>
+    public bool HasMoveIn => In is not null || InMark.Exists;
+
+    public bool HasMoveOut => Out is not null || OutMark.Exists;
+
+    /// <summary>True while the old store may have rows that the cluster lacks.</summary>
+    public bool IsMovingIn => HasMoveIn && !(In?.IsCopied ?? InMark.IsCopied);
+
+    /// <summary>The old store (<see cref="MoveMark.StoreOf"/>).</summary>
+    public string Store => In?.Store ?? InMark.Store;
+
+    public IStateDeclarations Declarations => field ??= _services.GetRequiredService<IStateDeclarations>();
+
+    /// <summary>Judges with the grain classes of all silos. Only for a provider with a move in.</summary>
+    public RowPlacement Placement
+    {
+        get
+        {
+            var (states, format) = (Declarations.All, InMark.KeyFormat ?? In?.KeyFormat ?? OldKeys.Redis);
+            return _placement is { } known && known.Item1 == states && known.Item2.Format == format
+                ? known.Item2
+                : (_placement = new(states, CreatePlacement(format, states, Payloads))).Item2;
+        }
+    }
+
+    public RowReview Review => new(Rows, Placement);
+
+    private PayloadCheck Payloads => field ??= new(Serializer, _services.GetRequiredService<RenamedTypes>());
 
     public static string NameOf(string direction, string name) => DataNames.Of(direction, DataNames.Of(DataNames.Storage, name));
 
-    public static MovedRows RowsOf(IServiceProvider services, string name)
+    /// <exception cref="OrleansConfigurationException">The silo has no such provider.</exception>
+    public static StateMoves Of(IServiceProvider services, string name) => services.GetKeyedService<StateMoves>(name)
+        ?? throw new OrleansConfigurationException($"States cannot move in or out of '{name}'. Add that provider with AddRaftGrainStorage.");
+
+    public RowPlacement CreatePlacement(string format, IReadOnlyList<StateMapping> states, PayloadCheck payloads)
     {
-        var group = services.GetRequiredService<IOptionsMonitor<RaftGrainStorageOptions>>().Get(name).Group;
-        var route = services.GetRoute(DataNames.Storage, name, group);
-        return new(name, new(services, route, GrainStorageTable.TableName), new(route.Routes, NameOf(DataNames.MoveIn, name)));
+        var mapped = (In?.Mappings ?? []).ExceptBy(states.Select(Name), Name).Select(state => state with { Place = Provider });
+        return new(Provider, format, states.Concat(mapped), Declarations, payloads, IsNeighbor);
+
+        static (string, string) Name(StateMapping state) => (state.Type, state.StateName);
     }
 
-    /// <exception cref="OrleansConfigurationException">The silo has no such provider.</exception>
-    public static IServiceProvider Require(IServiceProvider services, string name) =>
-        services.GetServices<ProviderClaim>().Any(claim => claim.Name == DataNames.Of(DataNames.Storage, name))
-            ? services
-            : throw new OrleansConfigurationException($"States cannot move in or out of '{name}'. Add that provider with AddRaftGrainStorage.");
-
-    public Task ConfirmAsync(CancellationToken cancellationToken) => _inMark.ConfirmAsync(isWrite: true, cancellationToken);
-
     /// <summary>Creates the record of a state that has none, if the old store has or had a row for it.</summary>
-    /// <param name="canRead">Returns true if a payload can be deserialized as the state's type.</param>
-    /// <returns>False if the state is certainly new.</returns>
+    /// <param name="type">The type of the state; null if it is unknown.</param>
+    /// <returns>The row; null if there is none.</returns>
     /// <exception cref="ReplicationException">Whether the old store has a row is unknown.</exception>
-    public async Task<bool> AdoptAsync(StateId state, Func<byte[], ValueTask<bool>> canRead, CancellationToken cancellationToken)
+    public async Task<MovedRow?> AdoptAsync(StateId state, Type? type, CancellationToken cancellationToken)
     {
-        if (_in is not null)
-        {
-            await _in.BeginAsync(cancellationToken).ConfigureAwait(false);
-            _in.RequireSameKeys();
-        }
+        if (In is not null)
+            await In.PrepareReadAsync(cancellationToken).ConfigureAwait(false);
 
         // This order matters: a row that is missing after the copy is complete does not exist.
-        var (format, isCopied) = (_inMark.KeyFormat, IsCopied);
+        var (format, isMoving) = (InMark.KeyFormat, IsMovingIn);
         if (format is null)
-            return false;
+            return null;
         var key = OldKeys.Of(format, state);
-        var row = await _rows.FindAsync(key, cancellationToken).ConfigureAwait(false);
-        if (row is null)
+        var row = await Rows.FindAsync(key, cancellationToken).ConfigureAwait(false);
+        if (row is null && isMoving)
         {
-            if (!isCopied && _in is null)
-                throw new ReplicationConfigurationException(_inMark.MissingSetting);
-            if (isCopied || !await _in!.ReadThroughAsync(key, cancellationToken).ConfigureAwait(false))
-                return false;
-            row = await _rows.FindAsync(key, cancellationToken).ConfigureAwait(false);
+            var move = In ?? throw new ReplicationConfigurationException(InMark.MissingSetting);
+            if (await move.ReadThroughAsync(key, cancellationToken).ConfigureAwait(false))
+                row = await Rows.FindAsync(key, cancellationToken).ConfigureAwait(false);
         }
 
         if (row is not null)
-            await _rows.AdoptAsync(state, row, canRead, cancellationToken).ConfigureAwait(false);
-        return true;
+            await Rows.AdoptAsync(state, row, CanReadAsync, cancellationToken).ConfigureAwait(false);
+        return row;
+
+        async ValueTask<bool> CanReadAsync(byte[] payload) =>
+            await Payloads.FindErrorAsync(type, payload, cancellationToken).ConfigureAwait(false) is null;
     }
 
-    /// <summary>Runs before a write or a clear.</summary>
-    public Task PrepareAsync(CancellationToken cancellationToken) => _out?.BeginAsync(cancellationToken) ?? Task.CompletedTask;
-
-    /// <summary>
-    /// True if a clear must leave a record. Otherwise a late copy would bring the state back, or the target would keep it.
-    /// </summary>
-    public async Task<bool> NeedsTombstoneAsync(StateId state, CancellationToken cancellationToken) => _outMark.Exists || (IsCopied
-        ? await _rows.FindAsync(state, cancellationToken).ConfigureAwait(false) is not null
-        : _in is not null || _inMark.Exists);
-
-    /// <summary>Runs after a write, a clear, or an adoption.</summary>
-    /// <exception cref="ReplicationOutcomeUnknownException">The target of a move out lacks the write.</exception>
-    public async Task FinishAsync<T>(StateId state, bool isClear, CancellationToken cancellationToken)
+    /// <summary>Judges all stored rows. First recovers those that an earlier release has misplaced.</summary>
+    /// <param name="visit">Receives each page with its verdicts.</param>
+    public async Task<RowCensus> ReviewAsync(Func<List<MovedRow>, RowVerdict[], Task>? visit, CancellationToken cancellationToken)
     {
-        if (_out is not null)
-            await _out.FollowAsync<T>(state, cancellationToken).ConfigureAwait(false);
-        try
+        var census = new RowCensus();
+        if (InMark.IsUnchecked)
+            await new RowRecovery(Rows, Placement).RunAsync(census, cancellationToken).ConfigureAwait(false);
+        await foreach (var page in Rows.ScanAsync(cancellationToken).ConfigureAwait(false))
         {
-            // A clear in the old store would have removed the payload for all grains with this old key.
-            if (isClear && await _rows.FindAsync(state, cancellationToken).ConfigureAwait(false) is { Payload: not null } row && row.Owner == state)
-                await _rows.PutAsync([row with { Payload = null, IsShared = false, Expected = null }], cancellationToken).ConfigureAwait(false);
+            RowVerdict[] verdicts = [];
+            await StoreMove.RepeatAsync(
+                async () => verdicts = await Review.JudgeAsync(page, cancellationToken).ConfigureAwait(false),
+                _services.GetRequiredService<TimeProvider>(),
+                cancellationToken).ConfigureAwait(false);
+            foreach (var (row, verdict) in page.Zip(verdicts))
+                verdict.AddTo(census, row.Key);
+            await (visit?.Invoke(page, verdicts) ?? Task.CompletedTask).ConfigureAwait(false);
         }
-        catch (ReplicationException)
-        {
-            // The state is cleared. Its owner never reads the payload again.
-        }
+
+        return census;
     }
+
+    private bool IsNeighbor(string place) => MoveMark.In(Routes, place) is var mark
+        && (_services.GetKeyedService<StatesMoveIn>(mark.Name)?.Store ?? (mark.Exists ? mark.Store : null)) == Store;
+
+    private bool IsTransactional(StateId state) => Placement is var placement
+        && placement.ReadersOf(OldKeys.Of(placement.Format, state)).Select(reader => reader.State == state ? reader.Mapping : null)
+            .Concat(Declarations.Of(state.Grain.Type))
+            .Any(one => one is { IsTransactional: true } && one.StateName == state.Name && one.Place == Provider);
 }

@@ -1,17 +1,16 @@
 using System.IO.Hashing;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Metadata;
 using Orleans.Replication.Cluster.Stores;
-using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Storage.Moves;
 
 /// <summary>Copies the states of an old store into a storage provider, and compares them.</summary>
-internal sealed class StatesMoveIn : StoreMove
+internal sealed class StatesMoveIn : StoreMove, IMoveIn
 {
     private const int BatchRows = 500;
     private const int BatchBytes = 4 << 20;
@@ -20,23 +19,25 @@ internal sealed class StatesMoveIn : StoreMove
     /// <summary>How many keys a comparison remembers. It asks the old store again for each other row.</summary>
     private const int MaxSeen = 2_000_000;
 
-    private readonly string _provider;
+    private static readonly RowKind Reminders = new(
+        "The old store also has reminders, which no move copies", "Add MoveRemindersFrom. Otherwise they go with the old store.");
+
+    private static readonly RowKind Refused = new("Rows that cannot be copied", "Each example has its remedy.");
+
+    private readonly StateMoves _moves;
     private readonly IOldStates _old;
     private readonly StateMoveInOptions _options;
     private readonly MovedRows _rows;
-    private readonly MoveMark _out;
-    private readonly IReadOnlyList<StateMapping> _mappings;
+    private bool _hasMapped;
 
-    private StatesMoveIn(IServiceProvider services, string name, IOldStates old, StateMoveInOptions options)
-        : base(services, MoveMark.In(services.GetRequiredService<DataRoutes>(), DataNames.Of(DataNames.Storage, name)), options)
+    private StatesMoveIn(IServiceProvider services, string name, StateMoves moves, IOldStates old, StateMoveInOptions options)
+        : base(services, moves.InMark, options)
     {
-        (_old, _options, _rows) = (old, options, StateMoves.RowsOf(services, name));
-        _provider = DataNames.Of(DataNames.Storage, name);
-        _out = MoveMark.Out(Routes, _provider);
+        (_moves, _old, _options, _rows) = (moves, old, options, moves.Rows);
         Store = MoveMark.StoreOf(old.ServiceId, options.StoreName ?? old.Address);
         var types = services.GetRequiredService<GrainTypeResolver>();
-        _mappings = [.. options.Mappings.Select(mapping => new StateMapping(types.GetGrainType(mapping.Class), mapping.Class, mapping.StateName))];
-        var own = services.GetRequiredService<IOptionsMonitor<RaftGrainStorageOptions>>().Get(name).GrainStorageSerializer;
+        Mappings = [.. options.Mappings.Select(mapping => StateMapping.Of(types.GetGrainType(mapping.Class), mapping.Class, mapping.StateName))];
+        var own = moves.Serializer;
         if (own.GetType() != old.Serializer.GetType())
         {
             throw new OrleansConfigurationException(
@@ -56,7 +57,9 @@ internal sealed class StatesMoveIn : StoreMove
 
     public override string Store { get; }
 
-    protected override string KeyFormat => _old.KeyFormat;
+    public override string KeyFormat => _old.KeyFormat;
+
+    public IReadOnlyList<StateMapping> Mappings { get; }
 
     /// <summary>The moves of other providers from the same store. They find the same rows.</summary>
     private IReadOnlyList<StatesMoveIn> Neighbors => field ??=
@@ -71,8 +74,63 @@ internal sealed class StatesMoveIn : StoreMove
     {
         var options = StoreMoveOptions.Create(configure);
         StoreMoves.Add(services, StateMoves.NameOf(DataNames.MoveIn, name), provider =>
-            new StatesMoveIn(StateMoves.Require(provider, name), name, provider.GetRequiredKeyedService<IOldStates>(name), options));
+            new StatesMoveIn(provider, name, StateMoves.Of(provider, name), provider.GetRequiredKeyedService<IOldStates>(name), options));
         services.AddKeyedSingleton(name, (provider, _) => create(provider, options));
+    }
+
+    /// <summary>Begins the move. After a correction of the key format, waits until it has begun again.</summary>
+    /// <exception cref="ReplicationException">Nothing may be read through.</exception>
+    public async Task PrepareReadAsync(CancellationToken cancellationToken)
+    {
+        await BeginAsync(cancellationToken).ConfigureAwait(false);
+        for (var began = Time.GetTimestamp(); Mark.KeyFormat != KeyFormat;)
+        {
+            if (Time.GetElapsedTime(began) >= SiloWait)
+                throw new ReplicationUnavailableException($"'{Mark.Name}' uses this silo's key format only when all silos have it.");
+            await Task.Delay(RetryDelay, Time, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <exception cref="ReplicationUnavailableException">The old store has not answered.</exception>
+    public async Task<byte[]?> ReadOldAsync(byte[] key, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await _old.FindAsync(key, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception error) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new ReplicationUnavailableException($"The state may still be in the old store, which has not answered: {error.Message}", error);
+        }
+    }
+
+    public async Task FetchAsync(GrainId grain, string? name, CancellationToken cancellationToken)
+    {
+        var names = name is null ? _moves.Declarations.Of(grain.Type).Select(state => state.StateName) : [name];
+        foreach (var state in names.Select(one => new StateId(grain, one)).Where(state => grain.Type != MovedRow.Type && !IsElsewhere(state)))
+        {
+            if (_rows.IsBlank(state, await _rows.Records.FindAsync(_rows.KeyOf(state), cancellationToken).ConfigureAwait(false))
+                && await _moves.AdoptAsync(state, _moves.Declarations.TypeOf(_moves.Provider, state), cancellationToken).ConfigureAwait(false) is not null
+                && _moves.Out is { } target)
+                await target.FollowAsync(grain, state.Name, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    public async Task<RowCensus> RehearseAsync(CancellationToken cancellationToken)
+    {
+        var payloads = new PayloadCheck(_moves.Serializer, new RenamedTypes(Services) { IsOffline = true });
+        var (placement, census) = (_moves.CreatePlacement(KeyFormat, _moves.Declarations.Own, payloads), new RowCensus());
+        await foreach (var row in _old.ScanAsync("", cancellationToken).ConfigureAwait(false))
+        {
+            var twin = row.HasTwin ? OldKeys.TwinOf(row.Key) : null;
+            var verdict = (row.Problem ?? _rows.Refuse(row)) is { } problem ? new([], Refused, problem)
+                : row.Payload is null ? RowVerdict.Spare
+                : await placement.JudgeAsync(row.Key, row.Payload, twin, cancellationToken).ConfigureAwait(false);
+            verdict.AddTo(census, row.Key);
+        }
+
+        await JudgeStoreAsync(census, cancellationToken).ConfigureAwait(false);
+        return census;
     }
 
     /// <summary>Copies one row now.</summary>
@@ -80,16 +138,7 @@ internal sealed class StatesMoveIn : StoreMove
     /// <exception cref="ReplicationException">The old store has not answered, or the row cannot be stored.</exception>
     public async Task<bool> ReadThroughAsync(byte[] key, CancellationToken cancellationToken)
     {
-        OldRow row;
-        try
-        {
-            row = new(key, await _old.FindAsync(key, cancellationToken).ConfigureAwait(false));
-        }
-        catch (Exception error) when (!cancellationToken.IsCancellationRequested)
-        {
-            throw new ReplicationUnavailableException($"The state may still be in the old store, which has not answered: {error.Message}", error);
-        }
-
+        var row = new OldRow(key, await ReadOldAsync(key, cancellationToken).ConfigureAwait(false));
         if (row.Payload is null)
             return false;
         if (_rows.Refuse(row) is { } reason)
@@ -100,14 +149,15 @@ internal sealed class StatesMoveIn : StoreMove
 
     public override async Task RunAsync(MovePass pass, CancellationToken cancellationToken)
     {
-        RequireSameKeys();
+        await Services.GetRequiredService<BackgroundReviews>().RequireRecoveredAsync(_moves, cancellationToken).ConfigureAwait(false);
 
         // New mappings also apply after the old store is gone.
-        if (Mark.IsCopied)
+        if (Mark.IsCopied && (!_hasMapped || _moves.OutMark.Exists))
             await ReviewAsync(seen: null, pass, cancellationToken).ConfigureAwait(false);
+        _hasMapped = true;
 
         // The old store may be the target now. Its changes must not come back.
-        if (Mark.IsCopied && _out.Exists)
+        if (Mark.IsCopied && _moves.OutMark.Exists)
             return;
         HashSet<ulong> seen = [];
         List<OldRow> batch = [];
@@ -134,16 +184,23 @@ internal sealed class StatesMoveIn : StoreMove
         await CopyAsync(batch, pass.Cursor, pass, cancellationToken).ConfigureAwait(false);
         if (pass.IsFirst)
             return;
-        await ReviewAsync(seen, pass, cancellationToken).ConfigureAwait(false);
-        if (pass.IsClean)
-            await Mark.SetCopiedAsync(Store, cancellationToken).ConfigureAwait(false);
+        var census = await ReviewAsync(seen, pass, cancellationToken).ConfigureAwait(false);
+        await JudgeStoreAsync(census, cancellationToken).ConfigureAwait(false);
+        if (await census.SaveAsync(Routes, Mark.Name, Store, cancellationToken).ConfigureAwait(false) && pass.IsClean)
+            await Mark.SetCopiedAsync(Store, KeyFormat, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>With a wrong database, service id or hasher, every grain would start empty.</summary>
     protected override async Task CheckStoreAsync()
     {
-        if (Mark.Exists)
-            RequireSameKeys();
+        // Grains find only rows of the current format, so those of another store would be lost.
+        if (Mark.Exists && Mark.KeyFormat != KeyFormat && (Mark.Store != Store || Mark.KeyFormat == OldKeys.AdoNet || KeyFormat == OldKeys.AdoNet))
+        {
+            throw new ReplicationConfigurationException(
+                $"'{Mark.Name}' has begun with another store, and keys of the format '{Mark.KeyFormat}', but the setting of this silo has "
+                + $"'{KeyFormat}'. Use the former setting, or correct the address first and the format afterwards.");
+        }
+
         var (rows, problem) = (0, (string?)null);
         await foreach (var row in _old.ScanAsync("", CancellationToken.None).ConfigureAwait(false))
         {
@@ -155,75 +212,80 @@ internal sealed class StatesMoveIn : StoreMove
 
         if (problem is not null)
             throw new ReplicationConfigurationException($"'{Mark.Name}' has not begun: none of the first {rows} rows can be used. {problem}");
-        if (!_options.AllowEmptyStore)
+        if (!_options.AllowEmptyStore
+            && !await new RowCensus().ListIfEmpty().SaveAsync(Routes, Mark.Name, Store, CancellationToken.None).ConfigureAwait(false))
         {
             throw new ReplicationConfigurationException(
                 $"'{Mark.Name}' has not begun: the old store has no state of the service '{_old.ServiceId}'. Check its address, and "
-                + $"the option {nameof(MoveInOptions.ServiceId)}. If it is empty indeed, set {nameof(StateMoveInOptions.AllowEmptyStore)}.");
+                + $"the option {nameof(MoveInOptions.ServiceId)}. If it is empty indeed, set {nameof(StateMoveInOptions.AllowEmptyStore)}, "
+                + $"or run: orleans-replication stores accept {CatalogConflict.ForShell(Mark.Name)} --at ADDRESS");
         }
     }
 
-    /// <summary>The row of a state that its grain keeps in another provider waits. As a state here, it would be a stale twin.</summary>
-    private StateId? Resolve(byte[] key) =>
-        OldKeys.Resolve(_old.KeyFormat, key, _mappings) is { } state && !IsElsewhere(state) ? state : null;
+    /// <summary>Adds the findings that concern the whole store.</summary>
+    private async Task JudgeStoreAsync(RowCensus census, CancellationToken cancellationToken)
+    {
+        if (!_options.AllowEmptyStore)
+            census.ListIfEmpty();
+        var mark = MoveMark.In(Routes, DataNames.Reminders);
+        if (!mark.Exists && !Services.GetServices<StoreMove>().Any(move => move.Mark.Name == mark.Name)
+            && await _old.CountRemindersAsync(cancellationToken).ConfigureAwait(false) is > 0 and var count)
+            census.List(Reminders, example: null, count);
+    }
 
-    private bool IsElsewhere(StateId state) => Services.GetService<IStateDeclarations>()?.IsElsewhere(_provider, state) == true;
+    /// <summary>A row waits if its grain keeps the state in another provider, or if a class without a mapping fits it too.</summary>
+    private StateId? Resolve(byte[] key) =>
+        OldKeys.Resolve(KeyFormat, key, Mappings) is { } state && !IsElsewhere(state) && !_moves.Placement.HasRival(key, state) ? state : null;
+
+    private bool IsElsewhere(StateId state) => _moves.Declarations.IsElsewhere(_moves.Provider, state);
 
     /// <summary>True if the grain of a row keeps it in another provider, whose move copies it.</summary>
     private bool IsOfNeighbor(byte[] key) => Neighbors.Any(other =>
-        other.KeyFormat == KeyFormat && other.Resolve(key) is { } state && IsElsewhere(state));
-
-    /// <exception cref="ReplicationConfigurationException">The move has begun with another kind of store.</exception>
-    public void RequireSameKeys()
-    {
-        if (Mark.KeyFormat != _old.KeyFormat)
-        {
-            throw new ReplicationConfigurationException(
-                $"'{Mark.Name}' has begun with keys of the format '{Mark.KeyFormat}', but the setting of this silo has '{_old.KeyFormat}'. "
-                + "Use the former setting.");
-        }
-    }
+        other.KeyFormat == KeyFormat && other.Resolve(key) is { } state && IsElsewhere(state) && !_moves.Placement.HasRival(key, state));
 
     private async Task CopyAsync(List<OldRow> batch, string next, MovePass pass, CancellationToken cancellationToken)
     {
         List<OldRow> rows = [.. batch.DistinctBy(row => new IdSpan(row.Key))];
-        await RepeatAsync(() => _rows.AddAsync(rows, Resolve, pass, cancellationToken), cancellationToken).ConfigureAwait(false);
+        await RepeatAsync(() => _rows.AddAsync(rows, Resolve, pass, cancellationToken), Time, cancellationToken).ConfigureAwait(false);
         await pass.AdvanceAsync(rows.Count, next, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Goes through the rows in the cluster: hands over those with a known state, and finds those that have vanished.</summary>
     /// <param name="seen">The hashes of keys that the old store has; null to not ask that store.</param>
-    private async Task ReviewAsync(HashSet<ulong>? seen, MovePass pass, CancellationToken cancellationToken)
+    private async Task<RowCensus> ReviewAsync(HashSet<ulong>? seen, MovePass pass, CancellationToken cancellationToken)
     {
         var (rows, waiting) = (0L, 0L);
-        foreach (var group in _rows.Records.Route.All())
-        {
-            await foreach (var page in group.ScanAsync(new(GrainStorageTable.TableName, [_rows.AllRows]), cancellationToken).ConfigureAwait(false))
-            {
-                var stored = page.Records.Select(_rows.Decode).OfType<MovedRow>().ToList();
-                var next = stored.ConvertAll(Assign);
-                var changed = next.Where((row, i) => !ReferenceEquals(row, stored[i])).ToList();
-                await RepeatAsync(HandOverAsync, cancellationToken).ConfigureAwait(false);
-                (rows, waiting) = (rows + stored.Count, waiting + next.Count(row => row.IsWaiting));
-                if (seen is not null)
-                    await FindVanishedAsync(next.Where(row => !seen.Contains(XxHash3.HashToUInt64(row.Key))), pass,
-                        cancellationToken).ConfigureAwait(false);
-                await pass.Checkpoint(pass, cancellationToken).ConfigureAwait(false);
+        var census = await _moves.ReviewAsync(VisitAsync, cancellationToken).ConfigureAwait(false);
+        (pass.Waiting, pass.Rows) = (waiting, _moves.OutMark.Exists && seen is null ? rows : pass.Rows);
+        return census;
 
-                async Task HandOverAsync()
-                {
-                    await _rows.PutAsync(changed, cancellationToken).ConfigureAwait(false);
-                    await _rows.HandOverAsync(next.FindAll(row => row.Expected is not null), cancellationToken).ConfigureAwait(false);
-                }
+        async Task VisitAsync(List<MovedRow> stored, RowVerdict[] verdicts)
+        {
+            var next = stored.Zip(verdicts, Assign).ToList();
+            var changed = next.Where((row, i) => !ReferenceEquals(row, stored[i])).ToList();
+            await RepeatAsync(HandOverAsync, Time, cancellationToken).ConfigureAwait(false);
+            (rows, waiting) = (rows + stored.Count, waiting + next.Count(row => row.IsWaiting));
+
+            // The old store has a recovered row under its other key.
+            var unseen = next.Where(row => !IsSeen(row.Key) && !(Mark.IsUnchecked && _moves.Placement.TwinsOf(row.Key).Any(IsSeen)));
+            await FindVanishedAsync(unseen, pass, cancellationToken).ConfigureAwait(false);
+            await pass.Checkpoint(pass, cancellationToken).ConfigureAwait(false);
+
+            async Task HandOverAsync()
+            {
+                await _rows.PutAsync(changed, cancellationToken).ConfigureAwait(false);
+                await _rows.HandOverAsync(next.FindAll(row => row.Expected is not null), cancellationToken).ConfigureAwait(false);
             }
         }
 
-        (pass.Waiting, pass.Rows) = (waiting, _out.Exists && seen is null ? rows : pass.Rows);
+        bool IsSeen(byte[] key) => seen?.Contains(XxHash3.HashToUInt64(key)) != false;
     }
 
-    /// <summary>Applies the mappings to a row that has waited, or that a grain has taken by reading it.</summary>
-    private MovedRow Assign(MovedRow row) => row is { Payload: not null, Expected: null } && Resolve(row.Key) is { } owner
-        ? row with { Owner = owner, IsShared = false, Expected = 0 }
+    /// <summary>Applies the mappings to a row that has waited, or that its grain has taken by reading it.</summary>
+    private MovedRow Assign(MovedRow row, RowVerdict verdict) =>
+        row is not { Payload: not null, Expected: null } || verdict.Fault is not null || Resolve(row.Key) is not { } owner ? row
+        : row.Owner is null ? row with { Owner = owner, Expected = 0 }
+        : row.Owner == owner ? row with { IsShared = false, Payload = null }
         : row;
 
     /// <summary>A deletion is never copied: the old store may have lost its data, or may have been emptied on purpose.</summary>

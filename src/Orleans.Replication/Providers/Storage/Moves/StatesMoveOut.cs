@@ -1,7 +1,5 @@
 using System.Collections.Concurrent;
-using System.Globalization;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
@@ -11,44 +9,45 @@ using Orleans.Storage;
 
 namespace Orleans.Replication.Providers.Storage.Moves;
 
-/// <summary>Reads the attributes of this silo's grain classes. Another provider needs the type of a state to write it.</summary>
-internal interface IStateDeclarations
-{
-    /// <summary>Returns the type that a grain stores in a provider; null if it is unknown.</summary>
-    /// <param name="provider">The provider's name in the catalog.</param>
-    Type? TypeOf(string provider, StateId state);
-
-    /// <summary>True if the grain's class declares the state, but only for other providers.</summary>
-    bool IsElsewhere(string provider, StateId state);
-}
-
 /// <summary>Keeps the states of a storage provider equal in any other <see cref="IGrainStorage"/>.</summary>
-internal sealed class StatesMoveOut(IServiceProvider services, string name, string targetName, StateMoveOutOptions options)
-    : StoreMoveOut<StatesMoveOut.TypedState>(services, DataNames.Of(DataNames.Storage, name), options)
+internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves, string targetName, StateMoveOutOptions options)
+    : StoreMoveOut<StatesMoveOut.TypedState>(services, moves.Provider, options), IMoveOut
 {
     private const int BatchRows = 500;
+    private const string NoType = $"No grain class declares it. Add its type to {nameof(StateMoveOutOptions.StateTypes)}.";
 
-    private readonly string _provider = DataNames.Of(DataNames.Storage, name);
-    private readonly MovedRows _rows = StateMoves.RowsOf(services, name);
+    private readonly string _provider = moves.Provider;
+    private readonly MovedRows _rows = moves.Rows;
     private readonly ConcurrentDictionary<Type, Copier> _copiers = [];
     private readonly bool _leavesWaitingRows = options.LeaveWaitingRows;
     private readonly Dictionary<string, Type> _named = new(options.StateTypes);
+    private readonly IGrainStorageSerializer _serializer = moves.Serializer;
 
-    private readonly IGrainStorageSerializer _serializer =
-        services.GetRequiredService<IOptionsMonitor<RaftGrainStorageOptions>>().Get(name).GrainStorageSerializer;
-
-    private IGrainStorage Own => field ??= Services.GetRequiredKeyedService<IGrainStorage>(name);
+    private RaftGrainStorage Own => field ??= RaftGrainStorage.Create(Services, DataNames.Split(_provider).Name);
 
     private IGrainStorage Target => field ??= Services.GetRequiredKeyedService<IGrainStorage>(targetName);
 
-    private IStateDeclarations Declared => field ??= Services.GetRequiredService<IStateDeclarations>();
+    private IStateDeclarations Declared => moves.Declarations;
 
     /// <summary>Makes the target follow a write or a clear.</summary>
     public Task FollowAsync<T>(StateId state, CancellationToken cancellationToken) =>
         FollowAsync(() => CopyAsync(new(state, typeof(T)), cancellationToken), cancellationToken);
 
+    public Task FollowAsync(GrainId grain, string name, CancellationToken cancellationToken)
+    {
+        return grain.Type == MovedRow.Type ? Task.CompletedTask : FollowAsync(() => CopyStoredAsync(new(grain, name)), cancellationToken);
+
+        async Task CopyStoredAsync(StateId state)
+        {
+            if (await Own.FindAsync(grain, name, cancellationToken).ConfigureAwait(false) is { } record)
+                await CopyAsync(new(state, TypeOf(state, record.Value) ?? throw new NotSupportedException(NoType)), cancellationToken).ConfigureAwait(false);
+        }
+    }
+
     public override async Task RunAsync(MovePass pass, CancellationToken cancellationToken)
     {
+        await PlaceWaitingRowsAsync(pass, cancellationToken).ConfigureAwait(false);
+        var shared = await SharedRows.FindAsync(_rows, Target, cancellationToken).ConfigureAwait(false);
         List<(TypedState, string)> suspects = [];
 
         // The cursor is "group key". After a move to other groups, the pass starts again.
@@ -62,7 +61,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, string name, stri
             {
                 foreach (var records in page.Records.Chunk(Options.MaxRowsPerSecond is > 0 and < BatchRows and var rate ? rate : BatchRows))
                 {
-                    var states = await SelectAsync(records, pass, cancellationToken).ConfigureAwait(false);
+                    var states = await SelectAsync(records, shared, pass, cancellationToken).ConfigureAwait(false);
                     await VisitAsync(states, suspects, pass, cancellationToken).ConfigureAwait(false);
                     await pass.AdvanceAsync(states.Count, $"{group.Name} {Convert.ToHexString(records[^1].Key.Span)}", cancellationToken)
                         .ConfigureAwait(false);
@@ -70,13 +69,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, string name, stri
             }
         }
 
-        await DecideAsync(suspects, pass, cancellationToken).ConfigureAwait(false);
-        if (pass.Waiting > 0 && !_leavesWaitingRows)
-        {
-            pass.AddProblem(
-                string.Create(CultureInfo.InvariantCulture, $"{pass.Waiting} rows of the former store"),
-                $"Their grains are unknown. Read these states once, map them with MapState, or set {nameof(StateMoveOutOptions.LeaveWaitingRows)}.");
-        }
+        await FinishAsync(suspects, pass, cancellationToken).ConfigureAwait(false);
     }
 
     protected override Task<string?> CompareAsync(TypedState key, CancellationToken cancellationToken) =>
@@ -88,26 +81,53 @@ internal sealed class StatesMoveOut(IServiceProvider services, string name, stri
     private Copier CopierOf(Type type) =>
         _copiers.GetOrAdd(type, static type => (Copier)Activator.CreateInstance(typeof(Copier<>).MakeGenericType(type))!);
 
+    /// <summary>A target needs grain ids. So each waiting row of a move in goes to its grain first, if that is certain.</summary>
+    private async Task PlaceWaitingRowsAsync(MovePass pass, CancellationToken cancellationToken)
+    {
+        await Services.GetRequiredService<BackgroundReviews>().RequireRecoveredAsync(moves, cancellationToken).ConfigureAwait(false);
+        await foreach (var page in _rows.ScanAsync(cancellationToken).ConfigureAwait(false))
+        {
+            var waiting = page.FindAll(row => row.IsWaiting);
+            List<MovedRow> taken = [];
+            foreach (var (row, verdict) in waiting.Zip(await moves.Review.JudgeAsync(waiting, cancellationToken).ConfigureAwait(false)))
+            {
+                if (verdict.Owner is { } owner)
+                    taken.Add(row with { Owner = owner, IsShared = true, Expected = 0 });
+                else if (verdict is not ({ Readers: [], Fault: null or { IsConflict: true } } or { IsStranded: true }))
+                    Leave(row);
+            }
+
+            await _rows.PutAsync(taken, cancellationToken).ConfigureAwait(false);
+            await _rows.HandOverAsync([.. taken, .. page.Where(row => row.Expected is not null)], cancellationToken).ConfigureAwait(false);
+            await pass.Checkpoint(pass, cancellationToken).ConfigureAwait(false);
+        }
+
+        void Leave(MovedRow row)
+        {
+            pass.Waiting++;
+            if (!_leavesWaitingRows)
+            {
+                pass.AddProblem(
+                    $"{OldRow.Describe(row.Key)} of the former store",
+                    $"Its grain is not certain. Call that grain once, or set {nameof(StateMoveOutOptions.LeaveWaitingRows)}.");
+            }
+        }
+    }
+
     /// <summary>Returns the states among some records, with their types.</summary>
-    private async Task<List<TypedState>> SelectAsync(ScannedRecord[] records, MovePass pass, CancellationToken cancellationToken)
+    private async Task<List<TypedState>> SelectAsync(
+        ScannedRecord[] records, SharedRows shared, MovePass pass, CancellationToken cancellationToken)
     {
         List<TypedState> states = [];
         foreach (var record in records)
         {
             var state = MovedRows.ReadKey(record.Key.Span);
-            if (state.Grain.Type == MovedRow.Type)
+            if (state.Grain.Type == MovedRow.Type || (GrainRecord.Decode(record.Value).Kind != GrainRecordKind.State && shared.IsUsed(state)))
+                continue;
+            if (shared.IsContested(state))
             {
-                if (_rows.Decode(record) is not { } row)
-                    continue;
-                if (row.Expected is not null)
-                {
-                    // The scan may not have the record of this row's state.
-                    await _rows.HandOverAsync([row], cancellationToken).ConfigureAwait(false);
-                    pass.AddChanged(() => OldRow.Describe(row.Key));
-                }
-
-                var isForeign = OldKeys.Resolve(state.Name, row.Key, []) is { } owner && Declared.IsElsewhere(_provider, owner);
-                pass.Waiting += row.IsWaiting && !isForeign ? 1 : 0;
+                pass.AddProblem(state.ToString(), $"The database has one {OldRow.Describe(OldKeys.Of(OldKeys.AdoNet, state))} for it and "
+                    + "another state. Store one of them under another key or state name, and remove it here with 'state delete'.");
                 continue;
             }
 
@@ -116,14 +136,17 @@ internal sealed class StatesMoveOut(IServiceProvider services, string name, stri
             var isUnused = declared is null && await _rows.IsUnchangedAsync(state, record, cancellationToken).ConfigureAwait(false);
             if (isUnused && Declared.IsElsewhere(_provider, state))
                 continue;
-            if ((declared ?? _named.GetValueOrDefault(state.Name) ?? TypeIn(GrainRecord.Decode(record.Value))) is { } type)
+            if (TypeOf(state, record.Value) is { } type)
                 states.Add(new(state, type, isUnused));
             else
-                pass.AddProblem(state.ToString(), $"No grain class declares it. Add its type to {nameof(StateMoveOutOptions.StateTypes)}.");
+                pass.AddProblem(state.ToString(), NoType);
         }
 
         return states;
     }
+
+    private Type? TypeOf(StateId state, ReadOnlyMemory<byte> record) =>
+        Declared.TypeOf(_provider, state) ?? _named.GetValueOrDefault(state.Name) ?? TypeIn(GrainRecord.Decode(record));
 
     /// <summary>Orleans' JSON names the class of a state. Any type serves to clear a state.</summary>
     private Type? TypeIn(GrainRecord record)
@@ -169,10 +192,14 @@ internal sealed class StatesMoveOut(IServiceProvider services, string name, stri
                 if (typed.OnlyIfMissing && (theirs.RecordExists || theirs.ETag is not null))
                     return null;
                 var ours = await ReadAsync(move.Own, state, cancellationToken).ConfigureAwait(false);
-                if (ours.RecordExists == theirs.RecordExists && (!ours.RecordExists || Bytes(ours).Span.SequenceEqual(Bytes(theirs).Span)))
+                var (original, copy) = (Bytes(ours), Bytes(theirs));
+                if (ours.RecordExists == theirs.RecordExists && original.Span.SequenceEqual(copy.Span))
                     return null;
                 if (!mayWrite)
-                    return ours.ETag ?? "";
+                {
+                    var again = await ReadAsync(move.Own, state, cancellationToken).ConfigureAwait(false);
+                    return again.ETag == ours.ETag && StateEquality.IsSame(original, copy, Bytes(again)) ? null : ours.ETag ?? "";
+                }
 
                 // A write meanwhile may have found the target equal to its own value, and has left it alone.
                 if (await TryWriteAsync(move.Target, state, ours, theirs, cancellationToken).ConfigureAwait(false)
@@ -182,7 +209,16 @@ internal sealed class StatesMoveOut(IServiceProvider services, string name, stri
 
             throw new IOException($"The {state} has changed during each of {MaxCopies} attempts to copy it.");
 
-            ReadOnlyMemory<byte> Bytes(GrainState<T> read) => move._serializer.Serialize(read.State).ToMemory();
+            ReadOnlyMemory<byte> Bytes(GrainState<T> read) => read.RecordExists ? move._serializer.Serialize(read.State).ToMemory() : default;
+        }
+
+        /// <remarks>A copy can run in a call of the grain. A fence would then invalidate the grain's etag.</remarks>
+        private static async Task<GrainState<T>> ReadAsync(RaftGrainStorage own, StateId state, CancellationToken cancellationToken)
+        {
+            var read = new GrainState<T>();
+            var record = await own.FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false);
+            await own.LoadAsync(state.Name, state.Grain, record, fences: false, read, cancellationToken).ConfigureAwait(false);
+            return read;
         }
 
         private static async Task<GrainState<T>> ReadAsync(IGrainStorage storage, StateId state, CancellationToken cancellationToken)

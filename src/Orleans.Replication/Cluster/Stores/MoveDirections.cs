@@ -1,0 +1,32 @@
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Cluster.Stores;
+
+/// <summary>What a <see cref="StoreMove"/> from another store offers beside its passes.</summary>
+internal interface IMoveIn
+{
+    MoveMark Mark { get; }
+
+    /// <summary>Reads and judges all rows of the old store. Uses no group.</summary>
+    Task<RowCensus> RehearseAsync(CancellationToken cancellationToken);
+
+    /// <summary>Brings an entry here, as a read of its grain would.</summary>
+    /// <param name="name">Null for all entries of the grain.</param>
+    Task FetchAsync(GrainId grain, string? name, CancellationToken cancellationToken);
+}
+
+/// <summary>What a <see cref="StoreMove"/> to another store offers beside its passes.</summary>
+internal interface IMoveOut
+{
+    /// <summary>Makes the target follow a change that an operator has made.</summary>
+    /// <exception cref="ReplicationOutcomeUnknownException">The target lacks the change.</exception>
+    Task FollowAsync(GrainId grain, string name, CancellationToken cancellationToken);
+}
+
+/// <summary>Checks the stored rows of a finished move in. Needs neither the old store nor its setting.</summary>
+internal interface IRowReviews
+{
+    /// <summary>Starts the check in the background, unless it runs.</summary>
+    /// <returns>False if this silo cannot check this move.</returns>
+    bool Start(MoveMark mark);
+}

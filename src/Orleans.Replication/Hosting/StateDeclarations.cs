@@ -1,0 +1,137 @@
+using System.Collections.Concurrent;
+using System.Reflection;
+using System.Text.Json;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
+using Orleans.EventSourcing;
+using Orleans.EventSourcing.LogStorage;
+using Orleans.EventSourcing.StateStorage;
+using Orleans.Metadata;
+using Orleans.Providers;
+using Orleans.Replication.Data;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Providers;
+using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Runtime;
+using Orleans.Storage;
+using Orleans.Transactions;
+
+namespace Orleans.Replication.Hosting;
+
+/// <summary>Finds what Orleans keeps in grain storage for each grain class, and publishes that in the grain manifest.</summary>
+internal sealed class StateDeclarations(IServiceProvider services) : IStateDeclarations, IGrainPropertiesProvider
+{
+    private const string Property = "replication-rows";
+
+    // This grain of Orleans opens its state in code, and both classes are internal.
+    private const string Subscriptions = "Orleans.Streams.PubSubRendezvousGrain";
+    private const string SubscriptionsState = "Orleans.Streams.PubSubGrainState";
+
+    // Every silo has this class. With any key, it would fit each row of a database that has the state name "state".
+    private const string Versions = "Orleans.Runtime.Versions.VersionStoreGrain";
+
+    private readonly ConcurrentDictionary<Type, List<(StateMapping State, Type Declared)>> _classes = [];
+    private Tuple<ClusterManifest, IReadOnlyList<StateMapping>>? _all;
+
+    public IReadOnlyList<StateMapping> Own => field ??=
+    [
+        .. services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes.SelectMany(Of).Select(one => one.State),
+    ];
+
+    public IReadOnlyList<StateMapping> All
+    {
+        get
+        {
+            var manifest = services.GetRequiredService<IClusterManifestProvider>().Current;
+            if (_all is { } known && known.Item1 == manifest)
+                return known.Item2;
+            var published = manifest.Silos.Values.SelectMany(silo => silo.Grains.Values)
+                .Select(grain => grain.Properties.GetValueOrDefault(Property)).OfType<string>().Distinct()
+                .SelectMany(json => JsonSerializer.Deserialize<StateMapping[]>(json)!);
+            return (_all = new(manifest, [.. Own.Union(published)])).Item2;
+        }
+    }
+
+    private GrainClaims Claims => field ??= new(
+        services.GetServices<ProviderClaim>().Select(provider => provider.Name).ToHashSet(),
+        services.GetRequiredService<IServiceProviderIsKeyedService>());
+
+    public static void AddTo(IServiceCollection services) => services
+        .AddSingleton<StateDeclarations>()
+        .AddSingleton<IStateDeclarations>(provider => provider.GetRequiredService<StateDeclarations>())
+        .AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<StateDeclarations>());
+
+    public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
+    {
+        if (Of(grainClass) is [_, ..] states)
+            properties[Property] = JsonSerializer.Serialize(states.Select(one => one.State));
+    }
+
+    public IEnumerable<StateMapping> Of(GrainType type) => ClassOf(type) is { } found ? Of(found).Select(one => one.State) : [];
+
+    /// <remarks>Subscriptions are in the storage provider with the name of their stream provider, if there is one.</remarks>
+    public string? PlaceOf(StateMapping declared, GrainId grain) =>
+        declared.Class == Subscriptions && grain.Key.ToString().Split('/') is [{ Length: > 0 } streams, _, ..]
+            ? StorageOf(streams) ?? declared.Place
+            : declared.Place;
+
+    public Type? TypeOf(string? provider, StateId state)
+    {
+        if (ClassOf(state.Grain.Type) is not { } found)
+            return null;
+        var (mapping, declared) = Of(found).Find(one => one.State.StateName == state.Name && PlaceOf(one.State, state.Grain) == provider);
+        return declared is null or { ContainsGenericParameters: true } ? null
+            : mapping.IsTransactional ? typeof(TransactionalStateRecord<>).MakeGenericType(declared.GenericTypeArguments)
+            : Is(DataNames.Journals, declared) ? RecordOfJournal(found, declared.GenericTypeArguments)
+            : RecordLayout.Of(DataNames.Storage)!.TypeIn(declared) ?? declared;
+    }
+
+    private static bool Is(string kind, Type declared) => RecordLayout.Of(kind)!.TypeIn(declared) is not null;
+
+    private Type? ClassOf(GrainType type) => DeclaredStates.FindClass(services.GetRequiredService<GrainClassMap>(), type);
+
+    private string? StorageOf(string? name) => Claims.Find<IGrainStorage>(DataNames.Storage, name);
+
+    private List<(StateMapping State, Type Declared)> Of(Type grainClass) => _classes.GetOrAdd(grainClass, one => [.. Read(one)]);
+
+    private IEnumerable<(StateMapping, Type)> Read(Type grainClass)
+    {
+        if (grainClass.FullName == Subscriptions && grainClass.Assembly.GetType(SubscriptionsState) is { } state)
+            yield return (Map(grainClass.Name, StorageOf(ProviderConstants.DEFAULT_PUBSUB_PROVIDER_NAME)), state);
+        foreach (var (name, place, declared) in Claims.StatesOf(grainClass))
+        {
+            if (Is(DataNames.Storage, declared))
+            {
+                var only = grainClass.FullName == Versions ? services.GetRequiredService<IOptions<ClusterOptions>>().Value.ClusterId : null;
+                yield return (Map(name, place) with { OnlyKey = only }, declared);
+            }
+            else if (Is(DataNames.Transactions, declared))
+            {
+                var storage = place is null or DataNames.Outside ? null : StorageOf(DataNames.Split(place).Name);
+                yield return (Map(name, place) with { IsTransactional = true, Storage = storage }, declared);
+            }
+            else if (Is(DataNames.Journals, declared) && name.Length == 0)
+            {
+                var storage = StorageOf(grainClass.GetCustomAttributes<StorageProviderAttribute>(true).FirstOrDefault()?.ProviderName);
+                yield return (Map(grainClass.FullName!, place == DataNames.Outside ? storage : place) with { Storage = storage }, declared);
+            }
+        }
+
+        StateMapping Map(string name, string? place) =>
+            StateMapping.Of(services.GetRequiredService<GrainTypeResolver>().GetGrainType(grainClass), grainClass, name) with { Place = place };
+    }
+
+    private Type? RecordOfJournal(Type grainClass, Type[] viewAndEvent)
+    {
+        var name = grainClass.GetCustomAttributes<LogConsistencyProviderAttribute>(true).FirstOrDefault()?.ProviderName;
+        if (Claims.Find<ILogViewAdaptorFactory>(DataNames.Journals, name) is not (null or DataNames.Outside))
+            return null;
+        return services.GetKeyedService<ILogViewAdaptorFactory>(name) switch
+        {
+            EventSourcing.LogStorage.LogConsistencyProvider => typeof(LogStateWithMetaData<>).MakeGenericType(viewAndEvent[1]),
+            EventSourcing.StateStorage.LogConsistencyProvider or null => typeof(GrainStateWithMetaData<>).MakeGenericType(viewAndEvent[0]),
+            _ => null,
+        };
+    }
+}

@@ -1,0 +1,148 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Orleans.Replication.Cluster.Stores;
+using Orleans.Runtime;
+using Orleans.Runtime.Hosting;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Providers.Storage.Moves;
+
+/// <summary>
+/// The layer that moves put around <see cref="RaftGrainStorage"/>. A state without a record gets its row from the old
+/// store, and each change also goes to the target. Without a move, it only passes the calls on.
+/// </summary>
+internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves moves, OldRowGuard guard, BackgroundReviews reviews)
+    : IGrainStorage
+{
+    private bool IsIdle => moves is { Routes.View.IsConfirmed: true, HasMoveIn: false, HasMoveOut: false };
+
+    /// <summary>Adds the provider with a name.</summary>
+    public static void AddTo(IServiceCollection services, string name)
+    {
+        services.TryAddKeyedSingleton(name, (provider, _) => new StateMoves(provider, name));
+        services.TryAddSingleton<OldRowGuard>();
+        services.TryAddSingleton<IOldRowGuard>(provider => provider.GetRequiredService<OldRowGuard>());
+        services.TryAddSingleton<BackgroundReviews>();
+        services.TryAddSingleton<IRowReviews>(provider => provider.GetRequiredService<BackgroundReviews>());
+        services.AddGrainStorage(name, (provider, _) => new MovingGrainStorage(
+            RaftGrainStorage.Create(provider, name),
+            StateMoves.Of(provider, name),
+            provider.GetRequiredService<OldRowGuard>(),
+            provider.GetRequiredService<BackgroundReviews>()));
+    }
+
+    public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
+        ReadStateAsync(stateName, grainId, grainState, CancellationToken.None);
+
+    public Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
+        WriteStateAsync(stateName, grainId, grainState, CancellationToken.None);
+
+    public Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
+        ClearStateAsync(stateName, grainId, grainState, CancellationToken.None);
+
+    public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
+        IsIdle && !guard.IsAnyMovingIn
+            ? plain.ReadStateAsync(stateName, grainId, grainState, cancellationToken)
+            : ReadAsync(new(grainId, stateName), grainState, cancellationToken);
+
+    public Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
+        IsIdle
+            ? plain.WriteStateAsync(stateName, grainId, grainState, cancellationToken)
+            : ChangeAsync(new(grainId, stateName), grainState, isClear: false, cancellationToken);
+
+    public Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
+        IsIdle && !guard.IsAnyMovingIn
+            ? plain.ClearStateAsync(stateName, grainId, grainState, cancellationToken)
+            : ChangeAsync(new(grainId, stateName), grainState, isClear: true, cancellationToken);
+
+    private async Task ReadAsync<T>(StateId state, IGrainState<T> grainState, CancellationToken cancellationToken)
+    {
+        try
+        {
+            var fences = plain.Fences<T>(state.Grain);
+            var record = await plain.FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false);
+            var isBlank = record is null || (TransactionFence.Guards(typeof(T)) && MovedRow.HashOf(record) == 0);
+            if (isBlank && await AdoptAsync(state, typeof(T), cancellationToken).ConfigureAwait(false))
+            {
+                record = await plain.FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false);
+                if (record is not null && moves.Out is { } target)
+                    await target.FollowAsync<T>(state, cancellationToken).ConfigureAwait(false);
+            }
+
+            await plain.LoadAsync(state.Name, state.Grain, record, fences, grainState, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception e) when (e is not (UnreadableRecordException or OperationCanceledException))
+        {
+            throw plain.Failed("read", state.Name, state.Grain, e);
+        }
+    }
+
+    private async Task ChangeAsync<T>(StateId state, IGrainState<T> grainState, bool isClear, CancellationToken cancellationToken)
+    {
+        var operation = isClear ? "clear" : "write";
+        try
+        {
+            var fresh = isClear ? plain.CreateState<T>() : default;
+            var record = isClear ? plain.Cleared : await plain.EncodeAsync(grainState.State, cancellationToken).ConfigureAwait(false);
+            await moves.InMark.ConfirmAsync(isWrite: true, cancellationToken).ConfigureAwait(false);
+            await (moves.Out?.BeginAsync(cancellationToken) ?? Task.CompletedTask).ConfigureAwait(false);
+
+            // A write without a read must conflict with a row of the old store, as it would have there.
+            if (grainState.ETag is null)
+                await AdoptAsync(state, typeof(T), cancellationToken).ConfigureAwait(false);
+            if (isClear && await NeedsTombstoneAsync(state, cancellationToken).ConfigureAwait(false))
+                record = GrainRecord.Tombstone;
+            var etag = await plain.ChangeAsync(operation, state.Name, state.Grain, record, grainState.ETag, cancellationToken).ConfigureAwait(false);
+            await (moves.Out?.FollowAsync<T>(state, cancellationToken) ?? Task.CompletedTask).ConfigureAwait(false);
+            if (isClear)
+            {
+                await DropPayloadAsync(state, cancellationToken).ConfigureAwait(false);
+                grainState.State = fresh;
+            }
+
+            (grainState.ETag, grainState.RecordExists) = (etag, !isClear);
+        }
+        catch (Exception e) when (e is not (InconsistentStateException or OperationCanceledException))
+        {
+            throw plain.Failed(operation, state.Name, state.Grain, e);
+        }
+    }
+
+    /// <returns>False if the state is new.</returns>
+    private async Task<bool> AdoptAsync(StateId state, Type type, CancellationToken cancellationToken)
+    {
+        var row = await moves.AdoptAsync(state, type, cancellationToken).ConfigureAwait(false);
+        if (moves.InMark is { IsUnchecked: true, KeyFormat: { } format } && (row is null
+            ? OldKeys.Mistaken(format, state) is { } key && await moves.Rows.FindAsync(key, cancellationToken).ConfigureAwait(false) is not null
+            : row.Payload is null && row.Owner != state))
+        {
+            await reviews.RequireRecoveredAsync(moves, cancellationToken).ConfigureAwait(false);
+            row = await moves.AdoptAsync(state, type, cancellationToken).ConfigureAwait(false);
+        }
+
+        if (row is null)
+            await guard.RequireNoRowAsync(moves, state, cancellationToken).ConfigureAwait(false);
+        return row is not null;
+    }
+
+    /// <summary>Without a record, a late copy or a corrected move would bring the state back, or the target would keep it.</summary>
+    private async Task<bool> NeedsTombstoneAsync(StateId state, CancellationToken cancellationToken) =>
+        moves.HasMoveOut || moves.In is not null || guard.IsAnyMovingIn
+        || await moves.Rows.FindAsync(state, cancellationToken).ConfigureAwait(false) is not null
+        || (moves.InMark is { IsUnchecked: true, KeyFormat: { } format } && OldKeys.Mistaken(format, state) is { } key
+            && await moves.Rows.FindAsync(key, cancellationToken).ConfigureAwait(false) is not null);
+
+    /// <summary>A clear in the old store would have removed the payload for all grains with this old key.</summary>
+    private async Task DropPayloadAsync(StateId state, CancellationToken cancellationToken)
+    {
+        try
+        {
+            if (await moves.Rows.FindAsync(state, cancellationToken).ConfigureAwait(false) is { Payload: not null } row && row.Owner == state)
+                await moves.Rows.PutAsync([row with { Payload = null, IsShared = false, Expected = null }], cancellationToken).ConfigureAwait(false);
+        }
+        catch (ReplicationException)
+        {
+            // The state is cleared. Its owner never reads the payload again.
+        }
+    }
+}

@@ -1,0 +1,91 @@
+using System.Text;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Tests.Silos;
+using Orleans.Runtime;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Tests.Cluster.Stores;
+
+/// <summary>A move out ends as complete, or with a problem whose remedy works.</summary>
+public sealed class MoveOutTests : StoreMoveSteps
+{
+    [Theory]
+    [InlineData("""{"a":[{"age":2,"n":1}],"b":1}""", true)]
+    [InlineData("""{"b":1,"a":[{"age":2,"n":1}]}""", true)]
+    [InlineData("""{"a":[{"age":2,"n":2}],"b":1}""", false)]
+    [InlineData("""{"a":[],"b":1}""", false)]
+    [InlineData("""{"a":[{"age":2,"n":1}]}""", false)]
+    [InlineData("", false)]
+    public void Only_members_that_change_by_themselves_may_differ(string copy, bool isSame) => Assert.Equal(isSame, StateEquality.IsSame(
+        """{"a":[{"age":1,"n":1}],"b":1}"""u8.ToArray(), Encoding.UTF8.GetBytes(copy), """{"a":[{"age":3,"n":1}],"b":1}"""u8.ToArray()));
+
+    [Fact]
+    [Trait("Takes", "long")]
+    public async Task Rows_that_no_grain_has_read_leave_if_their_grain_is_certain()
+    {
+        var (target, text, number) = (new FakeStates(OldKeys.Redis), Id("x"), Id("007"));
+        await using var silos = await StartAsync(MoveIn(new(OldKeys.AdoNet), [text, number]));
+        await WaitAsync(silos, In, StoreMovePhase.Complete);
+        await silos.Services(0).Storage().WriteStateAsync("visit", GrainId.Create("visitor", "1"), new GrainState<TimedNote>(new()));
+
+        await RestartAsync(silos, MoveOut(target));
+
+        Assert.Contains("Call that grain once", Assert.Single((await WaitAsync(silos, Out, StoreMovePhase.NeedsAttention)).Examples), StringComparison.Ordinal);
+        await CallAsync(silos, number);
+        await WaitAsync(silos, Out, StoreMovePhase.Complete);
+        Assert.Equal(["old x", "old 007"], await ReadAsync(target, text, number));
+    }
+
+    [Fact]
+    [Trait("Takes", "long")]
+    public async Task States_with_one_row_in_a_database_are_named_until_one_is_removed()
+    {
+        var target = new AdoNetGrainStorage();
+        await using var silos = await StartWithSharedRowAsync(target);
+
+        Assert.Equal(2, (await WaitAsync(silos, Out, StoreMovePhase.NeedsAttention)).Problems);
+        await silos.Services(0).Storage().WriteNoteAsync(Id("007"), null);
+
+        await WaitAsync(silos, Out, StoreMovePhase.Complete);
+        Assert.Equal("first", await target.ReadNoteAsync(Id("7")));
+    }
+
+    [Fact]
+    [Trait("Takes", "longest")]
+    public async Task A_copy_that_does_not_last_is_a_problem_in_any_target()
+    {
+        await using var silos = await StartWithSharedRowAsync(new(OldKeys.AdoNet));
+
+        Assert.Contains("does not last", (await WaitAsync(silos, Out, StoreMovePhase.NeedsAttention)).Examples[0], StringComparison.Ordinal);
+    }
+
+    private static Action<ISiloBuilder> MoveOut(FakeStates target) => silo => silo
+        .MoveStatesTo(Notes.Provider, "target", move => move.CompareInterval = TimeSpan.FromMilliseconds(100))
+        .Services.AddKeyedSingleton<IGrainStorage>("target", (services, _) =>
+        {
+            target.Serializer = services.GetRequiredService<IGrainStorageSerializer>();
+            return target;
+        });
+
+    private async Task<TestSilos> StartWithSharedRowAsync(FakeStates target)
+    {
+        var silos = await StartAsync(_ => { });
+        await silos.Services(0).Storage().WriteNoteAsync(Id("7"), "first");
+        await silos.Services(0).Storage().WriteNoteAsync(Id("007"), "second");
+        await RestartAsync(silos, MoveOut(target));
+        return silos;
+    }
+
+    /// <summary>A move knows Orleans' provider by this name.</summary>
+    private sealed class AdoNetGrainStorage() : FakeStates(OldKeys.AdoNet);
+}
+
+[GenerateSerializer]
+public sealed class TimedNote
+{
+    [Id(0)]
+    public DateTime Started { get; set; } = DateTime.UtcNow;
+
+    public TimeSpan Age => DateTime.UtcNow - Started;
+}
