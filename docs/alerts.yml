@@ -34,6 +34,14 @@ groups:
           summary: "A flush on {{ $labels.instance }} hangs."
           description: "Check the volume and the kernel's log. Stop the silo, so that its grains move. See docs/alarms.md#the-disk-hangs"
 
+      - alert: ReplicationCheckWritable
+        expr: orleans_replication_alarm{check="writable"} > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: A disk accepts no writes."
+          description: "Delete other files on the volume, enlarge it, or repair it. Until then, stop the silo, so that its grains move. See docs/alarms.md#the-disk-is-full"
+
       - alert: ReplicationCheckReady
         expr: orleans_replication_alarm{check="ready"} > 1
         for: 2m
@@ -48,7 +56,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A disk of {{ $labels.group }}{{ $labels.set }} is nearly full, or {{ $labels.instance }} cannot take a snapshot."
-          description: "Delete data, or enlarge the volume. Do not restart the silo. See docs/alarms.md#the-disk-is-nearly-full"
+          description: "Delete data, lower the retention of events, or enlarge the volume. A restart alone frees no space. See docs/alarms.md#the-disk-is-nearly-full"
 
       - alert: ReplicationNoProgress
         expr: orleans_replication_progress_stalled > 0

@@ -18,6 +18,21 @@ public sealed partial class RaftGroup
     private Task _recovering = Task.CompletedTask;
     private volatile string? _fault;
     private volatile string? _diskFault;
+    private volatile bool _isDispensable;
+    private long _failedAt;
+    private long _appliedBeforeFailure;
+
+    /// <summary>
+    /// How long the disk has kept the replica out of service. Null if it serves, and if the group has no majority without it.
+    /// </summary>
+    internal TimeSpan? DiskOutage => _diskFault is not null && _isDispensable ? _time.GetElapsedTime(Volatile.Read(ref _failedAt)) : null;
+
+    /// <summary>True while a new replica lacks commands that the failed one had applied, and may have acknowledged.</summary>
+    internal bool IsBehindFailedReplica =>
+        Volatile.Read(ref _appliedBeforeFailure) is > 0 and var applied && _replica?.State.Position.Commands < applied;
+
+    /// <summary>True for a shard.</summary>
+    internal bool IsInSet => _options.Set is not null;
 
     private string Folder => GroupFolder.PathOf(_node.DataDirectory, _options.Name);
 
@@ -97,6 +112,9 @@ public sealed partial class RaftGroup
         // Continue on another thread: closing the replica may wait for the thread that reported the failure.
         await before.ConfigureAwait(ConfigureAwaitOptions.ForceYielding | ConfigureAwaitOptions.SuppressThrowing);
         var (fault, kind) = (failed.Health.Fault!, failed.Health.Kind);
+        var voters = failed.Engine.Configuration.Configuration.Voters;
+        _isDispensable = 2 * voters.Count(voter => voter.Id != LocalId) > voters.Count;
+        Volatile.Write(ref _failedAt, _time.GetTimestamp());
         _fault = fault;
         _diskFault = kind == FaultKind.Disk ? fault : null;
         try
@@ -108,6 +126,7 @@ public sealed partial class RaftGroup
             LogCloseFailed(e, Name);
         }
 
+        Volatile.Write(ref _appliedBeforeFailure, Math.Max(_appliedBeforeFailure, failed.State.Position.Commands));
         var isMoved = kind != FaultKind.Damage;
         while (!_stopping.IsCancellationRequested)
         {

@@ -169,7 +169,8 @@ public sealed partial class RaftGroup
     internal Task<ulong> OpenSessionAsync(CancellationToken cancellationToken) => Serving.Proposer.OpenSessionAsync(cancellationToken);
 
     /// <inheritdoc cref="Proposer.RefuseIfFull"/>
-    internal ValueTask<T>? RefuseIfFull<T>(Func<string, Exception> toError) => Started?.Proposer.RefuseIfFull<T>(toError);
+    internal ValueTask<T>? RefuseIfFull<T>(ReadOnlySpan<byte> key, Func<string, Exception> toError) =>
+        Started?.Proposer.RefuseIfFull<T>(key, toError);
 
     /// <summary>Proposes a command in the session of a caller that is not a member; without a caller, in this member's session.</summary>
     /// <exception cref="CallerSessionEndedException">The group has ended the caller's session.</exception>
@@ -190,18 +191,35 @@ public sealed partial class RaftGroup
 
         if (command.ExpectedVersion < 0)
             throw new ArgumentException($"The expected version is {command.ExpectedVersion}; versions are not negative.", nameof(command));
-        if (replica.Engine.IsGroupLow && !(isLoad
+        if (replica.Engine.IsGroupLow && !(command.AddsNoData && replica.Disk.CanLend(command.Payload.Length)) && !(isLoad
             ? LoadTable.FreesSpace(command)
             : _options.Tables.First(table => table.Name == command.Table).RunsOnFullDisk(command.Key.Span, command.Payload)))
         {
-            throw new GroupDiskFullException(
-                $"The disks of group '{Name}' are nearly full. Nothing was written. Delete data or add space, then retry. Reads and deletions still work.");
+            return command.AddsNoData ? ProposeAfterMergeAsync(replica, command, caller, cancellationToken) : throw DiskFull();
         }
 
         return replica.Versions.MustFollow
             ? replica.Versions.FollowAndProposeAsync(command, caller, cancellationToken)
             : replica.Proposer.ProposeAsync(command, cancellationToken, caller);
     }
+
+    /// <summary>Earlier writes have used the part of the reserve that they may borrow. A merge gives it back.</summary>
+    private async ValueTask<CommandResult> ProposeAfterMergeAsync(
+        GroupReplica replica, Command command, CallerNumber? caller, CancellationToken cancellationToken)
+    {
+        const int Checks = 100;
+        for (var i = 0; i < Checks; i++)
+        {
+            await Task.Delay(replica.Options.ProposalTimeout / Checks, _time, cancellationToken).ConfigureAwait(false);
+            if (Serving is var serving && (!serving.Engine.IsGroupLow || serving.Disk.CanLend(command.Payload.Length)))
+                return await ProposeAsync(command, caller, cancellationToken).ConfigureAwait(false);
+        }
+
+        throw DiskFull();
+    }
+
+    private GroupDiskFullException DiskFull() => new(
+        $"The disks of group '{Name}' are nearly full. Nothing was written. Delete data or add space, then retry. Reads and deletions still work.");
 
     /// <summary>
     /// Waits until this replica has applied every write that was acknowledged before the call, on any member. After that, a read of the local state is linearizable (SAFETY 6).

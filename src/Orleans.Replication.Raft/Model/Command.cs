@@ -8,7 +8,11 @@ namespace Orleans.Replication.Raft;
 /// The version that the record must have. 0: the record must not exist. Null: no condition. If the condition fails, the command changes nothing and returns <see
 /// cref="CommandStatus.VersionMismatch"/>.
 /// </param>
-public readonly record struct Command(string Table, ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Payload, long? ExpectedVersion = null);
+public readonly record struct Command(string Table, ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Payload, long? ExpectedVersion = null)
+{
+    /// <summary>True if the caller knows that the data does not grow. A nearly full disk accepts such a command.</summary>
+    internal bool AddsNoData { get; init; }
+}
 
 /// <summary>The outcome of a command that was committed and applied.</summary>
 /// <param name="Status">How the command ended.</param>

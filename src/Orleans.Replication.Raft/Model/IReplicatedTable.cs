@@ -93,6 +93,9 @@ public readonly ref struct CommandContext
     /// <summary>The cluster version of the group.</summary>
     internal int ClusterVersion { get; init; }
 
+    /// <summary>The limit for the changes of the command, in bytes; null outside a group.</summary>
+    internal int? MaxCommandBytes { get; init; }
+
     /// <summary>The key of the record to change.</summary>
     public required ReadOnlySpan<byte> Key { get; init; }
 

@@ -223,12 +223,15 @@ internal sealed class QueueSpace(long maxCommands, long maxBytes, HeapBudget.Sha
         return false;
     }
 
-    /// <summary>Adds a small command of an <see cref="IUrgentTable"/> above the limits. Returns false if the reserve is used up.</summary>
-    public bool TryTakeReserve(long bytes)
+    /// <summary>Adds a small command above the limits. Returns false if the reserve is used up.</summary>
+    /// <param name="bytes">The size of the command.</param>
+    /// <param name="isUrgent">True for an <see cref="IUrgentTable"/>. Other commands get only a part of the reserve.</param>
+    public bool TryTakeReserve(long bytes, bool isUrgent = true)
     {
+        var reserved = isUrgent ? ReservedCommands : ReservedCommands / 4;
         heap?.Add(Math.Max(bytes, MinHeapBytes));
         Interlocked.Add(ref _bytes, bytes);
-        if (Interlocked.Increment(ref _commands) <= maxCommands + ReservedCommands && bytes <= MaxReservedCommandBytes)
+        if (Interlocked.Increment(ref _commands) <= maxCommands + reserved && bytes <= MaxReservedCommandBytes)
             return true;
         Free(bytes);
         return false;

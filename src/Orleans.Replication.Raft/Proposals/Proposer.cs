@@ -46,6 +46,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     private readonly SessionOpener _opener;
     private readonly QueueSpace _space;
     private readonly QueuePace _pace;
+    private readonly QueueShares _shares = new();
     private readonly RefusalPace _refusals;
     private readonly ITimer _sweep;
     private readonly HoldTable? _holds;
@@ -90,6 +91,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         var bytes = PendingCommand.BytesOf(command);
         if (_space.Commands < _pace.MaxCommands && _space.TryTake(bytes))
             return RunAsync(command, caller, cancellationToken);
+        if (_shares.IsModest(command.Key.Span) && (_space.TryTake(bytes) || _space.TryTakeReserve(bytes, isUrgent: false)))
+            return RunAsync(command, caller, cancellationToken);
         if (IsUrgent(command.Table) && _space.TryTakeReserve(bytes))
             return RunAsync(command, caller, cancellationToken);
 
@@ -102,12 +105,15 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         return RefuseAsync<CommandResult>(static message => new GroupBusyException(message), bytes);
     }
 
-    /// <summary>Refuses a write before its caller has encoded it, if the queue has no room for any command.</summary>
+    /// <summary>Refuses a write before its caller has encoded it, if the queue has no room for any command of its record.</summary>
+    /// <param name="key">The key of the record.</param>
     /// <param name="toError">Creates the exception from its message.</param>
     /// <returns>A task that fails; null if the caller should propose.</returns>
     [SuppressMessage("Reliability", "CA2012", Justification = "The task is returned, and the caller uses it once.")]
-    public ValueTask<T>? RefuseIfFull<T>(Func<string, Exception> toError) =>
-        _space.Commands < _pace.MaxCommands && !_space.IsFull ? null : RefuseAsync<T>(toError, commandBytes: 0);
+    public ValueTask<T>? RefuseIfFull<T>(ReadOnlySpan<byte> key, Func<string, Exception> toError) =>
+        (_space.Commands < _pace.MaxCommands && !_space.IsFull) || _shares.IsModest(key)
+            ? null
+            : RefuseAsync<T>(toError, commandBytes: 0);
 
     private ValueTask<T> RefuseAsync<T>(Func<string, Exception> toError, int commandBytes)
     {
@@ -124,6 +130,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         var began = _time.GetTimestamp();
         var deadline = NewDeadline();
         var outcome = ProposalOutcome.Unknown;
+        var share = _shares.Enter(command.Key.Span);
         try
         {
             while (true)
@@ -161,6 +168,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         }
         finally
         {
+            _shares.Leave(share);
             _metrics?.Proposed(outcome, _time.GetElapsedTime(began));
         }
     }

@@ -61,7 +61,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         State.Failed = e => Health.Fail("Its state failed.", e);
         Metrics = new GroupMetrics(options, node.Local.Id);
         Snapshots = new SnapshotStore(folder.Snapshots, options.Name, options.SnapshotsKept, logger) { Metrics = Metrics };
-        Disk = new DiskSpace(logs.Disk, options.MinFreeDiskBytes, () => State.UnwrittenBytes, () => State.FileBytes);
+        Disk = new DiskSpace(logs.Disk, State.Limits.ReserveBytes, () => State.UnwrittenBytes, () => State.FileBytes);
         _snapshotTaker = new SnapshotTaker(options, Snapshots, State, Disk, logger, time, Metrics);
 
         var versions = new VersionTable(options);
@@ -236,7 +236,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         StateStore? state = null;
         try
         {
-            state = StateStore.Open(folder.State);
+            state = StateStore.Open(folder.State, new(options.MinFreeDiskBytes ?? logs.Disk.DefaultReserve));
             return new GroupReplica(node, options, folder, logs, connections, heartbeats, state, waiting, loggers, time);
         }
         catch
@@ -359,6 +359,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             }
             finally
             {
+                Disk.CountUnwritten();
                 _folder.Dispose();
                 _stopping.Dispose();
             }
@@ -414,7 +415,9 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         }
 
         var newest = Snapshots.Current?.Index ?? 0;
-        if (State.Position.Index > newest && (Snapshots.DamagedFolders.Any(lost => lost.Index > newest) || log is [var first, ..] && first.Index > newest + 1))
+        var isMissing = Snapshots.DamagedFolders.Any(lost => lost.Index > newest)
+            || (Snapshots.GivenUpIndex > newest && State.Position.Index >= Snapshots.GivenUpIndex);
+        if (State.Position.Index > newest && (isMissing || log is [var first, ..] && first.Index > newest + 1))
             Snapshots.Take(State);
     }
 

@@ -48,7 +48,7 @@ internal sealed class LogRetention(RaftGroupOptions options, SnapshotStore snaps
         try
         {
             snapshots.Used?.Invoke();
-            snapshots.Reclaim(current.Index);
+            snapshots.Reclaim(current.Index, disk.IsTight);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

@@ -15,6 +15,9 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
 {
     private const string UnfinishedPrefix = "unfinished-";
 
+    /// <summary>An empty folder with this prefix and an index explains at the next start why that snapshot is missing.</summary>
+    private const string GivenUpPrefix = "given-up-";
+
     private readonly string _folder;
     private readonly string _group;
     private readonly int _kept;
@@ -49,8 +52,17 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
                 Directory.Delete(candidate, recursive: true);
             else if (long.TryParse(Path.GetFileName(candidate), NumberStyles.None, CultureInfo.InvariantCulture, out var index))
                 Find(candidate, index);
+            else if (Path.GetFileName(candidate).Split(GivenUpPrefix) is ["", var number]
+                && long.TryParse(number, NumberStyles.None, CultureInfo.InvariantCulture, out index))
+            {
+                GivenUpIndex = Math.Max(GivenUpIndex, index);
+                DeleteFiles(candidate);
+            }
         }
     }
+
+    /// <summary>The index of the snapshot that was given up before the start; 0 if there is none.</summary>
+    public long GivenUpIndex { get; }
 
     /// <summary>The damaged snapshots that were found at the start. They were complete earlier.</summary>
     public IReadOnlyList<(string Folder, long Index, RaftStorageException Damage)> DamagedFolders => _damaged;
@@ -74,16 +86,22 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
     public event Action? Damaged;
 
     /// <summary>Takes a snapshot of the state. Entries can be applied in the meantime.</summary>
-    public CheckpointSnapshot Take(StateStore state)
+    /// <param name="state">The state.</param>
+    /// <param name="renews">True to replace a snapshot with the same index too, because it keeps files from before a merge.</param>
+    public CheckpointSnapshot Take(StateStore state, bool renews = false)
     {
         var unfinished = BeginUnfinished();
         try
         {
             var position = state.Checkpoint(unfinished);
-            if (_current is { IsDamaged: false } current && current.Index >= position.Index)
+            var parts = ReadParts(unfinished, _current);
+            if (_current is { IsDamaged: false } current && current.Index >= position.Index
+                && !(renews && current.Index == position.Index && TryGiveUp(state, current)))
                 return current;
-            var taken = Finish(unfinished, position.Index, position.Term, ReadParts(unfinished, _current));
+            var taken = Finish(unfinished, position.Index, position.Term, parts);
             Use(taken);
+            foreach (var mark in Directory.GetDirectories(_folder, GivenUpPrefix + "*"))
+                Directory.Delete(mark, recursive: true);
 
             // Delete older snapshots at once, even if the log does not use the new one yet. Their old files use disk space.
             Reclaim(taken.Index);
@@ -101,21 +119,38 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
     /// the old files of the state. This is safe: the state on disk is newer than the snapshot. If there is no snapshot at the next start, a new one is taken.
     /// </summary>
     /// <returns>False if the snapshot was kept: there is enough space, the snapshot is in use, or deleting it would not free enough space.</returns>
-    public bool TryGiveUp(StateStore state, bool evenWithRoom = false)
+    public bool TryGiveUp(StateStore state, bool evenWithRoom = false) =>
+        (evenWithRoom || !state.HasRoomToCopy) && _current is { } current && BytesBeside(state) >= state.BytesToCopy
+        && TryGiveUp(state, current);
+
+    /// <summary>Returns the size of the files that the current snapshot has, but the state does not.</summary>
+    public long BytesBeside(StateStore state) => _current is { IsDamaged: false } current
+        ? current.Parts.Where(part => !state.HasFile(part.Name)).Sum(part => part.Length)
+        : 0;
+
+    /// <summary>The log before a snapshot is gone. So the flushed state must cover it, and no transfer may hold it.</summary>
+    private bool TryGiveUp(StateStore state, CheckpointSnapshot snapshot)
     {
+        var mark = Path.Combine(_folder, GivenUpPrefix + snapshot.Index.ToString(CultureInfo.InvariantCulture));
+        if (state.FlushedIndex < snapshot.Index)
+            return false;
+        if (Directory.Exists(mark) && !snapshot.IsDamaged)
+            Directory.Delete(mark, recursive: true);
         lock (_gate)
         {
-            if ((state.HasRoomToCopy && !evenWithRoom) || _current is not { IsDamaged: false } current || _leases.ContainsKey(current.Index))
+            if (snapshot != _current || snapshot.IsDamaged || _leases.ContainsKey(snapshot.Index))
                 return false;
-            if (current.Parts.Where(part => !state.HasFile(part.Name)).Sum(part => part.Length) < state.BytesToCopy)
-                return false;
-            current.GiveUp();
-            var unfinished = BeginUnfinished();
-            Renames.Move(current.Folder, unfinished);
-            Directory.Delete(unfinished, recursive: true);
-            return true;
+            Renames.Move(snapshot.Folder, mark);
+            snapshot.GiveUp();
         }
+
+        // Without this flush, a power loss could bring the snapshot back without its files.
+        DurableFile.SyncFolder(_folder);
+        DeleteFiles(mark);
+        return true;
     }
+
+    private static void DeleteFiles(string folder) => Array.ForEach(Directory.GetFiles(folder), File.Delete);
 
     /// <summary>Makes a complete snapshot the current one. Then the log before it, and older snapshots, are not needed any more.</summary>
     public void Use(CheckpointSnapshot snapshot)
@@ -165,20 +200,27 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
     public bool TakeEndedClaims() => Interlocked.Exchange(ref _hasEndedClaims, false);
 
     /// <summary>Deletes the snapshots before an index, except for those that are in use or must be kept.</summary>
-    public void Reclaim(long watermark)
+    /// <param name="watermark">The index of the newest snapshot.</param>
+    /// <param name="needsSpace">True to ignore <see cref="RaftOptions.SnapshotsKept"/>.</param>
+    public void Reclaim(long watermark, bool needsSpace = false)
     {
         var older = Directory.EnumerateDirectories(_folder)
             .Select(folder => (Folder: folder, Known: long.TryParse(Path.GetFileName(folder), NumberStyles.None, CultureInfo.InvariantCulture, out var index), Index: index))
             .Where(snapshot => snapshot.Known && snapshot.Index < watermark)
             .OrderByDescending(snapshot => snapshot.Index)
-            .Skip(_kept - 1)
+            .Skip(needsSpace ? 0 : _kept - 1)
             .ToList();
         foreach (var (folder, _, index) in older)
         {
             lock (_gate)
             {
-                if (!_leases.ContainsKey(index) && Directory.Exists(folder))
-                    Directory.Delete(folder, recursive: true);
+                if (_leases.ContainsKey(index) || !Directory.Exists(folder))
+                    continue;
+
+                // A snapshot that a crash leaves half deleted would count as damage.
+                var unfinished = BeginUnfinished();
+                Renames.Move(folder, unfinished);
+                Directory.Delete(unfinished, recursive: true);
             }
         }
     }

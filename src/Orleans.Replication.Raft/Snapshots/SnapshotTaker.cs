@@ -19,12 +19,16 @@ internal sealed partial class SnapshotTaker(
     private int _ordered;
     private bool _renews;
     private string? _failure;
-    private long _compactedAt;
-    private TimeSpan _compaction;
     private ITimer? _interval;
 
     /// <summary>The reason why the last attempt failed; null if it succeeded. The replica continues to serve.</summary>
     public string? Failure => Volatile.Read(ref _failure);
+
+    /// <summary>Called after each snapshot.</summary>
+    public Action? Taken { get; set; }
+
+    /// <summary>The space that <see cref="RenewAsync"/> would free, in bytes.</summary>
+    public long FormerBytes => snapshots.BytesBeside(state);
 
     public void Start()
     {
@@ -98,6 +102,7 @@ internal sealed partial class SnapshotTaker(
                     _failure = null;
                     LogTaken(options.Name, index);
                     metrics?.SnapshotTaken(began, ok: true);
+                    Taken?.Invoke();
                     order?.TrySetResult(index);
                 }
                 catch (Exception e)
@@ -117,32 +122,22 @@ internal sealed partial class SnapshotTaker(
     {
         var last = snapshots.Current is { IsDamaged: false } current ? current.Index : 0;
         var renews = Interlocked.Exchange(ref _renews, false);
-        if (last >= state.Position.Index && !(renews && snapshots.TryGiveUp(state, evenWithRoom: true)))
+        if (last >= state.Position.Index && !(renews && FormerBytes > 0))
             return last;
         try
         {
-            if (!state.MayCompact)
-                Compact();
-            return snapshots.Take(state).Index;
+            last = snapshots.Take(state, renews).Index;
         }
-        catch (IOException) when (!state.HasFailed && snapshots.TryGiveUp(state))
+        catch (IOException) when (!state.HasFailed)
         {
-            return snapshots.Take(state).Index;
+            if (!snapshots.TryGiveUp(state, evenWithRoom: renews))
+                throw;
+            last = snapshots.Take(state).Index;
         }
-    }
 
-    /// <summary>
-    /// Merges the state's files before the snapshot, because the snapshot keeps all files that exist at that time. Merging can read and write the whole state, so it may take at
-    /// most a fifth of the time.
-    /// </summary>
-    private void Compact()
-    {
-        if (time.GetElapsedTime(_compactedAt) < 4 * _compaction)
-            return;
-        var began = time.GetTimestamp();
-        state.Compact(() => disk.FreeBytes > disk.ReserveBytes / 2);
-        _compactedAt = time.GetTimestamp();
-        _compaction = time.GetElapsedTime(began);
+        if (disk.IsTight)
+            snapshots.Reclaim(last, needsSpace: true);
+        return last;
     }
 
     [LoggerMessage(Level = LogLevel.Information, Message = "A snapshot of group '{Group}' was taken at log index {Index}.")]

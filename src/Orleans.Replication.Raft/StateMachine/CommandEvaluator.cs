@@ -255,6 +255,7 @@ internal sealed class CommandEvaluator : IOtherTables
                     Seed = Seed.Of(_commands),
                     ConfigurationIndex = _store.ConfigurationIndex,
                     ClusterVersion = _versions.Current,
+                    MaxCommandBytes = _options.MaxCommandBytes,
                     Key = command.Key.Span,
                     Payload = command.Payload,
                     OtherTables = this,

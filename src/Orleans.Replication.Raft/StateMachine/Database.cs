@@ -37,8 +37,6 @@ internal sealed class Database
     /// <summary>A new file is merged at once if half of this many neighbouring entries are deletions, which slow down scans.</summary>
     private const uint DeletionWindow = 8192;
 
-    private static readonly TimeSpan CompactionCheckInterval = TimeSpan.FromMilliseconds(20);
-
     private static readonly DatabaseMemory Memory = DatabaseMemory.Beside(HeapBudget.HeapBytes);
 
     private static readonly BlockBasedTableOptions Blocks = CreateBlocks();
@@ -62,6 +60,7 @@ internal sealed class Database
     private readonly Action<Exception>? _failed;
     private int _users = 1;
     private volatile bool _isReplaced;
+    private volatile bool _hasFailedMerge;
 
     private Database(RocksDb rocks, string folder, Action<Exception>? failed) => (_rocks, _folder, _failed) = (rocks, folder, failed);
 
@@ -69,11 +68,13 @@ internal sealed class Database
     /// <param name="folder">The path of the database.</param>
     /// <param name="failed">Called after every failed read or write.</param>
     /// <param name="mayCompact">True if RocksDB may merge its files automatically.</param>
-    public static Database Open(string folder, Action<Exception>? failed = null, bool mayCompact = true)
+    /// <param name="limits">The sizes of new files.</param>
+    public static Database Open(string folder, Action<Exception>? failed = null, bool mayCompact = true, MergeLimits limits = default)
     {
         var options = new DbOptions()
             .SetCreateIfMissing()
-            .SetWriteBufferSize(WriteBufferBytes)
+            .SetWriteBufferSize(Math.Min(WriteBufferBytes, (ulong)limits.StepBytes))
+            .SetTargetFileSizeBase((ulong)limits.FileBytes)
             .SetArenaBlockSize(ArenaBlockBytes)
             .SetBlockBasedTableFactory(Blocks)
             .SetMaxFileOpeningThreads(1)
@@ -170,14 +171,14 @@ internal sealed class Database
         Release();
     }
 
-    /// <summary>The last command whose changes are in the files. Later ones are only in memory.</summary>
-    public long FlushedCommands
+    /// <summary>The last entry whose changes are in the files. Later ones are only in memory.</summary>
+    public AppliedPosition Flushed
     {
         get
         {
             try
             {
-                return _rocks.Get(StateKeys.Position, readOptions: Persisted) is { } encoded ? AppliedPosition.Decode(encoded).Commands : 0;
+                return _rocks.Get(StateKeys.Position, readOptions: Persisted) is { } encoded ? AppliedPosition.Decode(encoded) : default;
             }
             catch (RocksDbException e)
             {
@@ -309,7 +310,7 @@ internal sealed class Database
     public long LiveFileBytes => ReadNumber("rocksdb.live-sst-files-size");
 
     /// <summary>True if a merge has failed, usually because of a full disk. RocksDB then stops merging until the database is opened again.</summary>
-    public bool HasStoppedMerging => ReadNumber("rocksdb.background-errors") > 0;
+    public bool HasStoppedMerging => _hasFailedMerge || ReadNumber("rocksdb.background-errors") > 0;
 
     /// <summary>
     /// Creates a copy in a new folder: flushes the database, then links or copies its files. Other threads may write in the meantime.
@@ -366,27 +367,28 @@ internal sealed class Database
         }
     }
 
-    /// <summary>Merges all files, so that the space of deleted and replaced records becomes free. Stops early if <paramref name="mayGoOn"/> returns false; this does no harm.</summary>
-    /// <returns>False if it has stopped early.</returns>
-    public bool Compact(Func<bool> mayGoOn)
+    /// <summary>True after <see cref="Discard"/>.</summary>
+    public bool IsReplaced => _isReplaced;
+
+    public IReadOnlyList<StateFile> ListFiles() => DatabaseFiles.List(_rocks);
+
+    /// <inheritdoc cref="DatabaseFiles.Compact"/>
+    public bool Compact(Func<bool> mayGoOn, byte[]? first = null, byte[]? last = null) => DatabaseFiles.Compact(_rocks, first, last, mayGoOn);
+
+    /// <inheritdoc cref="DatabaseFiles.TryMerge"/>
+    /// <exception cref="IOException">The disk is full or cannot be written. The state itself did not change.</exception>
+    public bool TryMerge(MergeStep step)
     {
-        var isEnded = 0;
-        using (var ended = new ManualResetEvent(false))
+        Platform.Current.BeforeDiskAccess(DiskAccess.Flush);
+        try
         {
-            var supervisor = new Timer(_ => EndUnlessAllowed(), null, CompactionCheckInterval, CompactionCheckInterval);
-            _rocks.CompactRange((byte[]?)null, null);
-            supervisor.Dispose(ended);
-            ended.WaitOne();
+            return DatabaseFiles.TryMerge(_rocks, step);
         }
-
-        if (isEnded == 1)
-            Native.Instance.rocksdb_enable_manual_compaction(_rocks.Handle);
-        return isEnded == 0;
-
-        void EndUnlessAllowed()
+        catch (RocksDbException e)
         {
-            if (!mayGoOn() && Interlocked.Exchange(ref isEnded, 1) == 0)
-                Native.Instance.rocksdb_disable_manual_compaction(_rocks.Handle);
+            var error = Failed("The files of the state cannot be merged", e);
+            _hasFailedMerge = true;
+            throw error is IOException ? error : Report(error);
         }
     }
 

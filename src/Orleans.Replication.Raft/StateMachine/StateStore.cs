@@ -35,16 +35,17 @@ internal sealed class StateStore : IDisposable
     private readonly List<RewindPoint> _points = [];
     private volatile Database _database;
     private long _generation;
-    private volatile bool _mayCompact = true;
+    private volatile bool _mayCompact;
     private long _flushedCommands;
     private long _clearedBytes;
 
-    private StateStore(string folder, long generation)
+    private StateStore(string folder, long generation, MergeLimits limits)
     {
+        Limits = limits;
         _folder = folder;
         _generation = generation;
         Prefetcher = new(this);
-        _database = Database.Open(GenerationFolder(folder, generation), OnFailed);
+        _database = OpenGeneration(generation);
         try
         {
             Position = _database.Get(StateKeys.Position) is { } encoded ? AppliedPosition.Decode(encoded) : default;
@@ -59,6 +60,8 @@ internal sealed class StateStore : IDisposable
             throw;
         }
     }
+
+    public MergeLimits Limits { get; }
 
     /// <summary>Called after every failed read or write.</summary>
     public Action<Exception>? Failed { get; set; }
@@ -82,7 +85,7 @@ internal sealed class StateStore : IDisposable
     public Prefetcher Prefetcher { get; }
 
     /// <exception cref="RaftStorageException">The folder cannot be used.</exception>
-    public static StateStore Open(string folder)
+    public static StateStore Open(string folder, MergeLimits limits = default)
     {
         Directory.CreateDirectory(folder);
         var pointer = Path.Combine(folder, PointerName);
@@ -105,7 +108,7 @@ internal sealed class StateStore : IDisposable
 
         DeleteOtherGenerations(folder, generation);
         File.Delete(Path.Combine(folder, ImportName));
-        return new StateStore(folder, generation);
+        return new StateStore(folder, generation, limits);
     }
 
     /// <summary>Returns the database with all entries that were committed before the call. The caller must release it.</summary>
@@ -248,11 +251,17 @@ internal sealed class StateStore : IDisposable
     /// <summary>True if the records with this version are known to be in the files.</summary>
     public bool IsFlushed(long version) => version <= Volatile.Read(ref _flushedCommands);
 
+    /// <summary>The last log entry that the state would have after a power loss.</summary>
+    public long FlushedIndex => Ask(database => database.Flushed.Index);
+
+    /// <summary>Call this after a merge of all files, with the <see cref="ClearedBytes"/> at its start.</summary>
+    public void NoteMerged(long clearedBytes) => Interlocked.Add(ref _clearedBytes, -clearedBytes);
+
     /// <summary>Finds out which records are in the files by now.</summary>
     public void NoteFlushed()
     {
         if (Volatile.Read(ref _flushedCommands) != Position.Commands)
-            Volatile.Write(ref _flushedCommands, Ask(database => database.FlushedCommands));
+            Volatile.Write(ref _flushedCommands, Ask(database => database.Flushed.Commands));
     }
 
     /// <summary>True if RocksDB may merge the state's files automatically. This needs disk space.</summary>
@@ -287,7 +296,7 @@ internal sealed class StateStore : IDisposable
                 return;
             try
             {
-                _database = Database.Open(GenerationFolder(_folder, _generation), OnFailed, _mayCompact);
+                _database = OpenGeneration(_generation);
             }
             catch (Exception e) when (e is IOException or RaftStorageException)
             {
@@ -317,26 +326,6 @@ internal sealed class StateStore : IDisposable
         return position;
     }
 
-    /// <summary>Merges the state's files, so that the space of deleted and replaced records becomes free. Stops early if <paramref name="mayGoOn"/> returns false; this does no harm.</summary>
-    /// <exception cref="IOException">The disk is full.</exception>
-    /// <returns>False if it has stopped early.</returns>
-    public bool Compact(Func<bool> mayGoOn)
-    {
-        var database = Acquire();
-        try
-        {
-            RequireRoom();
-            var cleared = ClearedBytes;
-            var isComplete = database.Compact(mayGoOn);
-            Interlocked.Add(ref _clearedBytes, isComplete ? -cleared : 0);
-            return isComplete;
-        }
-        finally
-        {
-            database.Release();
-        }
-    }
-
     /// <summary>Replaces the whole state by a checkpoint. Does not change the checkpoint's folder.</summary>
     public void Install(string checkpoint)
     {
@@ -353,10 +342,9 @@ internal sealed class StateStore : IDisposable
         {
             replaced = _database;
             using (_large.Suspend())
-                _database = Database.Open(target, OnFailed);
+                _database = OpenGeneration(next);
             _pending.Clear();
             _generation = next;
-            _mayCompact = true;
             Position = position;
             Digests.Load(_database, position.Index);
             Reload();
@@ -392,6 +380,15 @@ internal sealed class StateStore : IDisposable
     {
         if (!HasRoomToCopy)
             throw new IOException($"No space left to write the state: {DiskSpace.FreeIn(_folder) >> 10} KiB are free, and {BytesToCopy >> 10} KiB are needed.");
+    }
+
+    /// <summary>RocksDB would begin to merge as soon as it is open, also on a full disk.</summary>
+    private Database OpenGeneration(long generation)
+    {
+        var path = GenerationFolder(_folder, generation);
+        var bytes = Directory.Exists(path) ? new DirectoryInfo(path).EnumerateFiles("*.sst").Sum(file => file.Length) : 0;
+        _mayCompact = Limits.AllowsAutomatic(DiskSpace.FreeIn(_folder) ?? long.MaxValue, bytes);
+        return Database.Open(path, OnFailed, _mayCompact, Limits);
     }
 
     /// <summary>Reads a property of the database. Returns the default value if the database is closed.</summary>

@@ -25,23 +25,30 @@ internal sealed class DiskSpace
     private readonly long _size;
     private long _measuredAt = long.MinValue / 2;
     private long _free;
+    private long _countedUnwritten;
     private volatile bool _isLow;
 
     /// <param name="disk">The disk.</param>
-    /// <param name="reserveBytes">The reserve in bytes; null for the default, 0 to disable the check.</param>
+    /// <param name="reserveBytes">The reserve in bytes; 0 to disable the check.</param>
     /// <param name="unwritten">Returns how many bytes of the state are not on disk yet.</param>
     /// <param name="state">Returns how many bytes of the state are on disk.</param>
-    public DiskSpace(FreeSpace disk, long? reserveBytes, Func<long> unwritten, Func<long> state)
+    public DiskSpace(FreeSpace disk, long reserveBytes, Func<long> unwritten, Func<long> state)
     {
         _disk = disk;
         _unwritten = unwritten;
         _state = state;
         _size = disk.Size;
-        ReserveBytes = reserveBytes ?? (_size == long.MaxValue ? 0 : DefaultReserve(_size));
+        ReserveBytes = reserveBytes;
     }
+
+    /// <inheritdoc cref="FreeSpace.MergeTurn"/>
+    public SemaphoreSlim MergeTurn => _disk.MergeTurn;
 
     /// <summary>The reserve in bytes.</summary>
     public long ReserveBytes { get; }
+
+    /// <summary>The part of the reserve that only the log may use.</summary>
+    public long LastReserveBytes => Math.Min(ReserveBytes, MaxReserveBytes) / 4;
 
     /// <summary>The space in bytes that will be free when the whole state is written. Negative if the disk is too small for it.</summary>
     public long FreeBytes
@@ -52,6 +59,9 @@ internal sealed class DiskSpace
             return Volatile.Read(ref _free);
         }
     }
+
+    /// <summary>Like <see cref="FreeBytes"/>, but always measured anew.</summary>
+    public long FreeBytesNow => (_disk.Measure() ?? long.MaxValue) - Math.Max(CountUnwritten(), 0);
 
     /// <summary>True if less space than the reserve is free. Becomes false only when the free space is an eighth greater than the reserve. So the value does not change with every write.</summary>
     public bool IsLow
@@ -72,6 +82,9 @@ internal sealed class DiskSpace
     /// <summary>True if less than twice the reserve is free. Then it is time to delete data that is not needed.</summary>
     public bool IsTight => FreeBytes < 2 * ReserveBytes;
 
+    /// <summary>True if a write may use the reserve until the next merge. Space for a whole step of it stays free.</summary>
+    public bool CanLend(long bytes) => FreeBytes - bytes > 3 * LastReserveBytes;
+
     /// <summary>Returns the default reserve: 1 % of the disk, at least 64 MiB and at most 1 GiB, but never more than a quarter of the disk.</summary>
     public static long DefaultReserve(long diskBytes) => Math.Min(Math.Clamp(diskBytes / 100, MinReserveBytes, MaxReserveBytes), diskBytes / 4);
 
@@ -80,6 +93,14 @@ internal sealed class DiskSpace
 
     /// <summary>Returns the free space of the disk with this folder, in bytes; null if the system does not report it.</summary>
     public static long? FreeIn(string folder) => Platform.Current.MeasureDisk(folder)?.Free;
+
+    /// <summary>Reports this group's state in memory to the other groups. Also call this after the state was closed.</summary>
+    /// <returns>The sum for all groups.</returns>
+    public long CountUnwritten()
+    {
+        var own = _unwritten();
+        return _disk.AddUnwritten(own - Interlocked.Exchange(ref _countedUnwritten, own));
+    }
 
     private void Measure()
     {
@@ -94,7 +115,7 @@ internal sealed class DiskSpace
             return;
         }
 
-        free -= _unwritten();
+        free -= CountUnwritten();
         Volatile.Write(ref _free, free);
         _isLow = free < (_isLow ? ReserveBytes + (ReserveBytes / 8) : ReserveBytes);
     }
@@ -106,6 +127,13 @@ internal sealed class FreeSpace(string folder)
 {
     private long _measuredAt = Environment.TickCount64;
     private long _bytes = DiskSpace.FreeIn(folder) ?? -1;
+    private long _unwritten;
+
+    /// <summary>The groups merge their files one at a time, so that they need the space and the disk for only one.</summary>
+    public SemaphoreSlim MergeTurn { get; } = new(1);
+
+    /// <inheritdoc cref="DiskSpace.DefaultReserve"/>
+    public long DefaultReserve => Size == long.MaxValue ? 0 : DiskSpace.DefaultReserve(Size);
 
     /// <inheritdoc cref="DiskSpace.SizeOf"/>
     public long Size { get; } = DiskSpace.SizeOf(folder);
@@ -123,6 +151,12 @@ internal sealed class FreeSpace(string folder)
             return Volatile.Read(ref _bytes) is >= 0 and var bytes ? bytes : null;
         }
     }
+
+    /// <inheritdoc cref="DiskSpace.FreeIn"/>
+    public long? Measure() => DiskSpace.FreeIn(folder);
+
+    /// <summary>Changes the size of the states that are still in memory, and returns it.</summary>
+    public long AddUnwritten(long bytes) => Interlocked.Add(ref _unwritten, bytes);
 }
 
 /// <summary>Tests whether a disk accepts writes.</summary>

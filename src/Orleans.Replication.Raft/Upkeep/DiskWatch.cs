@@ -11,15 +11,12 @@ namespace Orleans.Replication.Raft.Upkeep;
 
 /// <summary>
 /// Watches a disk that is nearly full. Raises the alarm, and frees space by removing data that is not needed. A new snapshot allows the log before it to be deleted. The space of
-/// deleted and replaced records becomes free only when RocksDB merges the state's files. A merge needs space itself, so it is controlled here (<see cref="StateStore.Compact"/>).
+/// deleted and replaced records becomes free only when RocksDB merges the state's files. A merge needs space itself, so RocksDB leaves it to <see cref="SpaceReturn"/> then.
 /// </summary>
 internal sealed partial class DiskWatch(
     RaftGroupOptions options, DiskSpace disk, StateStore state, SnapshotTaker snapshots, LogRetention retention,
     IConsensusEngine engine, ILogger logger, TimeProvider time)
 {
-    /// <summary>The approximate maximum size of one merge of RocksDB.</summary>
-    private const long MaxMergeBytes = 1L << 30;
-
     private static readonly TimeSpan MakesRoomFor = TimeSpan.FromMinutes(1);
 
     private long _commands;
@@ -32,8 +29,7 @@ internal sealed partial class DiskWatch(
     {
         while (true)
         {
-            // A merge writes the state again, while the last snapshot still uses the old files. The reserve must stay free during the merge.
-            state.MayCompact = disk.FreeBytes > (disk.ReserveBytes * 3 / 2) + Math.Min(state.FileBytes, MaxMergeBytes);
+            state.MayCompact = state.Limits.AllowsAutomatic(disk.FreeBytes, state.FileBytes);
             if (disk.FreeBytes > disk.ReserveBytes / 2)
                 state.ResumeMerging();
             await retention.ReviewAsync().ConfigureAwait(false);

@@ -9,6 +9,7 @@ namespace Orleans.Replication.Raft.Upkeep;
 /// <summary>
 /// Gives the space of cleared records back. RocksDB merges its files only when new ones are large, and a deletion is small. So
 /// this merges all files when a quarter of them is cleared, and then replaces the snapshot, which shares the former files.
+/// While the disk has no room for the merges of RocksDB, this also merges after snapshots, in steps that fit the reserve.
 /// </summary>
 internal sealed partial class SpaceReturn(
     RaftGroupOptions options, DiskSpace disk, StateStore state, SnapshotTaker snapshots, ILogger logger, TimeProvider time)
@@ -22,12 +23,15 @@ internal sealed partial class SpaceReturn(
     /// <summary>After a merge, the next automatic one waits this many times as long as it took.</summary>
     private const int PauseFactor = 4;
 
-    /// <summary>The groups of a process merge one at a time, so that they need the space and the disk for only one.</summary>
-    private static readonly SemaphoreSlim Turn = new(1);
+    /// <summary>The pause while RocksDB merges the files of a step by itself.</summary>
+    private static readonly TimeSpan ConflictPause = TimeSpan.FromMilliseconds(200);
 
     private TaskCompletionSource<(long Before, long After)> _next = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool _isRequested;
     private volatile bool _hasEnded;
+
+    /// <summary>The space that a step may use.</summary>
+    private long Room => disk.FreeBytesNow - disk.LastReserveBytes;
 
     /// <summary>Merges at the next check.</summary>
     /// <returns>The size of the state's files before and after the merge.</returns>
@@ -49,19 +53,26 @@ internal sealed partial class SpaceReturn(
             Fail(Volatile.Read(ref _next), Closed());
         });
         var (seen, waited, endedAt, pause) = (0L, 0, time.GetTimestamp(), TimeSpan.Zero);
-        while (true)
+        var (mergedCommands, leftCleared, leftFree) = (-1L, 0L, disk.FreeBytes);
+        for (var taken = NextSnapshot(); ;)
         {
-            await Task.Delay(options.DiskProbeInterval, time, cancellationToken).ConfigureAwait(false);
+            var check = Task.Delay(options.DiskProbeInterval, time, cancellationToken);
+            await (state.MayCompact || taken.IsCompleted ? check : Task.WhenAny(check, taken).Unwrap()).ConfigureAwait(false);
             state.NoteFlushed();
-            var cleared = state.ClearedBytes;
-            var isDue = cleared >= MinClearedBytes && cleared >= state.FileBytes / 4 && state.MayCompact
-                && (cleared == seen || ++waited >= MaxWaitingChecks) && time.GetElapsedTime(endedAt) >= pause;
+            var (cleared, commands) = (state.ClearedBytes, state.Position.Commands);
+            var isDue = (cleared >= MinClearedBytes && cleared >= state.FileBytes / 4 && (cleared == seen || ++waited >= MaxWaitingChecks))
+                || (!state.MayCompact && commands != mergedCommands && (taken.IsCompleted || disk.IsLow));
+
+            // On a nearly full disk, there is no pause after deletions, or after writes that have borrowed from the reserve.
+            var isUrgent = disk.IsLow && commands != mergedCommands && (cleared - leftCleared >= MinClearedBytes
+                || disk.FreeBytes < Math.Min(leftFree, disk.ReserveBytes) - (disk.LastReserveBytes / 2));
             seen = cleared;
-            if (!isDue && !_isRequested)
+            if (!_isRequested && !isUrgent && !(isDue && time.GetElapsedTime(endedAt) >= pause))
                 continue;
             var began = time.GetTimestamp();
-            await MergeAsync(cancellationToken).ConfigureAwait(false);
-            (waited, endedAt, pause) = (0, time.GetTimestamp(), PauseFactor * time.GetElapsedTime(began));
+            (mergedCommands, leftCleared) = await TryMergeAsync(cancellationToken).ConfigureAwait(false) ? (commands, 0L) : (-1L, cleared);
+            leftFree = disk.FreeBytes;
+            (waited, endedAt, pause, taken) = (0, time.GetTimestamp(), PauseFactor * time.GetElapsedTime(began), NextSnapshot());
         }
     }
 
@@ -72,23 +83,28 @@ internal sealed partial class SpaceReturn(
         _ = merge.Task.Exception;
     }
 
-    private async Task MergeAsync(CancellationToken cancellationToken)
+    private Task NextSnapshot()
     {
-        await Turn.WaitAsync(cancellationToken).ConfigureAwait(false);
+        var taken = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        snapshots.Taken = () => taken.TrySetResult();
+        return taken.Task;
+    }
 
-        // An automatic merge must not cause the alarm of a full disk. An operator may ask for one because of that alarm.
-        var keptFree = _isRequested ? disk.ReserveBytes / 2 : disk.ReserveBytes * 5 / 4;
+    private async Task<bool> TryMergeAsync(CancellationToken cancellationToken)
+    {
+        await disk.MergeTurn.WaitAsync(cancellationToken).ConfigureAwait(false);
         _isRequested = false;
         var merge = Interlocked.Exchange(ref _next, new(TaskCreationOptions.RunContinuationsAsynchronously));
         try
         {
-            var before = state.FileBytes;
-            if (!await Platform.Current.RunBlockingAsync(() => state.Compact(MayGoOn)).ConfigureAwait(false))
-                throw new IOException($"The disk of group '{options.Name}' has too little free space to merge all files.");
+            var (before, cleared) = (state.FileBytes, state.ClearedBytes);
+            await MergeAllAsync(cancellationToken).ConfigureAwait(false);
+            state.NoteMerged(cleared);
             var after = state.LiveFileBytes;
             await snapshots.RenewAsync(cancellationToken).ConfigureAwait(false);
             LogMerged(options.Name, before >> 20, after >> 20);
             merge.TrySetResult((before, after));
+            return true;
         }
         catch (Exception error)
         {
@@ -96,14 +112,67 @@ internal sealed partial class SpaceReturn(
             Fail(merge, cancellationToken.IsCancellationRequested ? Closed() : error);
             if (error is not IOException)
                 throw;
+            return false;
         }
         finally
         {
-            Turn.Release();
+            disk.MergeTurn.Release();
+        }
+    }
+
+    private async Task MergeAllAsync(CancellationToken cancellationToken)
+    {
+        // This flushes the deletions, and frees the log and the files that an earlier merge has left.
+        await snapshots.RenewAsync(cancellationToken).ConfigureAwait(false);
+        var database = state.Acquire();
+        try
+        {
+            // With enough space, one merge writes each record only once.
+            var keptFree = disk.ReserveBytes * 5 / 4;
+            if (disk.FreeBytes - database.FileBytes > keptFree
+                && await CompactAsync(database, step: null, keptFree, cancellationToken).ConfigureAwait(false))
+                return;
+            var plan = new MergePlan(database.ListFiles(), state.Limits.FileBytes);
+            while (!database.IsReplaced && plan.Next(database.ListFiles(), StepBytes()) is { } step)
+                await RunStepAsync(database, step, cancellationToken).ConfigureAwait(false);
+        }
+        finally
+        {
+            database.Release();
         }
 
-        bool MayGoOn() => !cancellationToken.IsCancellationRequested && disk.FreeBytes > keptFree;
+        long StepBytes() => Math.Min(state.Limits.StepBytes, (Math.Min(Room, int.MaxValue) + snapshots.FormerBytes) * 3 / 4);
     }
+
+    private async Task RunStepAsync(Database database, MergeStep step, CancellationToken cancellationToken)
+    {
+        cancellationToken.ThrowIfCancellationRequested();
+
+        // The snapshot keeps the files of the earlier steps. They must not cause the alarm, or prolong it.
+        if (snapshots.FormerBytes is > 0 and var former
+            && (step.Bytes > Room || (former > state.Limits.FileBytes && disk.FreeBytes - step.Bytes < disk.ReserveBytes * 5 / 4)))
+            await snapshots.RenewAsync(cancellationToken).ConfigureAwait(false);
+        if (step.Bytes <= Room)
+        {
+            if (!await Platform.Current.RunBlockingAsync(() => database.TryMerge(step)).ConfigureAwait(false))
+                await Task.Delay(ConflictPause, time, cancellationToken).ConfigureAwait(false);
+            return;
+        }
+
+        // A file can be too large, for example one of an earlier release. What is left of it may still fit.
+        if (Room <= 0 || !await CompactAsync(database, step, disk.LastReserveBytes, cancellationToken).ConfigureAwait(false)
+            || step.IsPossibleIn(database.ListFiles()))
+            throw TooFull(step);
+    }
+
+    /// <summary>Lets RocksDB merge the keys of a step, or all. Returns false if it was stopped to keep space free.</summary>
+    private Task<bool> CompactAsync(Database database, MergeStep? step, long keptFree, CancellationToken cancellationToken) =>
+        Platform.Current.RunBlockingAsync(() => database.Compact(
+            () => !cancellationToken.IsCancellationRequested && disk.FreeBytes > keptFree, step?.Files[0].FirstKey, step?.LastKey));
+
+    private IOException TooFull(MergeStep step) => new(
+        $"The disk of group '{options.Name}' has too little free space to merge its files. The next step needs up to "
+        + $"{(step.Bytes + disk.LastReserveBytes) >> 20} MiB. Delete other files or add space, or wait for a running backup to end.");
 
     private GroupUnavailableException Closed() => new($"The replica of group '{options.Name}' was closed before its files were merged.");
 

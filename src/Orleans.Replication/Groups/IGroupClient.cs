@@ -53,7 +53,7 @@ internal interface IGroupClient
     /// refusal. Return the task without awaiting it, because each await throws again.
     /// </summary>
     /// <returns>A task that fails with a <see cref="ReplicationBusyException"/>; null if the caller should propose.</returns>
-    ValueTask<T>? RefuseIfBusy<T>() => null;
+    ValueTask<T>? RefuseIfBusy<T>(ReadOnlySpan<byte> key) => null;
 
     /// <summary>Reads a record of a provider's table, linearizably.</summary>
     /// <returns>The record; null when it does not exist.</returns>

@@ -60,7 +60,8 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     }
 
     /// <inheritdoc/>
-    public ValueTask<T>? RefuseIfBusy<T>() => group.RefuseIfFull<T>(static message => new ReplicationBusyException(message));
+    public ValueTask<T>? RefuseIfBusy<T>(ReadOnlySpan<byte> key) =>
+        group.RefuseIfFull<T>(key, static message => new ReplicationBusyException(message));
 
     /// <inheritdoc/>
     public ValueTask<StateRecord?> FindAsync(string table, ReadOnlyMemory<byte> key, CancellationToken cancellationToken) => ReadAsync(
@@ -89,6 +90,8 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     /// <inheritdoc/>
     public bool TryReadReplica(byte[] state, out StateRecord record)
     {
+        if (group.IsBehindFailedReplica)
+            throw new ReplicationUnavailableException($"This silo's replica of group '{Name}' catches up after a failure. Retry later.");
         try
         {
             record = Get(IStatesTable.TableName, state, mayBeStale: true);
@@ -146,11 +149,11 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
         {
             switch (consistency)
             {
-                case ReadConsistency.Stale:
+                case ReadConsistency.Stale when !group.IsBehindFailedReplica:
                     if (maxStaleness is { } limit)
                         RequireNotOlderThan(group, limit);
                     return read(argument);
-                case ReadConsistency.Linearizable:
+                case ReadConsistency.Linearizable or ReadConsistency.Stale:
                     await group.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
                     return read(argument);
                 case ReadConsistency.Lease:

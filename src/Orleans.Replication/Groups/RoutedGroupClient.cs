@@ -55,8 +55,8 @@ internal sealed class RoutedGroupClient : IGroupClient
     public ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken) =>
         UseAsync(command, static (group, command, stop) => group.ProposeAsync(command, stop), cancellationToken, isWrite: true);
 
-    public ValueTask<T>? RefuseIfBusy<T>() =>
-        _target is var known && ReferenceEquals(known.View, _route.Routes.View) ? known.Client.RefuseIfBusy<T>() : null;
+    public ValueTask<T>? RefuseIfBusy<T>(ReadOnlySpan<byte> key) =>
+        _target is var known && ReferenceEquals(known.View, _route.Routes.View) ? known.Client.RefuseIfBusy<T>(key) : null;
 
     public ValueTask<StateRecord?> FindAsync(string table, ReadOnlyMemory<byte> key, CancellationToken cancellationToken) =>
         UseAsync((table, key), static (group, what, stop) => group.FindAsync(what.table, what.key, stop), cancellationToken);

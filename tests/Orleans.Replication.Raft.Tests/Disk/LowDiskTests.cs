@@ -121,7 +121,9 @@ public sealed class LowDiskTests
         for (var i = 1; i < 100; i++)
             await group.ProposeAsync(KeyValueTable.Delete("key-" + i));
         var replica = group.Replica!;
-        replica.State.Compact(() => true);
+        var database = replica.State.Acquire();
+        database.Compact(() => true);
+        database.Release();
         Assert.False(replica.Snapshots.TryGiveUp(replica.State));
         disks[0].Fill(leave: 256 << 10);
         Assert.InRange(await group.TakeSnapshotAsync(), last + 99, long.MaxValue);

@@ -75,7 +75,7 @@ internal sealed class ShardGroupClient(
         UseAsync((Own, command), static (group, what, stop) => ProposeAsync(group, what.command, what.Own, stop), cancellationToken);
 
     /// <inheritdoc/>
-    public ValueTask<T>? RefuseIfBusy<T>() => FindLocal()?.RefuseIfBusy<T>();
+    public ValueTask<T>? RefuseIfBusy<T>(ReadOnlySpan<byte> key) => FindLocal()?.RefuseIfBusy<T>(key);
 
     /// <inheritdoc/>
     public ValueTask<StateRecord?> FindAsync(string table, ReadOnlyMemory<byte> key, CancellationToken cancellationToken) =>
@@ -142,7 +142,7 @@ internal sealed class ShardGroupClient(
     /// <summary>Returns the client of a replica that has all acknowledged changes, or nearly all. A new replica has them when it votes.</summary>
     private LocalGroupClient? FindUpToDate(RaftGroup? replica)
     {
-        if (replica is not { IsServing: true, Role: not RaftRole.Learner })
+        if (replica is not { IsServing: true, IsBehindFailedReplica: false, Role: not RaftRole.Learner })
             return null;
         lock (_lock)
         {

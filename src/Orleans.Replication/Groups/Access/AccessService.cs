@@ -200,7 +200,8 @@ internal sealed class AccessService(
             request.Table.Length == 0 ? IStatesTable.TableName : request.Table,
             request.Key.Memory,
             request.Payload.Memory,
-            request.HasExpectedVersion ? request.ExpectedVersion : null);
+            request.HasExpectedVersion ? request.ExpectedVersion : null)
+        { AddsNoData = request.AddsNoData };
 
     private static async ValueTask<AccessResponse> ReadAsync(RaftGroup group, ReadRequest request, CancellationToken cancellationToken)
     {

@@ -81,6 +81,7 @@ internal sealed class RemoteGroupClient(
             Table = command.Table == IStatesTable.TableName ? string.Empty : command.Table,
             Key = UnsafeByteOperations.UnsafeWrap(command.Key),
             Payload = UnsafeByteOperations.UnsafeWrap(command.Payload),
+            AddsNoData = command.AddsNoData,
         };
         if (command.ExpectedVersion is { } expected)
             request.ExpectedVersion = expected;

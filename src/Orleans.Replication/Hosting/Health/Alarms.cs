@@ -1,4 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Lifecycle;
@@ -59,6 +61,18 @@ internal static class Alarms
             Rules = [new("DiskHangs", Critical, null, "orleans_replication_disk_stalled > 0",
                 "A flush on {{ $labels.instance }} hangs.")],
         },
+        new("writable", Fails, "A disk accepts no writes", "alarms.md#the-disk-is-full")
+        {
+            When = "a full or failing disk has kept a group out of service for `DiskStallTimeout` (20 s), and the other "
+                + "voters are a majority",
+            Remedy = "Delete other files on the volume, enlarge it, or repair it. Until then, stop the silo, so that its grains move.",
+            Check = Of(services => Loops.Join(
+                from replica in services.GetService<IReplicationHost>()?.Groups ?? []
+                where !replica.IsInSet
+                    && replica.DiskOutage >= services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.DiskStallTimeout
+                select $"The grains of this silo cannot use group '{replica.Name}': {replica.GetStatus().Fault}")),
+            Tags = ["live"],
+        },
         new("ready", Fails, "A silo is not ready", "alarms.md#a-silo-is-live-but-not-ready")
         {
             When = "a replica is out of service, waits for its peers, knows no leader, has more than 1,000 entries to apply, "
@@ -69,7 +83,7 @@ internal static class Alarms
         new("ready", Warns, "A disk is nearly full", "alarms.md#the-disk-is-nearly-full")
         {
             When = "less than `MinFreeDiskBytes` is free, or no snapshot can be taken",
-            Remedy = "Delete data, or enlarge the volume. Do not restart the silo.",
+            Remedy = "Delete data, lower the retention of events, or enlarge the volume. A restart alone frees no space.",
             Rules = [new("DiskNearlyFull", Critical, "1m", "orleans_replication_raft_disk_alarm > 0",
                 "A disk of {{ $labels.group }}{{ $labels.set }} is nearly full, or {{ $labels.instance }} cannot take a snapshot.")],
         },

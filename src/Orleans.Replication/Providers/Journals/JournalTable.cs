@@ -21,6 +21,9 @@ internal sealed class JournalTable(JournalFeed feed)
     /// <summary>Maximum number of events that one command removes.</summary>
     public const int ClearedAtOnce = 4096;
 
+    /// <summary>The maximum size of the deletion of an event in the log, without the key of its journal.</summary>
+    private const int DeletionBytes = 32;
+
     private const byte HeaderKind = 1;
     private const byte EventKind = 2;
 
@@ -97,7 +100,7 @@ internal sealed class JournalTable(JournalFeed feed)
             return StoreView(command.Events[0], header, context.Key, state);
         return command.Events.Count > 0
             ? Append(command, header ?? new(context.Index, 0, false), context.Key, state)
-            : Clear(header, context.Key, state);
+            : Clear(header, context.Key, context.MaxCommandBytes ?? int.MaxValue, state);
     }
 
     /// <inheritdoc/>
@@ -135,13 +138,13 @@ internal sealed class JournalTable(JournalFeed feed)
     }
 
     /// <summary>Removes the last events of the journal. The answer is the number of remaining events.</summary>
-    private static CommandOutcome Clear(JournalHeader? found, ReadOnlySpan<byte> key, IStateTransaction state)
+    private static CommandOutcome Clear(JournalHeader? found, ReadOnlySpan<byte> key, int maxBytes, IStateTransaction state)
     {
         var left = 0L;
         if (found is { } header)
         {
             state.Delete(View(key));
-            left = Math.Max(0, header.Count - ClearedAtOnce);
+            left = Math.Max(0, header.Count - Math.Clamp(maxBytes / (key.Length + DeletionBytes), 1, ClearedAtOnce));
             for (var place = left; place < header.Count; place++)
                 state.Delete(Event(key, place));
             if (left == 0)

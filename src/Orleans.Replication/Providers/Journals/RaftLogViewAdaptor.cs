@@ -43,6 +43,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     private long _seen;
     private long _noticed;
     private bool _busy;
+    private int _waitingClears;
 
     // The error of the last read or write, after which the view may be incomplete. Null after a successful read.
     private ExceptionDispatchInfo? _failure;
@@ -109,12 +110,15 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     /// <summary>Clears the journal, and discards unconfirmed events.</summary>
     public override async Task ClearLogAsync(CancellationToken cancellationToken)
     {
+        _waitingClears++;
         try
         {
             await base.ClearLogAsync(cancellationToken).ConfigureAwait(true);
         }
         finally
         {
+            _waitingClears--;
+
             // Must run after the base class has finished, because the base class ignores requests to refresh while it clears.
             EndWork();
         }
@@ -305,6 +309,9 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
             catch (ReplicationException error) when (
                 error is ReplicationUnavailableException or ReplicationOutcomeUnknownException && _activation?.Deactivated.IsCompleted != true)
             {
+                // A clear waits for this append, which waits for the space that the clear would free.
+                if (error is ReplicationDiskFullException && _waitingClears > 0)
+                    throw;
                 LastPrimaryIssue.Record(new JournalUnavailable { Exception = error }, Host, Services);
             }
 

@@ -52,11 +52,11 @@ internal sealed class ReplicatedState<TState>(
 
     /// <inheritdoc/>
     public ValueTask<TResult> ApplyAsync<TResult>(IReplicatedOperation<TState, TResult> operation, CancellationToken cancellationToken) =>
-        group.RefuseIfBusy<TResult>() ?? ProposeOperationAsync(operation, cancellationToken);
+        group.RefuseIfBusy<TResult>(_key) ?? ProposeOperationAsync(operation, cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<long> WriteAsync(TState state, long? expectedVersion, CancellationToken cancellationToken) =>
-        group.RefuseIfBusy<long>() ?? ProposeStateAsync(state, expectedVersion, cancellationToken);
+        group.RefuseIfBusy<long>(_key) ?? ProposeStateAsync(state, expectedVersion, cancellationToken);
 
     private async ValueTask<TResult> ProposeOperationAsync<TResult>(
         IReplicatedOperation<TState, TResult> operation, CancellationToken cancellationToken)

@@ -95,7 +95,9 @@ internal sealed partial class RaftGrainStorage(
         try
         {
             var record = await EncodeAsync(grainState.State, cancellationToken).ConfigureAwait(false);
-            grainState.ETag = await ChangeAsync("write", stateName, grainId, record, grainState.ETag, cancellationToken).ConfigureAwait(false);
+            grainState.ETag = await (TransactionFence.Guards(typeof(T))
+                ? WriteTransactionalAsync(stateName, grainId, record, grainState, cancellationToken)
+                : ChangeAsync("write", stateName, grainId, record, grainState.ETag, cancellationToken)).ConfigureAwait(false);
             grainState.RecordExists = true;
         }
         catch (Exception e) when (e is not (InconsistentStateException or OperationCanceledException))
@@ -178,9 +180,30 @@ internal sealed partial class RaftGrainStorage(
         ? group(grainId).ProposeAsync(command, cancellationToken)
         : shutdown.LimitAsync(group(grainId), command, static (access, command, stop) => access.ProposeAsync(command, stop), cancellationToken);
 
+    /// <inheritdoc cref="TransactionalSizes"/>
+    private async Task<string?> WriteTransactionalAsync<T>(
+        string stateName, GrainId grainId, ReadOnlyMemory<byte> record, IGrainState<T> next, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return await ChangeAsync("write", stateName, grainId, record, next.ETag, cancellationToken).ConfigureAwait(false);
+        }
+        catch (ReplicationDiskFullException)
+        {
+            var stored = await FindAsync(grainId, stateName, cancellationToken).ConfigureAwait(false) is { } found
+                && GrainRecord.Decode(found.Value) is { Kind: GrainRecordKind.State, State: var bytes }
+                ? await DeserializeAsync<T>(stateName, grainId, bytes, found.Version, cancellationToken).ConfigureAwait(false)
+                : default;
+            if (TransactionalSizes.Grows(options.GrainStorageSerializer, stored, next.State))
+                throw;
+            return await ChangeAsync("write", stateName, grainId, record, next.ETag, cancellationToken, addsNoData: true).ConfigureAwait(false);
+        }
+    }
+
     /// <returns>The new etag.</returns>
     public async Task<string?> ChangeAsync(
-        string operation, string stateName, GrainId grainId, ReadOnlyMemory<byte> record, string? etag, CancellationToken cancellationToken)
+        string operation, string stateName, GrainId grainId, ReadOnlyMemory<byte> record, string? etag, CancellationToken cancellationToken,
+        bool addsNoData = false)
     {
         var expected = 0L;
         if (etag is not null && (!VersionETag.TryParse(etag, out expected) || expected == 0))
@@ -191,7 +214,7 @@ internal sealed partial class RaftGrainStorage(
         }
 
         var command = new Command(GrainStorageTable.TableName, GrainStorageTable.Key(name, grainId, stateName), record, expected);
-        var result = await ProposeAsync(grainId, command, cancellationToken).ConfigureAwait(false);
+        var result = await ProposeAsync(grainId, command with { AddsNoData = addsNoData }, cancellationToken).ConfigureAwait(false);
         return result.Status == CommandStatus.Ok ? ETagOf(result.Version) : throw Conflict(operation, stateName, grainId, result.Version, etag);
     }
 

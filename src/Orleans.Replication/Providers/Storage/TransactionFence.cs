@@ -22,7 +22,7 @@ internal static class TransactionFence
         for (var attempt = 0; attempt < LoadFence.MaxAttempts; attempt++)
         {
             var value = record?.Value ?? GrainRecord.Tombstone;
-            var command = new Command(GrainStorageTable.TableName, key, value, record?.Version ?? 0);
+            var command = new Command(GrainStorageTable.TableName, key, value, record?.Version ?? 0) { AddsNoData = true };
             if (await LoadFence.TryWriteAsync(group, command, cancellationToken).ConfigureAwait(false) is { } version)
                 return new(value, version);
             record = await group.FindAsync(GrainStorageTable.TableName, key, cancellationToken).ConfigureAwait(false);

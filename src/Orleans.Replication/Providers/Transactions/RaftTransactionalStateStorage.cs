@@ -113,7 +113,22 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     private async ValueTask<CommandResult> ProposeAsync(TransactionalChange change, long expected)
     {
         (var before, _own) = (_own, null);
-        var result = await group().ProposeAsync(CommandOf(change, expected), CancellationToken.None).ConfigureAwait(false);
+        var command = CommandOf(change, expected);
+        CommandResult result;
+        try
+        {
+            result = await group().ProposeAsync(command, CancellationToken.None).ConfigureAwait(false);
+        }
+        catch (ReplicationDiskFullException)
+        {
+            // A transactional state has no deletion. Writing a smaller state is the only way to free its space.
+            var (stored, _, _) = await ReadAllAsync().ConfigureAwait(false);
+            var largest = stored.PendingStates.Select(one => one.State).Append(stored.CommittedState).Max(state => Encode(state).Length);
+            if (change.Prepare.Any(prepared => prepared.State.Length > largest))
+                throw;
+            result = await group().ProposeAsync(command with { AddsNoData = true }, CancellationToken.None).ConfigureAwait(false);
+        }
+
         _own = result.Status == CommandStatus.Ok ? (result.Version, VersionETag.Format(result.Version)) : before;
         return result;
     }
@@ -140,7 +155,9 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     private PreparedState ToPrepared(PendingTransactionState<TState> pending) => new(
         pending.SequenceId,
         serializer.SerializeToArray(new PreparedTransaction(pending.TransactionId, pending.TimeStamp, pending.TransactionManager)),
-        WithTypes(Nesting.Serialize(states, pending.State, "The state").ToMemory()));
+        Encode(pending.State));
+
+    private ReadOnlyMemory<byte> Encode(TState state) => WithTypes(Nesting.Serialize(states, state, "The state").ToMemory());
 
     private ReadOnlyMemory<byte> WithTypes(ReadOnlyMemory<byte> state) => Renamed?.Members.Append<TState>(states, state) ?? state;
 

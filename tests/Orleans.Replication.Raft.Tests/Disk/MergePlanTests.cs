@@ -1,0 +1,71 @@
+using RocksDbSharp;
+
+namespace Orleans.Replication.Raft.Tests.Disk;
+
+public sealed class MergePlanTests : IDisposable
+{
+    private const int StepBytes = 512 << 10;
+    private const int FileBytes = StepBytes / 4;
+    private const int DataBytes = 8 * StepBytes;
+
+    private readonly string _folder = Directory.CreateTempSubdirectory("raft-merge-").FullName;
+
+    /// <param name="valueBytes">With large values, one block of deletions spans all files.</param>
+    /// <param name="level">The level of the first half of the data; 0 if no file was ever merged.</param>
+    [Theory]
+    [InlineData(256, 0)]
+    [InlineData(256, 6)]
+    [InlineData(64 << 10, 0)]
+    [InlineData(64 << 10, 1)]
+    [Trait("Takes", "long")]
+    public void Small_steps_free_the_space_of_deletions_in_all_files(int valueBytes, int level)
+    {
+        var random = new Random(valueBytes);
+        var records = Enumerable.Range(0, DataBytes / valueBytes).Select(_ => (Key: Draw(12), Value: Draw(valueBytes))).ToArray();
+        var deleted = records.Length * 4 / 10;
+        var database = Database.Open(_folder, mayCompact: false);
+        try
+        {
+            foreach (var (number, file) in records.Chunk(records.Length / 16).Index())
+            {
+                Write(file, (batch, key, value) => batch.Put(key, value));
+                if (number == 8 && level > 0)
+                    database.TryMerge(new(database.ListFiles(), level, FileBytes));
+            }
+
+            Write(records[..deleted], (batch, key, _) => batch.Delete(key));
+            var (plan, written, before) = (new MergePlan(database.ListFiles(), FileBytes), 0L, database.FileBytes);
+            while (plan.Next(database.ListFiles(), StepBytes) is { } step)
+            {
+                Assert.InRange(step.Bytes, 1, StepBytes);
+                Assert.InRange(written += step.Bytes, 1, 12 * DataBytes);
+                Assert.True(database.TryMerge(step));
+                Assert.False(database.TryMerge(step), "A step whose files are gone must change nothing.");
+            }
+
+            Assert.InRange(database.FileBytes, before * 0.55, before * 0.65);
+            Assert.All(records, (record, i) => Assert.Equal(i < deleted ? null : record.Value, database.Get(record.Key)));
+        }
+        finally
+        {
+            database.Release();
+        }
+
+        byte[] Draw(int length)
+        {
+            var bytes = new byte[length];
+            random.NextBytes(bytes);
+            return bytes;
+        }
+
+        void Write((byte[] Key, byte[] Value)[] some, Action<WriteBatch, byte[], byte[]> change)
+        {
+            using var batch = new WriteBatch();
+            Array.ForEach(some, record => change(batch, record.Key, record.Value));
+            database.Write(batch);
+            database.Flush();
+        }
+    }
+
+    public void Dispose() => Directory.Delete(_folder, recursive: true);
+}

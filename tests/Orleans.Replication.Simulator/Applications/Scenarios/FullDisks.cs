@@ -1,0 +1,110 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
+
+namespace Orleans.Replication.Simulator.Applications;
+
+/// <summary>Other files take all space of one silo's disk.</summary>
+internal static class FullDisks
+{
+    [Scenario]
+    public static async Task A_silo_with_a_full_disk_gives_up_its_grains(Simulation sim)
+    {
+        var world = await StartAsync(sim, silos: 3);
+        var full = world.Deployment.Silos[2];
+        var rows = Enumerable.Range(0, 12).Select(i => new Row(world.Deployment, world.Findings, Kind.Named("stored"), $"{i}")).ToList();
+        await Task.WhenAll(rows.Select(row => row.AddAsync()));
+        await FillAsync(sim, full);
+        await Task.WhenAll(rows.Select(row => row.AddAsync()));
+        await sim.Delay(Seconds(21));
+        foreach (var silo in world.Deployment.Silos)
+            sim.Require(await silo.FindAlarmAsync("live") is not null == (silo == full), $"The liveness of {silo} is wrong.");
+
+        // An orchestrator does this.
+        await full.StopAsync();
+        await sim.Delay(Seconds(10));
+        foreach (var row in rows)
+            sim.Require(await row.AddAsync(), $"{row} cannot write: {row.LastError}");
+        full.Machine.Disk.Fault = DiskFault.None;
+        await full.StartAsync();
+        await world.Deployment.WaitForAsync(world.Deployment.Silos, "live", "ready");
+        await Task.WhenAll(rows.Select(row => row.CheckAsync()));
+    }
+
+    [Scenario]
+    public static async Task A_silo_with_a_full_disk_stays_live_if_no_other_could_serve(Simulation sim)
+    {
+        var silo = (await StartAsync(sim, silos: 1)).Deployment.Silos[0];
+        await FillAsync(sim, silo);
+        await sim.Delay(Seconds(30));
+        sim.Require(await silo.FindAlarmAsync("live") is null, "The only silo would be restarted.");
+    }
+
+    [Scenario]
+    public static async Task Reads_see_the_writes_of_their_silo_or_fail_after_a_full_disk(Simulation sim)
+    {
+        var world = await StartAsync(sim, silos: 3);
+        var full = world.Deployment.Silos[2];
+        var written = await FillAsync(sim, full);
+
+        // The new replica cannot learn what was committed.
+        foreach (var link in sim.Network.Links.Where(link => link.To == full.Machine && link.From != link.To))
+            link.Fault = LinkFault.Cut;
+        full.Machine.Disk.Fault = DiskFault.None;
+        for (var end = sim.Now + Seconds(9); sim.Now < end; await sim.Delay(Ms(100)))
+            await TryReadAsync(state => Task.FromResult(state.Value));
+        var stale = TryReadAsync(state => state.ReadAsync(ReadConsistency.Stale).AsTask());
+        world.Heal();
+        await stale;
+        await world.Deployment.WaitForAsync(world.Deployment.Silos, "live", "ready");
+        await sim.Delay(Seconds(2));
+        sim.Require(await TryReadAsync(state => Task.FromResult(state.Value)), "The silo does not read again.");
+
+        async Task<bool> TryReadAsync(Func<IReplicatedState<Numbers>, Task<Numbers>> read)
+        {
+            try
+            {
+                var seen = (await full.CallAsync(services => read(StateOf(services)))).All.FirstOrDefault();
+                sim.Require(seen >= written, $"A read has returned write {seen}, after {written} was acknowledged.");
+                return true;
+            }
+            catch (ReplicationUnavailableException)
+            {
+                return false;
+            }
+        }
+    }
+
+    private static async Task<ApplicationWorld> StartAsync(Simulation sim, int silos)
+    {
+        // Without a reserve, the disk is full with no warning.
+        var settings = Settings.Default(sim) with
+        {
+            Silos = silos,
+            More = silo => silo.Configure<RaftReplicationOptions>(options => options.MinFreeDiskBytes = 0),
+        };
+        var world = new ApplicationWorld(sim, settings, []);
+        await world.StartAsync();
+        return world;
+    }
+
+    private static IReplicatedState<Numbers> StateOf(IServiceProvider services) =>
+        services.GetRequiredService<IReplicationGroup>().GetState(new StateReference<Numbers>(GrainId.Create("filler", "1"), "numbers"));
+
+    /// <summary>Writes through a silo until its log needs space that the disk does not have.</summary>
+    /// <returns>The number of the last acknowledged write.</returns>
+    private static async Task<int> FillAsync(Simulation sim, Node silo)
+    {
+        for (var written = 0; ; written++)
+        {
+            if (written == 2)
+                silo.Machine.Disk.Fault = DiskFault.Full;
+            var numbers = new Numbers { All = [written + 1, .. Enumerable.Range(0, 20_000).Select(_ => sim.Dice.Next())] };
+            var write = await Task.WhenAny(silo.CallAsync(services => StateOf(services).WriteAsync(numbers).AsTask()));
+            if (write.Exception is null)
+                continue;
+            var alarm = await silo.FindAlarmAsync("ready");
+            sim.Require(alarm?.Contains("out of service", StringComparison.Ordinal) == true, $"{write.Exception.Message} {alarm}");
+            return written;
+        }
+    }
+}
