@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Raft.Diagnostics;
 
@@ -11,9 +12,7 @@ namespace Orleans.Replication.Raft.Diagnostics;
 /// <param name="giveUp">Takes the owner out of service. Called when a loop of <see cref="RunOnce"/> fails.</param>
 internal sealed partial class Loops(string owner, ILogger logger, TimeProvider time, Action<string, Exception>? giveUp = null)
 {
-    public static readonly TimeSpan FirstDelay = TimeSpan.FromMilliseconds(100);
-
-    public static readonly TimeSpan LongestDelay = TimeSpan.FromSeconds(10);
+    public static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(100), TimeSpan.FromSeconds(10));
 
     /// <summary>A restarted loop is healthy again after it has run for this time.</summary>
     public static readonly TimeSpan Probation = TimeSpan.FromMinutes(1);
@@ -40,7 +39,7 @@ internal sealed partial class Loops(string owner, ILogger logger, TimeProvider t
         while (await TryAsync(name, loop, stopping).ConfigureAwait(false) is { } error)
         {
             var isRepeated = _failures.TryGetValue(name, out var last) && !IsOver(last);
-            var delay = isRepeated ? TimeSpan.FromTicks(Math.Min(2 * last!.Delay.Ticks, LongestDelay.Ticks)) : FirstDelay;
+            var delay = isRepeated ? Pauses.After(last!.Delay) : Pauses.First;
             var failure = _failures[name] = new Failure(Describe(error), delay);
             LogRestart(isRepeated ? LogLevel.Debug : LogLevel.Error, error, name, owner, delay);
             await Task.Delay(delay, time, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

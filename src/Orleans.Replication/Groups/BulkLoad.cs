@@ -1,6 +1,7 @@
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Groups;
 
@@ -25,8 +26,7 @@ internal sealed class BulkLoad(IGroupClient group, int maxCommandBytes, TimeProv
 
     private const int MaxRunning = 3;
 
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(2);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(2));
 
     private readonly Queue<(Task<IReadOnlyList<LoadedRecord>> Conflicts, int Records, long Position)> _running = [];
     private List<LoadedRecord> _batch = [];
@@ -158,7 +158,7 @@ internal sealed class BulkLoad(IGroupClient group, int maxCommandBytes, TimeProv
     public async Task<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken)
     {
         var began = time.GetTimestamp();
-        for (var pause = FirstPause; ; pause = pause < LongestPause ? pause * 2 : LongestPause)
+        for (var pause = Pauses.First; ; pause = Pauses.After(pause))
         {
             try
             {

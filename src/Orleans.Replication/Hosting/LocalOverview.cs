@@ -7,7 +7,6 @@ using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Providers;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
-using Hello = Orleans.Replication.Network.Rpc.Hello;
 
 namespace Orleans.Replication.Hosting;
 
@@ -36,15 +35,9 @@ internal sealed class LocalOverview(IReplicationHost host, IServiceProvider serv
         return overview;
     }
 
-    public async Task<AdminResponse> AskAsync(string peerId, CancellationToken cancellationToken)
-    {
-        if (peerId == host.PeerId)
-            return new() { Overview = await DescribeAsync(cancellationToken).ConfigureAwait(false) };
-        var exchange = await Transport.OpenAsync<AdminResponse>(peerId, cancellationToken).ConfigureAwait(false);
-        await using var closing = exchange.ConfigureAwait(false);
-        var (hello, request) = (new Hello { Version = Hello.CurrentVersion }, new AdminRequest { Overview = new() });
-        return await exchange.AskAsync((string?)null, hello, request, cancellationToken).ConfigureAwait(false);
-    }
+    public async Task<AdminResponse> AskAsync(string peerId, CancellationToken cancellationToken) => peerId == host.PeerId
+        ? new() { Overview = await DescribeAsync(cancellationToken).ConfigureAwait(false) }
+        : await Transport.SendToSiloAsync(peerId, new() { Overview = new() }, null, cancellationToken).ConfigureAwait(false);
 
     public async Task<Dictionary<string, string>> FindNamesAsync(CancellationToken cancellationToken)
     {
@@ -74,18 +67,8 @@ internal sealed class LocalOverview(IReplicationHost host, IServiceProvider serv
         };
     }
 
-    private async Task<string?> AskForNameAsync(string peerId, CancellationToken cancellationToken)
-    {
-        using var limit = new CancellationTokenSource(MaxNameWait, time);
-        using var either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
-        try
-        {
-            return Transport.IsConnected(peerId) ? (await AskAsync(peerId, either.Token).ConfigureAwait(false)).Overview?.Name : null;
-        }
-        catch (Exception) when (!cancellationToken.IsCancellationRequested)
-        {
-            // The caller shows the peer id instead.
-            return null;
-        }
-    }
+    private async Task<string?> AskForNameAsync(string peerId, CancellationToken cancellationToken) => Transport.IsConnected(peerId)
+        ? (await Transport.AskSiloAsync(peerId, new() { Overview = new() }, new(MaxNameWait, time), cancellationToken)
+            .ConfigureAwait(false)).Overview?.Name
+        : null;
 }

@@ -50,7 +50,7 @@ public sealed class LoopsTests
 
         // A cancellation that is not the stop is a failure too.
         second.SetCanceled();
-        Assert.Equal(Loops.FirstDelay, await _time.NextDelayAsync());
+        Assert.Equal(Loops.Pauses.First, await _time.NextDelayAsync());
         Assert.Equal([LogLevel.Error, LogLevel.Error], _log.Logged);
         await stopping.CancelAsync();
         await running;

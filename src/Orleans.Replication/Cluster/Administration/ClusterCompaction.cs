@@ -3,7 +3,6 @@ using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
-using Hello = Orleans.Replication.Network.Rpc.Hello;
 
 namespace Orleans.Replication.Cluster.Administration;
 
@@ -72,16 +71,9 @@ internal sealed class ClusterCompaction(ILocalReplicas host, ISiloTransport tran
         using var either = CancellationTokenSource.CreateLinkedTokenSource(silence.Token, cancellationToken);
         try
         {
-            var exchange = await transport.OpenAsync<AdminResponse>(silo, either.Token).ConfigureAwait(false);
-            await using var closing = exchange.ConfigureAwait(false);
             var request = new AdminRequest { Compact = new() { Group = group, OnlyHere = true } };
-            var response = await exchange.AskAsync(null, new Hello { Version = Hello.CurrentVersion }, request, either.Token).ConfigureAwait(false);
-            while (response.KindCase == AdminResponse.KindOneofCase.Chunk)
-            {
-                silence.CancelAfter(MaxSilence);
-                response = await exchange.NextAsync(either.Token).ConfigureAwait(false);
-            }
-
+            var response = await transport.SendToSiloAsync(silo, request, () => silence.CancelAfter(MaxSilence), either.Token)
+                .ConfigureAwait(false);
             return response.Compact?.Silos.FirstOrDefault() ?? new() { Silo = silo, Problem = response.Failure?.Message ?? "Unknown answer." };
         }
         catch (Exception error) when (error is IOException or InvalidDataException or ObjectDisposedException or OperationCanceledException)

@@ -5,6 +5,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 
@@ -39,8 +40,8 @@ internal sealed partial class BackupScheduler(
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Backups);
 
-    /// <summary>The version of the ledger, and the timestamp since which this silo has led and seen no other.</summary>
-    private (long Version, long Since) _unchanged;
+    /// <summary>Null while this silo does not lead. Without a leader, the silo of a backup cannot write.</summary>
+    private ClaimWatch? _claim;
     private long? _deletionFailedAt;
 
     private IBackupStore Store => settings.Store!;
@@ -93,9 +94,8 @@ internal sealed partial class BackupScheduler(
     private async Task StepAsync(RaftGroup group, long version, BackupLedger ledger, Counter<long> attempts, CancellationToken stopping)
     {
         var (now, leads) = (time.GetUtcNow(), group.GetStatus().Leader == host.PeerId);
-        if (!leads || _unchanged.Version != version)
-            _unchanged = (version, time.GetTimestamp());
-        if (ledger.Running is { } running && (running.Silo == host.PeerId || time.GetElapsedTime(_unchanged.Since) > TakeoverTimeout))
+        _claim = leads ? _claim ?? new(time) : null;
+        if (ledger.Running is { } running && (running.Silo == host.PeerId || _claim?.SilenceAt(version) > TakeoverTimeout))
         {
             var abandoned = ledger.Clone();
             ScheduleRules.Fail(abandoned, $"Silo {running.Silo} has stopped or lost the cluster during the backup.", now);

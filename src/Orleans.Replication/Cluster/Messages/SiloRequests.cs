@@ -12,19 +12,26 @@ internal static class SiloRequests
     {
         try
         {
-            return await timeouts.AskAsync(silo, SendAsync, cancellationToken).ConfigureAwait(false);
+            return await timeouts.AskAsync(silo, deadline => transport.SendToSiloAsync(silo, request, null, deadline), cancellationToken)
+                .ConfigureAwait(false);
         }
         catch (Exception error) when (error is IOException or InvalidDataException or ObjectDisposedException or TimeoutException)
         {
             cancellationToken.ThrowIfCancellationRequested();
             return new() { Failure = new() { Kind = FailureKind.Unavailable, Message = error.Message } };
         }
+    }
 
-        async Task<AdminResponse> SendAsync(CancellationToken deadline)
-        {
-            var exchange = await transport.OpenAsync<AdminResponse>(silo, deadline).ConfigureAwait(false);
-            await using (exchange.ConfigureAwait(false))
-                return await exchange.AskAsync(null, new() { Version = Hello.CurrentVersion }, request, deadline).ConfigureAwait(false);
-        }
+    /// <summary>Has no time limit, and throws the errors of the connection.</summary>
+    /// <param name="onSignOfLife">Called for each chunk that a silo sends while it works on the answer.</param>
+    public static async Task<AdminResponse> SendToSiloAsync(
+        this ISiloTransport transport, string silo, AdminRequest request, Action? onSignOfLife, CancellationToken cancellationToken)
+    {
+        var exchange = await transport.OpenAsync<AdminResponse>(silo, cancellationToken).ConfigureAwait(false);
+        await using var closing = exchange.ConfigureAwait(false);
+        var response = await exchange.AskAsync(null, new() { Version = Hello.CurrentVersion }, request, cancellationToken).ConfigureAwait(false);
+        for (; response.HasChunk; response = await exchange.NextAsync(cancellationToken).ConfigureAwait(false))
+            onSignOfLife?.Invoke();
+        return response;
     }
 }

@@ -37,7 +37,7 @@ internal sealed partial class MoveService(
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Moves);
     private readonly Meter _meter = new("Orleans.Replication");
     private readonly Dictionary<Job, (Task Task, CancellationTokenSource Stop)> _running = [];
-    private readonly Dictionary<Job, (long Version, long At)> _lastReports = [];
+    private readonly Dictionary<Job, ClaimWatch> _lastReports = [];
 
     private IEnumerable<CatalogEntry> Moving => routes.View.Catalog.Entries.Where(entry => entry.Move is { IsActive: true });
 
@@ -149,9 +149,8 @@ internal sealed partial class MoveService(
     /// <summary>True if no other silo seems to copy a source group.</summary>
     private bool IsVacant(Job job, (MoveReport? Report, long Version) last)
     {
-        if (!_lastReports.TryGetValue(job, out var seen) || seen.Version != last.Version)
-            _lastReports[job] = seen = (last.Version, time.GetTimestamp());
-        return last.Report is null || last.Report.Silo == host.PeerId || time.GetElapsedTime(seen.At) >= Silence;
+        _lastReports.TryAdd(job, new(time));
+        return _lastReports[job].SilenceAt(last.Version) >= Silence || last.Report is null || last.Report.Silo == host.PeerId;
     }
 
     private async Task RunJobAsync(Func<CancellationToken, Task> run, CancellationToken cancellationToken)

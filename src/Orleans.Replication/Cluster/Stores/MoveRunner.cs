@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Raft.Time;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Cluster.Stores;
@@ -7,9 +8,8 @@ namespace Orleans.Replication.Cluster.Stores;
 /// <summary>Runs the passes of a move while this silo is its <see cref="MoveSilos.Runner"/>, and stores their results.</summary>
 internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogger logger)
 {
-    private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(500);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(500), TimeSpan.FromSeconds(10));
     private static readonly TimeSpan SaveInterval = TimeSpan.FromSeconds(1);
-    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(10);
 
     /// <summary>The pause after a comparison that had to copy rows, if the options have a longer one.</summary>
     private static readonly TimeSpan ShortInterval = TimeSpan.FromSeconds(10);
@@ -33,7 +33,7 @@ internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogg
 
     public async Task RunAsync(CancellationToken stopping)
     {
-        for (var pause = Poll; ; await Task.Delay(pause, move.Time, stopping).ConfigureAwait(false))
+        for (var pause = Pauses.First; ; await Task.Delay(pause, move.Time, stopping).ConfigureAwait(false))
         {
             try
             {
@@ -42,16 +42,16 @@ internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogg
                     await RunDuePassAsync(stopping).ConfigureAwait(false);
                 else
                     await WaitAsync(stopping).ConfigureAwait(false);
-                pause = Poll;
+                pause = Pauses.First;
             }
             catch (PassEndedException)
             {
-                pause = Poll;
+                pause = Pauses.First;
             }
             catch (Exception error) when (!stopping.IsCancellationRequested)
             {
                 await ReportAsync(error, stopping).ConfigureAwait(false);
-                pause = pause * 2 < LongestPause ? pause * 2 : LongestPause;
+                pause = Pauses.After(pause);
             }
         }
     }

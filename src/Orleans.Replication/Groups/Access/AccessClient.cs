@@ -13,6 +13,7 @@ using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Time;
 using Orleans.Replication.Rpc;
 using Hello = Orleans.Replication.Network.Rpc.Hello;
 
@@ -37,8 +38,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <summary>A table that every group has, in every release, and that callers without a replica may read.</summary>
     public const string ProbedTable = "membership";
 
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(50);
-    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(1);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(1));
     private static readonly TimeSpan TellInterval = TimeSpan.FromSeconds(30);
 
     private readonly RaftAccessOptions _options;
@@ -201,7 +201,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
             }
 
             Fail(group, exchange.Peer);
-            await Task.Delay(FirstPause, _time, call.Deadline.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(Pauses.First, _time, call.Deadline.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -438,7 +438,7 @@ internal sealed partial class AccessClient : IAsyncDisposable
     {
         var failures = new AccessFailureList();
         var longest = TimeSpan.Zero;
-        for (var pause = FirstPause; ; pause = pause < LongestPause ? pause * 2 : LongestPause)
+        for (var pause = Pauses.First; ; pause = Pauses.After(pause))
         {
             await FindFirstAsync(call, failures).ConfigureAwait(false);
 

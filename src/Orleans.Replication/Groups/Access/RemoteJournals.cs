@@ -3,6 +3,7 @@ using Orleans.Replication.Groups.Messages;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Groups.Access;
 
@@ -14,8 +15,7 @@ namespace Orleans.Replication.Groups.Access;
 internal sealed partial class RemoteJournals(
     AccessClient access, string group, JournalFeed feed, TimeProvider time, LifecycleLoops loops, ILogger logger) : IAsyncDisposable
 {
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(5);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(100), TimeSpan.FromSeconds(5));
     private static readonly TimeSpan CheckInterval = TimeSpan.FromSeconds(1);
 
     private readonly CancellationTokenSource _stopping = new();
@@ -23,7 +23,7 @@ internal sealed partial class RemoteJournals(
     private Task? _following;
 
     // Only the loop uses these. _isSaid: a refusal was logged, and no silo has answered since.
-    private TimeSpan _pause = FirstPause;
+    private TimeSpan _pause = Pauses.First;
     private bool _isSaid;
 
     /// <inheritdoc cref="JournalFeed.Subscribe"/>
@@ -90,7 +90,7 @@ internal sealed partial class RemoteJournals(
             }
 
             await Task.Delay(_pause, time, _stopping.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            _pause = _pause < LongestPause ? _pause * 2 : LongestPause;
+            _pause = Pauses.After(_pause);
         }
     }
 
@@ -104,7 +104,7 @@ internal sealed partial class RemoteJournals(
                 while (response.TableChanges is { } changes)
                 {
                     Tell(changes);
-                    (_pause, _isSaid) = (FirstPause, false);
+                    (_pause, _isSaid) = (Pauses.First, false);
                     response = await access.NextOfWatchAsync(exchange, group, _stopping.Token).ConfigureAwait(false);
                 }
 
@@ -123,7 +123,7 @@ internal sealed partial class RemoteJournals(
         var response = await access.AskAsync(group, CreateRequest(), _stopping.Token).ConfigureAwait(false);
         if (response.TableChanges is { } changes)
             Tell(changes);
-        (_pause, _isSaid) = (access.Watches.IsWide ? FirstPause : CheckInterval, false);
+        (_pause, _isSaid) = (access.Watches.IsWide ? Pauses.First : CheckInterval, false);
     }
 
     private static AccessRequest CreateRequest() => new() { WatchTable = new() { Table = IJournalTable.TableName } };

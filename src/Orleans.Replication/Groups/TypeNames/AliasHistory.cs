@@ -7,6 +7,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
+using Orleans.Replication.Raft.Time;
 using Orleans.Runtime;
 using Orleans.Serialization.Configuration;
 
@@ -23,8 +24,7 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
 
     private const int MaxBatchBytes = 256 << 10;
 
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
-    private static readonly TimeSpan LongestPause = TimeSpan.FromSeconds(5);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(20), TimeSpan.FromSeconds(5));
 
     private readonly ILogger _logger = services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RenamedTypes);
 
@@ -60,7 +60,7 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
     {
         var time = services.GetRequiredService<TimeProvider>();
         var own = Types.Where(type => IsOfApplication(type.Value)).Select(type => new TypeAlias(type.Value.FullName!, type.Key)).ToList();
-        for (var pause = FirstPause; own.Count > 0; pause = pause < LongestPause ? pause * 2 : LongestPause)
+        for (var pause = Pauses.First; own.Count > 0; pause = Pauses.After(pause))
         {
             try
             {

@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using Orleans.Configuration;
 using Orleans.Providers.Streams.Common;
+using Orleans.Replication.Raft.Time;
 using Orleans.Runtime;
 using Orleans.Streams;
 
@@ -14,8 +15,7 @@ namespace Orleans.Replication.Providers.Streams;
 internal sealed class Deliveries(
     SubscriberClasses classes, MissedClasses missed, DeliveryStatus status, Outages outages, TimeSpan maxTime, TimeProvider time)
 {
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(250);
-    private static readonly TimeSpan MaxPause = TimeSpan.FromSeconds(4);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(250), TimeSpan.FromSeconds(4));
 
     /// <summary>The last failed call of each subscription. Orleans does not tell when it forgets a subscription.</summary>
     private readonly ConditionalWeakTable<GuidId, Failure> _failures = [];
@@ -33,7 +33,7 @@ internal sealed class Deliveries(
         {
             var began = time.GetTimestamp();
             await reader.WaitForEndAsync(Stopping).ConfigureAwait(true);
-            excusedAt = time.GetElapsedTime(began) > FirstPause ? time.GetTimestamp() : null;
+            excusedAt = time.GetElapsedTime(began) > Pauses.First ? time.GetTimestamp() : null;
         }
 
         var (type, repeatable) = (call.TargetId.Type, new RepeatableCall(call));
@@ -45,12 +45,12 @@ internal sealed class Deliveries(
             first.StartAfterToken();
         while (reader?.IsUnsaved(subscription.Guid) == true)
         {
-            await Task.Delay(FirstPause, time, Stopping).ConfigureAwait(true);
+            await Task.Delay(Pauses.First, time, Stopping).ConfigureAwait(true);
             excusedAt = time.GetTimestamp();
         }
 
         var wasLong = false;
-        for (var pause = FirstPause; ; pause = pause < MaxPause ? 2 * pause : MaxPause)
+        for (var pause = Pauses.First; ; pause = Pauses.After(pause))
         {
             if (IsAway(type))
             {
@@ -141,7 +141,7 @@ internal sealed class Deliveries(
         {
             if (classes.Current.Released.Contains(ClassView.ClassOf(type)))
                 return false;
-            await Task.Delay(MaxPause / 2, time, Stopping).ConfigureAwait(true);
+            await Task.Delay(Pauses.Longest / 2, time, Stopping).ConfigureAwait(true);
         }
 
         return true;
