@@ -69,7 +69,7 @@ public sealed class UnplacedRows
     /// <summary>The reason, with the grain class or the state name.</summary>
     public string Kind => Listed.Kind;
 
-    /// <summary>The number of rows; 0 if the reason is that the old store is empty.</summary>
+    /// <summary>The number of rows; 0 if the old store is empty, or if the move cannot count them.</summary>
     public long Rows => Listed.Rows;
 
     /// <summary>What to change so that grains read the rows.</summary>

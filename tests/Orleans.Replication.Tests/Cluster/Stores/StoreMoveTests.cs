@@ -178,11 +178,23 @@ public sealed class StoreMoveTests : StoreMoveSteps
 
     [Fact]
     [Trait("Takes", "long")]
+    public async Task A_move_of_only_the_reminders_asks_about_the_states()
+    {
+        await Reminders.UpsertRow(Reminder(A));
+        await using var silos = await StartAsync(MoveRemindersIn);
+
+        await Wait.UntilAsync("the states are listed", async () => (await silos.Services(0).StatusAsync(RemindersIn)).Unplaced.Count > 0);
+
+        Assert.Contains("MoveStatesFrom", Assert.Single((await AcceptAsync(silos, RemindersIn)).Unplaced).Remedy, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    [Trait("Takes", "long")]
     public async Task A_removed_reminder_does_not_come_back_and_late_changes_are_found()
     {
         await Task.WhenAll(Reminders.UpsertRow(Reminder(A)), Reminders.UpsertRow(Reminder(B)), Reminders.UpsertRow(Reminder(C)));
         Reminders.RefusesRanges = true;
-        await using var silos = await StartAsync(MoveRemindersIn);
+        await using var silos = await StartAsync(MoveIn(new(OldKeys.Redis), [A]) + MoveRemindersIn);
         var (table, moves) = (RemindersOf(silos), silos.Services(0).GetRequiredService<IStoreMoves>());
 
         Assert.True(await table.RemoveRow(A.Grain, "r", (await table.ReadRow(A.Grain, "r"))!.ETag!));

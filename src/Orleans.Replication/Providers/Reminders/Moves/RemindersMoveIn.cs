@@ -24,6 +24,10 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     /// <summary>How long a call on a silo without a replica waits for the copy.</summary>
     private static readonly TimeSpan RemoteWait = TimeSpan.FromSeconds(20);
 
+    private static readonly RowKind States = new(
+        "The old store may have states too, but no storage provider moves in",
+        "If it has states, add a MoveStatesFrom… call for each provider.");
+
     private readonly string _service = services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId;
     private readonly GrainRecords _records = new(services, ReminderMoves.RouteOf(services), ReminderStateTable.TableName);
     private readonly bool _mayLoad = services.GetRequiredService<IServiceProviderIsService>().IsService(typeof(IReplicationHost));
@@ -63,7 +67,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
             Judge(rows, type => classes[type].FirstOrDefault()?.ToString(), census);
         }
 
-        return census.ListIfEmpty();
+        return JudgeStore(census);
     }
 
     public override async Task RunAsync(MovePass pass, CancellationToken cancellationToken)
@@ -93,7 +97,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         await Mark.SetCopiedAsync(Store, KeyFormat, cancellationToken).ConfigureAwait(false);
         if (pass.IsFirst)
             return;
-        await census.ListIfEmpty().SaveAsync(Routes, Mark.Name, Store, cancellationToken).ConfigureAwait(false);
+        await JudgeStore(census).SaveAsync(Routes, Mark.Name, Store, cancellationToken).ConfigureAwait(false);
         await StoreMoveTable.ChangeAsync(Routes, Mark.Name, progress => progress.IsReviewed = true, cancellationToken).ConfigureAwait(false);
     }
 
@@ -120,6 +124,18 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         new(entry.GrainId, ReminderStateTable.Key(service, entry.GrainId, entry.ReminderName));
 
     private static bool Has(StateRecord? record, ReadOnlyMemory<byte> value) => record is { } found && found.Value.Span.SequenceEqual(value.Span);
+
+    /// <summary>A reminder table does not show the states beside it. Only a move of states would find them.</summary>
+    private RowCensus JudgeStore(RowCensus census)
+    {
+        var moves = Services.GetServices<StoreMove>().Select(move => move.Mark.Name).ToList();
+        var storages = Services.GetServices<ProviderClaim>().Where(provider => DataNames.KindOf(provider.Name) == DataNames.Storage)
+            .Select(provider => MoveMark.In(Routes, provider.Name)).ToList();
+        census.ListIfEmpty();
+        if (storages.Count > 0 && !storages.Exists(mark => mark.Exists || moves.Contains(mark.Name)))
+            census.List(States, example: null, rows: 0);
+        return census;
+    }
 
     private async Task<IList<ReminderEntry>> ReadOldAsync(Func<IReminderTable, Task<ReminderTableData>> read, CancellationToken cancellationToken)
     {
