@@ -21,6 +21,7 @@ as_root() {
 need cc gcc libc6-dev
 need redis-server redis-server
 compgen -G '/usr/lib/postgresql/*/bin/initdb' > /dev/null || missing+=(postgresql)
+need mariadbd mariadb-server-core
 [ ! -e /dev/fuse ] || need bindfs bindfs
 need nft nftables
 need tc iproute2
@@ -30,6 +31,12 @@ need chromium chromium
 [ "${1:-}" != --all ] || need prometheus prometheus
 
 if [ "${#missing[@]}" -gt 0 ]; then
+  # The tests start their own servers. This policy keeps the packages from starting theirs.
+  policy=/usr/sbin/policy-rc.d
+  if [ ! -e "$policy" ] && printf '#!/bin/sh\nexit 101\n' | as_root tee "$policy" > /dev/null; then
+    trap 'as_root rm -f "$policy"' EXIT
+    as_root chmod +x "$policy"
+  fi
   as_root apt-get update -qq &&
     as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" > /dev/null ||
     { echo "Could not install: ${missing[*]}. Their tests are skipped."; status=1; }

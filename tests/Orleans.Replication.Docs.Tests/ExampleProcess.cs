@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Text;
-using Orleans.Replication.Testing.Silos;
 
 namespace Orleans.Replication.Docs.Tests;
 

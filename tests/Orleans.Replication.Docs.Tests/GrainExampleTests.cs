@@ -1,6 +1,5 @@
 using System.Net;
 using System.Text.RegularExpressions;
-using Orleans.Replication.Testing.Silos;
 
 namespace Orleans.Replication.Docs.Tests;
 

@@ -9,11 +9,17 @@ internal sealed class PostgresServer : IAsyncDisposable
 {
     // The server allows 100 by default, for three silos.
     private const int ConnectionsPerSilo = 30;
+    private const string Versions = "/usr/lib/postgresql";
 
     private readonly ChildProcess _process;
 
     private PostgresServer(ChildProcess process, int port) =>
         (_process, ConnectionString) = (process, $"Host=127.0.0.1;Port={port};Username=postgres;Database=postgres;Timeout=5;Maximum Pool Size={ConnectionsPerSilo}");
+
+    /// <summary>The folder with the programs of Debian's package; null if it is not installed.</summary>
+    public static string? Installed { get; } = Directory.Exists(Versions)
+        ? Path.GetDirectoryName(Directory.GetFiles(Versions, "initdb", SearchOption.AllDirectories).Max())
+        : null;
 
     public string ConnectionString { get; }
 

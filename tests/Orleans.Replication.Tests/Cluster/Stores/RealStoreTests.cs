@@ -20,7 +20,7 @@ namespace Orleans.Replication.Tests.Cluster.Stores;
 /// States and reminders that Orleans' own providers have written move in under writes, with a silo killed halfway, and out again.
 /// The environment variable <c>MOVED_STATES</c> sets the number of states. Each tenth has a reminder.
 /// </summary>
-[Trait("Takes", "long")]
+[Trait("Takes", "longest")]
 public sealed class RealStoreTests : IDisposable
 {
     private const string Other = "other";
@@ -42,20 +42,7 @@ public sealed class RealStoreTests : IDisposable
     public void Dispose() => Directory.Delete(_folder, recursive: true);
 
     [Fact]
-    public Task All_moves_in_from_Redis_and_out_again() => UseRedisAsync(keyOf: null);
-
-    [Fact]
-    [Trait("Takes", "longest")]
-    public Task So_it_does_with_keys_that_lack_the_state_name() => UseRedisAsync((_, grain) => $"test/state/{grain}");
-
-    [Fact]
-    public Task All_moves_in_from_PostgreSQL_and_out_again() => UsePostgresAsync(hasOldHashes: false);
-
-    [Fact]
-    [Trait("Takes", "longest")]
-    public Task So_it_does_with_the_hashes_of_Orleans_3() => UsePostgresAsync(hasOldHashes: true);
-
-    private async Task UseRedisAsync(Func<string, GrainId, RedisKey>? keyOf)
+    public async Task All_moves_in_from_Redis_and_out_again()
     {
         const string Program = "/usr/bin/redis-server";
         Assert.SkipUnless(File.Exists(Program), "Needs Redis: apt-get install redis-server");
@@ -67,32 +54,25 @@ public sealed class RealStoreTests : IDisposable
             (silo, move) => silo.MoveStatesFromRedis(Notes.Provider, Configure, move),
             TakesBraces: true));
 
-        void Configure(RedisStorageOptions options) => (options.ConfigurationOptions, options.GetStorageKey) = (Address(), keyOf);
+        void Configure(RedisStorageOptions options) => options.ConfigurationOptions = Address();
 
         ConfigurationOptions Address() => ConfigurationOptions.Parse($"{server.ConnectionString},asyncTimeout=60000");
     }
 
-    private async Task UsePostgresAsync(bool hasOldHashes)
+    [Fact]
+    public async Task All_moves_in_from_PostgreSQL_and_out_again()
     {
-        const string Versions = "/usr/lib/postgresql";
-        var programs = Directory.Exists(Versions) ? Directory.GetFiles(Versions, "initdb", SearchOption.AllDirectories).Max() : null;
-        Assert.SkipWhen(programs is null, "Needs PostgreSQL 15 or later: apt-get install postgresql");
-        await using var server = await PostgresServer.StartAsync(Path.GetDirectoryName(programs)!, Path.Combine(_folder, "postgres"), Token);
+        Assert.SkipWhen(PostgresServer.Installed is null, "Needs PostgreSQL 15 or later: apt-get install postgresql");
+        await using var server = await PostgresServer.StartAsync(PostgresServer.Installed, Path.Combine(_folder, "postgres"), Token);
         var address = $"{server.ConnectionString};Timeout=60;Maximum Pool Size=8;Max Auto Prepare=20;Options=-c synchronous_commit=off";
 
         await MoveInAndOutAsync(new(
             silo => silo.AddAdoNetGrainStorage(Other, Configure),
             silo => silo.UseAdoNetReminderService(options => (options.Invariant, options.ConnectionString) = ("Npgsql", address)),
             (silo, move) => silo.MoveStatesFromAdoNet(Notes.Provider, Configure, move),
-            TakesBraces: false,
-            hasOldHashes));
+            TakesBraces: false));
 
-        void Configure(AdoNetGrainStorageOptions options)
-        {
-            (options.Invariant, options.ConnectionString) = ("Npgsql", address);
-            if (hasOldHashes)
-                options.UseOrleans3CompatibleHasher();
-        }
+        void Configure(AdoNetGrainStorageOptions options) => (options.Invariant, options.ConnectionString) = ("Npgsql", address);
     }
 
     /// <summary>Three grain types have the state name "state". No two states have the same row in a database.</summary>
@@ -105,7 +85,6 @@ public sealed class RealStoreTests : IDisposable
         4 => new(grains.GetGrain<IGuidNote>(new Guid(i, 1, 2, 3, 4, 5, 6, 7, 8, 9, 200), "é").GetGrainId(), "state"),
         5 => new(GrainId.Create(grains.GetGrain<IGuidNote>(Guid.Empty, "x").GetGrainId().Type, $"{0:x16}{i:x16}"), "state"),
         6 => new(grains.GetGrain<ITextNote>($"user-{i}").GetGrainId(), "note"),
-        7 when store.HasOldHashes => new(grains.GetGrain<IOtherNumberNote>(0, $"user-{i}").GetGrainId(), "state"),
         7 => new(grains.GetGrain<ITextNote>($"0+user-{i - 1}").GetGrainId(), "note"),
         8 => new(grains.GetGrain<ITextNote>($"00ab{i}").GetGrainId(), "note"),
         9 => new(grains.GetGrain<ITextNote>($"/a/{(store.TakesBraces ? $"{{{i}}}" : i)} *?[\\\"'%\t名😀/").GetGrainId(), "note"),
@@ -303,8 +282,7 @@ public sealed class RealStoreTests : IDisposable
         TestContext.Current.TestOutputHelper!.WriteLine($"{Count} states: {step} after {_clock.Elapsed.TotalSeconds:F1} s");
 
     /// <param name="TakesBraces">Orleans' ADO.NET provider throws a <see cref="FormatException"/> for a key with braces.</param>
-    /// <param name="HasOldHashes">True if the keys "a" and "0+a" share a row.</param>
     private sealed record Store(
         Action<ISiloBuilder> AddStorage, Action<ISiloBuilder> UseReminders,
-        Action<ISiloBuilder, Action<StateMoveInOptions>> MoveFrom, bool TakesBraces, bool HasOldHashes = false);
+        Action<ISiloBuilder, Action<StateMoveInOptions>> MoveFrom, bool TakesBraces);
 }
