@@ -79,6 +79,7 @@ public sealed class WrongSetupTests
             right.Replace("AddRaftGrainStorage(", "AddMemoryGrainStorage(").Without(Moves[1]),
             right.Replace("AddRaftGrainStorageAsDefault", "AddMemoryGrainStorageAsDefault"),
             right.Replace("UseRaftReminderService", "UseInMemoryReminderService"),
+            right.With(".UseInMemoryReminderService()"),
             right.Replace("AddLogStorageBased", "AddStateStorageBased"),
             right.Replace("AddLogStorageBased", "AddRaft"),
             right.With(".AddRaftTransactionalStateStorageAsDefault()"),

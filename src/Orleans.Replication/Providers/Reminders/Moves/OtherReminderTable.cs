@@ -38,9 +38,9 @@ internal sealed class OtherReminderTable(IReminderTable table, bool isOwned) : I
 
         object[] arguments = serviceId is null ? [] : [Options.Create(new ClusterOptions { ServiceId = serviceId })];
         return provider => new((IReminderTable)ActivatorUtilities.CreateInstance(provider, type, arguments), isOwned: true);
-
-        static bool IsTable(ServiceDescriptor service) => service.ServiceType == typeof(IReminderTable) && !service.IsKeyedService;
     }
+
+    public static bool IsTable(ServiceDescriptor service) => service.ServiceType == typeof(IReminderTable) && !service.IsKeyedService;
 
     /// <summary>The range (begin, end] of a slice. The last one ends at 0.</summary>
     public static (uint Begin, uint End) RangeOf(int slice) => unchecked(((uint)slice << 26, (uint)(slice + 1) << 26));

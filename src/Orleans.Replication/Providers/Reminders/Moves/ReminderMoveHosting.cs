@@ -23,7 +23,10 @@ public static partial class RaftReplicationExtensions
         var options = StoreMoveOptions.Create(configureOptions);
         var create = OtherReminderTable.Capture(builder.UseRaftReminderService(), addOldProvider, options.ServiceId);
         var name = DataNames.Of(DataNames.MoveIn, DataNames.Reminders);
-        StoreMoves.Add(builder.Services, name, services => new RemindersMoveIn(services, create(services), options));
+        StoreMoves.Add(builder.Services, name, services => new RemindersMoveIn(services, create(services), options)
+        {
+            HasSecondProvider = builder.Services.Count(OtherReminderTable.IsTable) > 1,
+        });
         return builder;
     }
 

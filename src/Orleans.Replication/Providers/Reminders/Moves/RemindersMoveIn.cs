@@ -28,6 +28,10 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         "The old store may have states too, but no storage provider moves in",
         "If it has states, add a MoveStatesFrom… call for each provider.");
 
+    private static readonly RowKind SecondProvider = new(
+        "The silo has another reminder provider, which grains use now or after the move",
+        "Replace its line with UseRaftReminderService. Add the old provider only inside MoveRemindersFrom.");
+
     private readonly string _service = services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId;
     private readonly GrainRecords _records = new(services, ReminderMoves.RouteOf(services), ReminderStateTable.TableName);
     private readonly bool _mayLoad = services.GetRequiredService<IServiceProviderIsService>().IsService(typeof(IReplicationHost));
@@ -35,6 +39,9 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     private readonly string _receiptService = ReceiptsOf(services);
 
     public override string Store { get; } = MoveMark.StoreOf(options.ServiceId, options.StoreName ?? "");
+
+    /// <summary>True if the silo has a reminder table beside the Raft table and those of moves.</summary>
+    public bool HasSecondProvider { get; init; }
 
     /// <summary>Copies some reminders now.</summary>
     /// <exception cref="ReplicationException">They are not known to be copied.</exception>
@@ -125,7 +132,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
 
     private static bool Has(StateRecord? record, ReadOnlyMemory<byte> value) => record is { } found && found.Value.Span.SequenceEqual(value.Span);
 
-    /// <summary>A reminder table does not show the states beside it. Only a move of states would find them.</summary>
+    /// <summary>Adds the findings that concern the whole store. A reminder table does not show the states beside it.</summary>
     private RowCensus JudgeStore(RowCensus census)
     {
         var moves = Services.GetServices<StoreMove>().Select(move => move.Mark.Name).ToList();
@@ -134,6 +141,8 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         census.ListIfEmpty();
         if (storages.Count > 0 && !storages.Exists(mark => mark.Exists || moves.Contains(mark.Name)))
             census.List(States, example: null, rows: 0);
+        if (HasSecondProvider)
+            census.List(SecondProvider, example: null, rows: 0);
         return census;
     }
 
