@@ -37,9 +37,6 @@ internal sealed class StoreActs(ApplicationWorld world)
 
     private async Task LeaveAsync()
     {
-        // Rows of a move in leave only after their grains have read them.
-        foreach (var row in world.Users.Rows.Where(row => row.IsDormant && row.Kind.Is(Traits.Portable)))
-            await Patience.RetryAsync(world.Sim, row.ReadAsync);
         await CompleteAsync("move-out", compares: false);
         await _deployment.RestartAsync(With(StorePhase.Left));
     }

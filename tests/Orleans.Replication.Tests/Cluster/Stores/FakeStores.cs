@@ -24,6 +24,9 @@ internal class FakeStates(string format) : IOldStates, IGrainStorage
 
     public bool IsDown { get; set; }
 
+    /// <summary>The rows whose hashes do not fit the setting. Only a scan finds them.</summary>
+    public Func<string, bool> HasOtherHash { get; init; } = _ => false;
+
     /// <summary>A scan waits for this after it has read all rows and has returned the first.</summary>
     public Task Hold { get; set; } = Task.CompletedTask;
 
@@ -33,13 +36,14 @@ internal class FakeStates(string format) : IOldStates, IGrainStorage
 
     public void Delete(StateId state) => _rows.TryRemove(new(OldKeys.Of(format, state)), out _);
 
-    public Task<byte[]?> FindAsync(byte[] key, CancellationToken cancellationToken) => Task.FromResult(Rows().GetValueOrDefault(new(key)));
+    public Task<byte[]?> FindAsync(byte[] key, CancellationToken cancellationToken) =>
+        Task.FromResult(HasOtherHash(OldRow.Describe(key)) ? null : Rows().GetValueOrDefault(new(key)));
 
     public async IAsyncEnumerable<OldRow> ScanAsync(string cursor, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         foreach (var (key, payload) in Rows().ToArray())
         {
-            yield return new(key.AsSpan().ToArray(), payload);
+            yield return new(key.AsSpan().ToArray(), payload, Problem: HasOtherHash(key.ToString()) ? "Its hashes do not fit." : null);
             await Hold.WaitAsync(cancellationToken);
         }
     }

@@ -55,6 +55,7 @@ public sealed class UnplacedRowTests : StoreMoveSteps
     [Theory]
     [InlineData(OldKeys.Redis, OldKeys.RedisByGrain)]
     [InlineData(OldKeys.RedisByGrain, OldKeys.Redis)]
+    [Trait("Takes", "longest")]
     public async Task A_wrong_key_format_fails_the_grains_until_it_is_corrected(string right, string wrong)
     {
         var old = new FakeStates(right) { KeyFormat = wrong, Hold = Scans.Task };
@@ -122,6 +123,7 @@ public sealed class UnplacedRowTests : StoreMoveSteps
     }
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task A_mapping_of_one_class_takes_no_row_from_another()
     {
         var state = new StateId(GrainId.Create("numbernote", "5"), "state");
@@ -171,6 +173,7 @@ public sealed class UnplacedRowTests : StoreMoveSteps
     }
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task A_key_that_only_looks_misplaced_goes_to_no_other_grain()
     {
         await using var silos = await StartAsync(MoveIn(new(OldKeys.AdoNet), [Id("0+x"), Y]));
@@ -178,6 +181,23 @@ public sealed class UnplacedRowTests : StoreMoveSteps
         await ForgetCheckAsync(silos);
 
         Assert.Equal((null, "old 0+x"), (await CallAsync(silos, X), await CallAsync(silos, Id("0+x"))));
+    }
+
+    [Fact]
+    [Trait("Takes", "longest")]
+    public async Task A_row_with_other_hashes_can_be_accepted_but_a_silo_with_a_wrong_hasher_fails()
+    {
+        var move = MoveIn(new(OldKeys.AdoNet) { HasOtherHash = row => row.Contains("/y", StringComparison.Ordinal) }, [X, Y]);
+        await using var silos = await StartAsync(move);
+        await WaitAsync(silos, In, StoreMovePhase.NeedsAttention);
+
+        await RestartAsync(silos, MoveIn(new(OldKeys.AdoNet) { HasOtherHash = _ => true }, [X, Z]));
+        await FailsAsync("hashes do not fit", () => CallAsync(silos, Z));
+        await RestartAsync(silos, move);
+        await silos.Services(0).GetRequiredService<IStoreMoves>().CompareAsync(In);
+
+        Assert.Equal(1, Assert.Single((await AcceptAsync(silos, In)).Unplaced).Rows);
+        Assert.Equal("old x", await CallAsync(silos, X));
     }
 
     [Fact]

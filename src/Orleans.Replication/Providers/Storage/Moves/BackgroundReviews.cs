@@ -57,7 +57,8 @@ internal sealed partial class BackgroundReviews(IServiceProvider services, ILogg
         var name = moves.InMark.Name;
         try
         {
-            var census = await moves.ReviewAsync(visit: null, _stop.Token).ConfigureAwait(false);
+            var census = new RowCensus();
+            await moves.ReviewAsync(census, visit: null, _stop.Token).ConfigureAwait(false);
             if (!await census.SaveAsync(moves.Routes, name, moves.InMark.Store, _stop.Token).ConfigureAwait(false))
                 LogUnplaced(name, string.Join(' ', census.Listed.Select(rows => new UnplacedRows(rows))));
             await StoreMoveTable.ChangeAsync(moves.Routes, name, progress => progress.IsReviewed = true, _stop.Token).ConfigureAwait(false);

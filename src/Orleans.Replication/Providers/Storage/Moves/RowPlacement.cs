@@ -116,7 +116,8 @@ internal sealed class RowPlacement(
                 $"Orleans has kept the journal of {state.Class} in grain storage, but the grain reads from '{place}'",
                 $"Give this class its former log-consistency provider instead of AddRaftLogConsistencyProvider. {Permit}"),
             (DataNames.Transactions, _) => new(
-                $"Orleans has kept the transactional state '{state.StateName}' of {state.Class} in grain storage, but the grain reads from '{place}'",
+                $"Orleans has kept the transactional state '{state.StateName}' of {state.Class} in grain storage, "
+                + $"but the grain reads from '{place}'",
                 $"Remove that AddRaftTransactionalStateStorage, so that Orleans uses grain storage again. {Permit}"),
             (DataNames.Storage, var name) => new(
                 $"{state.Class} reads its state '{state.StateName}' from '{place}', which does not move in from this store",

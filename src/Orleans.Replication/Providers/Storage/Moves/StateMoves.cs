@@ -128,9 +128,8 @@ internal sealed class StateMoves
 
     /// <summary>Judges all stored rows. First recovers those that an earlier release has misplaced.</summary>
     /// <param name="visit">Receives each page with its verdicts.</param>
-    public async Task<RowCensus> ReviewAsync(Func<List<MovedRow>, RowVerdict[], Task>? visit, CancellationToken cancellationToken)
+    public async Task ReviewAsync(RowCensus census, Func<List<MovedRow>, RowVerdict[], Task>? visit, CancellationToken cancellationToken)
     {
-        var census = new RowCensus();
         if (InMark.IsUnchecked)
             await new RowRecovery(Rows, Placement).RunAsync(census, cancellationToken).ConfigureAwait(false);
         await foreach (var page in Rows.ScanAsync(cancellationToken).ConfigureAwait(false))
@@ -144,8 +143,6 @@ internal sealed class StateMoves
                 verdict.AddTo(census, row.Key);
             await (visit?.Invoke(page, verdicts) ?? Task.CompletedTask).ConfigureAwait(false);
         }
-
-        return census;
     }
 
     private bool IsNeighbor(string place) => MoveMark.In(Routes, place) is var mark

@@ -22,12 +22,14 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     private static readonly RowKind Reminders = new(
         "The old store also has reminders, which no move copies", "Add MoveRemindersFrom. Otherwise they go with the old store.");
 
-    private static readonly RowKind Refused = new("Rows that cannot be copied", "Each example has its remedy.");
+    private static readonly RowKind Refused = new("Rows that cannot be copied", "Each example has its remedy. These rows go with the old store.");
 
     private readonly StateMoves _moves;
     private readonly IOldStates _old;
     private readonly StateMoveInOptions _options;
     private readonly MovedRows _rows;
+    private readonly Lock _lock = new();
+    private Task? _checking;
     private bool _hasMapped;
 
     private StatesMoveIn(IServiceProvider services, string name, StateMoves moves, IOldStates old, StateMoveInOptions options)
@@ -100,7 +102,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         }
         catch (Exception error) when (!cancellationToken.IsCancellationRequested)
         {
-            throw new ReplicationUnavailableException($"The state may still be in the old store, which has not answered: {error.Message}", error);
+            throw Unanswered(error);
         }
     }
 
@@ -109,8 +111,9 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         var names = name is null ? _moves.Declarations.Of(grain.Type).Select(state => state.StateName) : [name];
         foreach (var state in names.Select(one => new StateId(grain, one)).Where(state => grain.Type != MovedRow.Type && !IsElsewhere(state)))
         {
+            var type = _moves.Declarations.TypeOf(_moves.Provider, state);
             if (_rows.IsBlank(state, await _rows.Records.FindAsync(_rows.KeyOf(state), cancellationToken).ConfigureAwait(false))
-                && await _moves.AdoptAsync(state, _moves.Declarations.TypeOf(_moves.Provider, state), cancellationToken).ConfigureAwait(false) is not null
+                && await _moves.AdoptAsync(state, type, cancellationToken).ConfigureAwait(false) is not null
                 && _moves.Out is { } target)
                 await target.FollowAsync(grain, state.Name, cancellationToken).ConfigureAwait(false);
         }
@@ -120,6 +123,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     {
         var payloads = new PayloadCheck(_moves.Serializer, new RenamedTypes(Services) { IsOffline = true });
         var (placement, census) = (_moves.CreatePlacement(KeyFormat, _moves.Declarations.Own, payloads), new RowCensus());
+        var (began, rows) = (Time.GetTimestamp(), 0L);
         await foreach (var row in _old.ScanAsync("", cancellationToken).ConfigureAwait(false))
         {
             var twin = row.HasTwin ? OldKeys.TwinOf(row.Key) : null;
@@ -127,6 +131,9 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
                 : row.Payload is null ? RowVerdict.Spare
                 : await placement.JudgeAsync(row.Key, row.Payload, twin, cancellationToken).ConfigureAwait(false);
             verdict.AddTo(census, row.Key);
+            if (Options.MaxRowsPerSecond is > 0 and var rate
+                && TimeSpan.FromSeconds(++rows / (double)rate) - Time.GetElapsedTime(began) is { Ticks: > 0 } ahead)
+                await Task.Delay(ahead, Time, cancellationToken).ConfigureAwait(false);
         }
 
         await JudgeStoreAsync(census, cancellationToken).ConfigureAwait(false);
@@ -140,7 +147,11 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     {
         var row = new OldRow(key, await ReadOldAsync(key, cancellationToken).ConfigureAwait(false));
         if (row.Payload is null)
+        {
+            await CheckOnceAsync(cancellationToken).ConfigureAwait(false);
             return false;
+        }
+
         if (_rows.Refuse(row) is { } reason)
             throw new ReplicationConfigurationException($"The state cannot be copied from the old store. {reason}");
         await _rows.AddAsync([row], Resolve, new MovePass(), cancellationToken).ConfigureAwait(false);
@@ -153,12 +164,13 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
 
         // New mappings also apply after the old store is gone.
         if (Mark.IsCopied && (!_hasMapped || _moves.OutMark.Exists))
-            await ReviewAsync(seen: null, pass, cancellationToken).ConfigureAwait(false);
+            await ReviewAsync(new(), seen: null, pass, cancellationToken).ConfigureAwait(false);
         _hasMapped = true;
 
         // The old store may be the target now. Its changes must not come back.
         if (Mark.IsCopied && _moves.OutMark.Exists)
             return;
+        var census = new RowCensus();
         HashSet<ulong> seen = [];
         List<OldRow> batch = [];
         var (bytes, limit) = (0L, Options.MaxRowsPerSecond is > 0 and < BatchRows and var rate ? rate : BatchRows);
@@ -172,7 +184,10 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
                 (batch, bytes) = ([], 0);
             }
 
-            if ((row.Problem ?? _rows.Refuse(row)) is { } problem)
+            // The old provider could not read the first kind either, so an operator may accept it.
+            if (row.Problem is not null)
+                new RowVerdict([], Refused, row.Problem).AddTo(census, row.Key);
+            else if (_rows.Refuse(row) is { } problem)
                 pass.AddProblem(OldRow.Describe(row.Key), problem);
             else
                 batch.Add(row);
@@ -184,7 +199,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         await CopyAsync(batch, pass.Cursor, pass, cancellationToken).ConfigureAwait(false);
         if (pass.IsFirst)
             return;
-        var census = await ReviewAsync(seen, pass, cancellationToken).ConfigureAwait(false);
+        await ReviewAsync(census, seen, pass, cancellationToken).ConfigureAwait(false);
         await JudgeStoreAsync(census, cancellationToken).ConfigureAwait(false);
         if (await census.SaveAsync(Routes, Mark.Name, Store, cancellationToken).ConfigureAwait(false) && pass.IsClean)
             await Mark.SetCopiedAsync(Store, KeyFormat, cancellationToken).ConfigureAwait(false);
@@ -211,16 +226,40 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         }
 
         if (problem is not null)
-            throw new ReplicationConfigurationException($"'{Mark.Name}' has not begun: none of the first {rows} rows can be used. {problem}");
+            throw new ReplicationConfigurationException($"'{Mark.Name}' cannot go on: none of the first {rows} rows can be used. {problem}");
         if (!_options.AllowEmptyStore
             && !await new RowCensus().ListIfEmpty().SaveAsync(Routes, Mark.Name, Store, CancellationToken.None).ConfigureAwait(false))
         {
             throw new ReplicationConfigurationException(
-                $"'{Mark.Name}' has not begun: the old store has no state of the service '{_old.ServiceId}'. Check its address, and "
+                $"'{Mark.Name}' cannot go on: the old store has no state of the service '{_old.ServiceId}'. Check its address, and "
                 + $"the option {nameof(MoveInOptions.ServiceId)}. If it is empty indeed, set {nameof(StateMoveInOptions.AllowEmptyStore)}, "
                 + $"or run: orleans-replication stores accept {CatalogConflict.ForShell(Mark.Name)} --at ADDRESS");
         }
     }
+
+    /// <summary>A silo that starts during the move may have a wrong hasher, or find the store emptied. Then every row is missing.</summary>
+    private async Task CheckOnceAsync(CancellationToken cancellationToken)
+    {
+        Task checking;
+        lock (_lock)
+        {
+            if (_checking is not { IsFaulted: false, IsCanceled: false })
+                _checking = Task.Run(CheckStoreAsync, CancellationToken.None);
+            checking = _checking;
+        }
+
+        try
+        {
+            await checking.WaitAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is not ReplicationConfigurationException && !cancellationToken.IsCancellationRequested)
+        {
+            throw Unanswered(error);
+        }
+    }
+
+    private static ReplicationUnavailableException Unanswered(Exception error) =>
+        new($"The state may still be in the old store, which has not answered: {error.Message}", error);
 
     /// <summary>Adds the findings that concern the whole store.</summary>
     private async Task JudgeStoreAsync(RowCensus census, CancellationToken cancellationToken)
@@ -247,24 +286,24 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     {
         List<OldRow> rows = [.. batch.DistinctBy(row => new IdSpan(row.Key))];
         await RepeatAsync(() => _rows.AddAsync(rows, Resolve, pass, cancellationToken), Time, cancellationToken).ConfigureAwait(false);
-        await pass.AdvanceAsync(rows.Count, next, cancellationToken).ConfigureAwait(false);
+        var count = rows.Count(row => !row.HasTwin || !_moves.Placement.IsMistaken(row.Key));
+        await pass.AdvanceAsync(count, next, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Goes through the rows in the cluster: hands over those with a known state, and finds those that have vanished.</summary>
     /// <param name="seen">The hashes of keys that the old store has; null to not ask that store.</param>
-    private async Task<RowCensus> ReviewAsync(HashSet<ulong>? seen, MovePass pass, CancellationToken cancellationToken)
+    private async Task ReviewAsync(RowCensus census, HashSet<ulong>? seen, MovePass pass, CancellationToken cancellationToken)
     {
         var (rows, waiting) = (0L, 0L);
-        var census = await _moves.ReviewAsync(VisitAsync, cancellationToken).ConfigureAwait(false);
+        await _moves.ReviewAsync(census, VisitAsync, cancellationToken).ConfigureAwait(false);
         (pass.Waiting, pass.Rows) = (waiting, _moves.OutMark.Exists && seen is null ? rows : pass.Rows);
-        return census;
 
         async Task VisitAsync(List<MovedRow> stored, RowVerdict[] verdicts)
         {
             var next = stored.Zip(verdicts, Assign).ToList();
             var changed = next.Where((row, i) => !ReferenceEquals(row, stored[i])).ToList();
             await RepeatAsync(HandOverAsync, Time, cancellationToken).ConfigureAwait(false);
-            (rows, waiting) = (rows + stored.Count, waiting + next.Count(row => row.IsWaiting));
+            (rows, waiting) = (rows + stored.Count, waiting + next.Where((row, i) => row.IsWaiting && verdicts[i] != RowVerdict.Spare).Count());
 
             // The old store has a recovered row under its other key.
             var unseen = next.Where(row => !IsSeen(row.Key) && !(Mark.IsUnchecked && _moves.Placement.TwinsOf(row.Key).Any(IsSeen)));

@@ -39,8 +39,10 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
 
         async Task CopyStoredAsync(StateId state)
         {
-            if (await Own.FindAsync(grain, name, cancellationToken).ConfigureAwait(false) is { } record)
-                await CopyAsync(new(state, TypeOf(state, record.Value) ?? throw new NotSupportedException(NoType)), cancellationToken).ConfigureAwait(false);
+            if (await Own.FindAsync(grain, name, cancellationToken).ConfigureAwait(false) is not { } record)
+                return;
+            var type = TypeOf(state, record.Value) ?? throw new NotSupportedException(NoType);
+            await CopyAsync(new(state, type), cancellationToken).ConfigureAwait(false);
         }
     }
 
