@@ -226,12 +226,12 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         }
 
         if (problem is not null)
-            throw new ReplicationConfigurationException($"'{Mark.Name}' cannot go on: none of the first {rows} rows can be used. {problem}");
+            throw new ReplicationConfigurationException($"'{Mark.Name}' has not begun on this silo: none of the first {rows} rows can be used. {problem}");
         if (!_options.AllowEmptyStore
             && !await new RowCensus().ListIfEmpty().SaveAsync(Routes, Mark.Name, Store, CancellationToken.None).ConfigureAwait(false))
         {
             throw new ReplicationConfigurationException(
-                $"'{Mark.Name}' cannot go on: the old store has no state of the service '{_old.ServiceId}'. Check its address, and "
+                $"'{Mark.Name}' has not begun on this silo: the old store has no state of the service '{_old.ServiceId}'. Check its address, and "
                 + $"the option {nameof(MoveInOptions.ServiceId)}. If it is empty indeed, set {nameof(StateMoveInOptions.AllowEmptyStore)}, "
                 + $"or run: orleans-replication stores accept {CatalogConflict.ForShell(Mark.Name)} --at ADDRESS");
         }
