@@ -67,6 +67,9 @@ internal sealed class SiloCluster
     /// <summary>Receives the services of each new process.</summary>
     public Action<IServiceProvider>? Starting { get; init; }
 
+    /// <summary>True leaves the shard set out of the settings of new processes.</summary>
+    public bool OmitsShards { get; set; }
+
     public IReadOnlyList<Silo> Silos { get; }
 
     /// <summary>The history of the group <c>default</c> and of each shard.</summary>
@@ -105,7 +108,7 @@ internal sealed class SiloCluster
         options.MaxMembers = Layout.MaxMembers;
         if (Layout.HasFurtherGroup)
             options.Groups.Add(FurtherGroup);
-        if (Layout.Shards > 0)
+        if (Layout.Shards > 0 && !OmitsShards)
             options.Shards[Set] = new() { Count = Layout.Shards, Replicas = Layout.Replicas };
     }
 

@@ -26,10 +26,19 @@ internal sealed class TrafficWorld(Simulation sim, SiloCluster cluster)
     {
         foreach (var (i, silo) in cluster.Silos.Index())
             silo.Site = new($"{i % 3}", IsStandby: false);
+
+        // The shards come when all silos have joined. Otherwise, most of the run would be spent on moving them.
+        cluster.OmitsShards = true;
+        await Task.WhenAll(cluster.Silos.Select(silo => silo.StartAsync()));
+        sim.Require(
+            await sim.UntilAsync(Seconds(120), () => cluster.Silos.All(silo => silo.Read(ReplicationGroups.Default, _ => true))),
+            "A silo has not joined.");
+        List<string> results = [$"{cluster.Silos.Count} silos have joined after {sim.Now.TotalSeconds:F0} s"];
+        await sim.Delay(Seconds(5));
+        cluster.OmitsShards = false;
         cluster.Start(cluster.Silos);
-        sim.Require(await sim.UntilAsync(Seconds(1800), IsEven, Seconds(2)), "The replicas have not spread.");
-        List<string> results = [$"{cluster.Silos.Count} silos, even after {sim.Now.TotalSeconds:F0} s"];
-        await sim.Delay(4 * Window);
+        sim.Require(await sim.UntilAsync(Seconds(60), IsEven, Seconds(2)), "The replicas have not spread.");
+        await sim.Delay(2 * Window);
         results.Add($"an idle second: {await MeasureAsync(() => sim.Delay(Window), Window.TotalSeconds)}");
         foreach (var group in (string[])[ReplicationGroups.Default, $"{SiloCluster.Set}.0"])
             results.Add($"a write to {group}: {await MeasureAsync(() => WriteAsync(group), Writes)}");
