@@ -2,7 +2,6 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
-using Orleans.Replication.Raft.Rules;
 
 namespace Orleans.Replication.Raft.Membership;
 

@@ -1,6 +1,5 @@
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
-using Orleans.Replication.Raft.Rules;
 
 namespace Orleans.Replication.Raft.Membership;
 
@@ -21,9 +20,6 @@ namespace Orleans.Replication.Raft.Membership;
 /// </remarks>
 internal static class MembershipPolicy
 {
-    /// <summary>The default of <see cref="RaftOptions.MaxMembers"/>.</summary>
-    public const int DefaultMaxMembers = 16;
-
     /// <summary>Returns the next change; null if none is needed, or if no change is safe.</summary>
     public static MembershipStep? Decide(MembershipFacts facts)
     {
@@ -105,7 +101,7 @@ internal sealed record MembershipFacts
     public int MaxVoters { get; init; }
 
     /// <inheritdoc cref="RaftOptions.MaxMembers"/>
-    public int MaxMembers { get; init; } = MembershipPolicy.DefaultMaxMembers;
+    public int MaxMembers { get; init; } = RaftOptions.DefaultMaxMembers;
 
     /// <summary>The id of the leader. It keeps its vote if another voter can give it up as well.</summary>
     public string? Leader { get; init; }

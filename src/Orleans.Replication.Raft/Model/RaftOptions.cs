@@ -25,6 +25,8 @@ public abstract record RaftOptions
     /// <summary>The maximum of <see cref="LeaderPriority"/>.</summary>
     internal const int HighestLeaderPriority = 100;
 
+    internal const int DefaultMaxMembers = 16;
+
     private SettingsTable? _group;
 
     /// <summary>
@@ -43,7 +45,7 @@ public abstract record RaftOptions
     /// How many members <see cref="AutoAdmit"/> lets into a group, voters included: 6 to 64. Default: 16. The leader sends each
     /// write to every member, so its traffic grows with their number. An operator may add more. Must be the same on every member.
     /// </summary>
-    public int MaxMembers { get; set; } = Membership.MembershipPolicy.DefaultMaxMembers;
+    public int MaxMembers { get; set; } = DefaultMaxMembers;
 
     /// <summary>
     /// True replaces a voter that has been silent for <see cref="DeadVoterGracePeriod"/>: a learner that has caught up is promoted, then the voter becomes a learner. This needs a majority that is
@@ -367,7 +369,7 @@ public sealed partial record RaftGroupOptions : RaftOptions
     internal Func<IReadOnlyList<RaftPeer>>? FindMembers { get; init; }
 
     /// <summary>Returns the zones of the members, for the automatic changes of votes.</summary>
-    internal Func<Rules.ZoneRule>? Zones { get; init; }
+    internal Func<ZoneRule>? Zones { get; init; }
 
     /// <summary>True if this member refuses a vote. The leader asks it before each promotion.</summary>
     internal bool NeverVotes { get; init; }

@@ -49,7 +49,7 @@ public sealed class MembershipPolicyTests
         return facts.Voters.Count <= most
             && !(facts.ReplaceDeadVoters && isDead && (isReady || facts.Voters.Count % 2 == 0 || facts.Voters.Count(voter => voter.IsDead) > 1))
             && !(facts.AutoAdmit && isReady && facts.Voters.Count < facts.MaxVoters)
-            && !(facts.AutoAdmit && facts.Waiting.Count > 0 && facts.Voters.Count + facts.Learners.Count < MembershipPolicy.DefaultMaxMembers);
+            && !(facts.AutoAdmit && facts.Waiting.Count > 0 && facts.Voters.Count + facts.Learners.Count < RaftOptions.DefaultMaxMembers);
     });
 
     [Fact]
@@ -95,7 +95,7 @@ public sealed class MembershipPolicyTests
     [Fact]
     public void A_dead_learner_makes_room_for_a_new_process_when_the_group_is_full()
     {
-        var learners = Enumerable.Range(0, MembershipPolicy.DefaultMaxMembers - 3).Select(i => i != 5).ToArray();
+        var learners = Enumerable.Range(0, RaftOptions.DefaultMaxMembers - 3).Select(i => i != 5).ToArray();
         var world = World.Of([0, 0], learners, waiting: 2, autoAdmit: true, replaceDead: true, maxVoters: 3);
         Assert.Equal(new MembershipStep(MemberChange.Remove, "learner-5"), MembershipPolicy.Decide(world.Facts));
         world.Make(MembershipPolicy.Decide(world.Facts)!.Value);

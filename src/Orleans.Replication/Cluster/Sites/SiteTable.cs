@@ -2,7 +2,6 @@ using System.Collections.Immutable;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
-using Orleans.Replication.Raft.Rules;
 
 namespace Orleans.Replication.Cluster.Sites;
 

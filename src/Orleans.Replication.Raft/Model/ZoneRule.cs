@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Raft.Rules;
+namespace Orleans.Replication.Raft.Model;
 
 /// <summary>
 /// Spreads the votes of a group over zones: as few pairs of voters as possible share one. A planner may move a vote for its
