@@ -58,7 +58,7 @@ public sealed class MachineLossTests(ITestOutputHelper output)
 
     private async Task RunUnderLoadAsync(ShardedSilos cluster, Func<Task> act)
     {
-        var (writes, counter) = (new UniqueWrites("unique"), new Increments("counter", new PauseWatch(), TimeSpan.FromMilliseconds(100)));
+        var (writes, counter) = (new UniqueWrites("unique"), new Increments("counter", interval: TimeSpan.FromMilliseconds(100)));
         await writes.UntilAsync(cluster.Silos, 300, () => { }, Cancelled);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
         var load = Task.WhenAll(writes.RunAsync(cluster.Silos, writers: 1, stop.Token), counter.RunAsync(cluster.Silos, clients: 1, stop.Token));
