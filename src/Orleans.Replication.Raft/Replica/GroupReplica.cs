@@ -236,7 +236,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         StateStore? state = null;
         try
         {
-            state = StateStore.Open(folder.State, new(options.MinFreeDiskBytes ?? logs.Disk.DefaultReserve));
+            state = StateStore.Open(folder.State, new(options.MinFreeDiskBytes ?? logs.Disk.DefaultReserve, logs.Disk.Size));
             return new GroupReplica(node, options, folder, logs, connections, heartbeats, state, waiting, loggers, time);
         }
         catch

@@ -13,7 +13,7 @@ namespace Orleans.Replication.Raft.Snapshots;
 /// <param name="from">The id of the sending peer, for the metrics.</param>
 internal sealed class SnapshotReceiver(SnapshotStore store, string from = "") : IDisposable
 {
-    private const int MaxFiles = 100_000;
+    public const int MaxFiles = 100_000;
 
     /// <summary>Starts to receive a snapshot. Returns the first position that is missing.</summary>
     /// <exception cref="ProtocolViolationException">The leader's description of the snapshot is invalid.</exception>

@@ -119,7 +119,8 @@ internal sealed record MergeStep(IReadOnlyList<StateFile> Files, int Level, long
 
 /// <summary>What the reserve of a disk means for merges.</summary>
 /// <param name="ReserveBytes">The reserve; 0 for none.</param>
-internal readonly record struct MergeLimits(long ReserveBytes)
+/// <param name="DiskBytes">The size of the disk.</param>
+internal readonly record struct MergeLimits(long ReserveBytes, long DiskBytes)
 {
     /// <summary>RocksDB's default.</summary>
     private const long MaxFileBytes = 64 << 20;
@@ -129,8 +130,13 @@ internal readonly record struct MergeLimits(long ReserveBytes)
 
     private const long MinFileBytes = 2 << 20;
 
+    /// <summary>A snapshot with too many files cannot be sent. So a large disk with a small reserve gets larger ones.</summary>
+    private const int FilesOnFullDisk = 32 << 10;
+
     /// <summary>The size of merged files. Several must fit into the reserve, and RocksDB makes some twice as large.</summary>
-    public long FileBytes => ReserveBytes == 0 ? MaxFileBytes : Math.Clamp(ReserveBytes / 8, MinFileBytes, MaxFileBytes);
+    public long FileBytes => ReserveBytes == 0
+        ? MaxFileBytes
+        : Math.Clamp(Math.Max(ReserveBytes / 8, DiskBytes / FilesOnFullDisk), MinFileBytes, MaxFileBytes);
 
     /// <summary>The size of the files of one step, and the limit for a write buffer, which becomes one file.</summary>
     public long StepBytes => 4 * FileBytes;

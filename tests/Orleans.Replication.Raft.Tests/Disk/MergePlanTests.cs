@@ -67,5 +67,11 @@ public sealed class MergePlanTests : IDisposable
         }
     }
 
+    [Theory]
+    [InlineData(1L << 20, 1L << 38)]
+    [InlineData(64L << 20, 1L << 41)]
+    public void State_on_a_large_disk_with_a_small_reserve_fits_into_a_snapshot(long reserveBytes, long diskBytes) =>
+        Assert.InRange(diskBytes / new MergeLimits(reserveBytes, diskBytes).FileBytes, 1, SnapshotReceiver.MaxFiles / 2);
+
     public void Dispose() => Directory.Delete(_folder, recursive: true);
 }
