@@ -51,6 +51,9 @@ internal sealed class LogRecovery
                 file.Dispose();
         }
 
+        // The replay has subtracted the entries that it removed, although none was counted yet.
+        foreach (var segment in found.Segments)
+            segment.LiveBytes = 0;
         foreach (var group in found._groups.Values)
             group.CountLiveBytes();
         return found;

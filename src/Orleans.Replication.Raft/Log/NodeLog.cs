@@ -15,7 +15,7 @@ namespace Orleans.Replication.Raft.Log;
 /// <item>If a write or a flush fails, the log accepts no more writes. There is no retry, because it is unknown which data is on disk (SAFETY 9). A new log must be opened, which
 /// reads the data that is really there.</item>
 /// <item>Segments are used one after the other. The first segment is reused when no group needs its records. If most of the log is not needed any more, the needed records of the
-/// first segment are written again at the end. So a group without new writes does not block the reuse of old segments.</item>
+/// oldest segments are written again at the end. So a group without new writes does not block the reuse of old segments.</item>
 /// <item>There is always an empty segment after the current one. So if a file is lost, there is a gap in the numbers.</item>
 /// </list>
 /// </summary>
@@ -183,8 +183,8 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
             (_waiting, _writing) = (_writing, _waiting);
             (_flushing, _flush) = (_flush, NewFlush());
             (bytes, _waitingBytes) = (_waitingBytes, 0);
-            AddWhatKeepsTheFirstSegment();
             _idleSegmentsSoon = _segments.Take(_segments.Count - 2).TakeWhile(segment => segment.LiveBytes == 0).Count();
+            AddWhatKeepsOldSegments(_idleSegmentsSoon);
         }
 
         Interlocked.Exchange(ref _writingSince, Stopwatch.GetTimestamp());
@@ -244,17 +244,23 @@ internal sealed class NodeLog : IBatchWriter, IDisposable
         Failed?.Invoke(exception);
     }
 
-    private void AddWhatKeepsTheFirstSegment()
+    /// <summary>Copies at most the size of one segment, but frees many if each has only a few needed records.</summary>
+    /// <param name="first">The place of the first segment with needed records.</param>
+    private void AddWhatKeepsOldSegments(int first)
     {
-        var first = _segments[0];
-        if (first.LiveBytes == 0 || _segments.Count <= MinSegments + (2 * _segments.Sum(segment => segment.LiveBytes) / _segmentBytes))
+        var end = _segments.Count - MinSegments - (2 * _segments.Sum(segment => segment.LiveBytes) / _segmentBytes);
+        if (first >= end)
             return;
+        var (last, bytes) = (first, _segments[first].LiveBytes);
+        while (last + 1 < end && (bytes += _segments[last + 1].LiveBytes) <= _segmentBytes)
+            last++;
+        var number = _segments[last].Number;
         foreach (var group in _groups.Values)
         {
-            _writing.AddRange(group.Entries.Where(record => record.Segment == first));
+            _writing.AddRange(group.Entries.Where(record => record.Segment?.Number <= number));
 
             // A newer vote would be in this batch already, and must stay the last one.
-            if (group.Vote is { } vote && vote.Segment == first)
+            if (group.Vote is { } vote && vote.Segment?.Number <= number)
                 _writing.Add(vote);
         }
     }

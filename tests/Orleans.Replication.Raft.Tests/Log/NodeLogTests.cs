@@ -44,6 +44,61 @@ public sealed class NodeLogTests
         Assert.Equal(2000, found.Groups[2].Entries[^1].Index);
     }
 
+    /// <summary>On a full disk, only a few small writes follow the snapshot.</summary>
+    [Fact]
+    public void Small_records_in_every_file_do_not_keep_the_space_after_a_snapshot()
+    {
+        const int Files = 100;
+        var disk = new SimulatedDisk(new Random(1));
+        using (var log = NodeLog.Open(disk, SegmentBytes, hasWriter: false))
+        {
+            for (var index = 1; index <= Files + 2; index++)
+            {
+                Append(log, group: 1, index, bytes: 100);
+                if (index <= Files)
+                    Append(log, group: 2, index, bytes: SegmentBytes * 3 / 4);
+                log.WriteWaiting();
+                lock (log.Gate)
+                    log.Find(2).DropThrough(index == Files ? Files : 0);
+            }
+
+            Assert.InRange(log.SegmentCount, 2, 13);
+        }
+
+        var found = LogRecovery.Read(disk);
+        Assert.Null(found.Problem);
+        Assert.Equal(Enumerable.Range(1, Files + 2), found.Groups[1].Entries.Select(entry => (int)entry.Index));
+    }
+
+    /// <summary>With a wrong count, a file is either reused with its entry, or is never reused.</summary>
+    [Theory]
+    [InlineData(100)]
+    [InlineData(300)]
+    public void Entries_that_were_cut_before_a_restart_do_not_count_against_the_needed_ones(int cutBytes)
+    {
+        var disk = new SimulatedDisk(new Random(1));
+        using (var log = NodeLog.Open(disk, SegmentBytes, hasWriter: false))
+        {
+            Append(log, group: 1, index: 1, bytes: 100);
+            Append(log, group: 1, index: 2, cutBytes);
+            Append(log, group: 1, index: 2, bytes: 0, kind: LogRecordKind.Cut);
+        }
+
+        using (var log = NodeLog.Open(disk, SegmentBytes, hasWriter: false))
+        {
+            for (var index = 1; index <= 1000; index++)
+            {
+                Append(log, group: 2, index, bytes: 1000);
+                log.WriteWaiting();
+                lock (log.Gate)
+                    log.Find(2).DropThrough(index - 10);
+                Assert.InRange(log.SegmentCount, 2, 8);
+            }
+        }
+
+        Assert.Equal(1, Assert.Single(LogRecovery.Read(disk).Groups[1].Entries).Index);
+    }
+
     [Fact]
     public void The_records_of_a_deleted_group_are_removed()
     {
