@@ -48,7 +48,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: A silo is not ready."
-          description: "Check that a majority of the silos runs, and that they reach each other. See docs/alarms.md#a-silo-is-live-but-not-ready"
+          description: "Follow the message. Without a leader, check that a majority of the silos runs, and that they reach each other. See docs/alarms.md#a-silo-is-live-but-not-ready"
 
       - alert: ReplicationDiskNearlyFull
         expr: orleans_replication_raft_disk_alarm > 0

@@ -35,7 +35,8 @@ internal sealed class SiloNames(IReadOnlyDictionary<string, string> names)
             [] => throw new ArgumentException(
                 $"'{name}' is not a peer id or a known name of a member. The names are {Join(names.Values)}. 'members' lists both."),
             var several => throw new ArgumentException(
-                $"{several.Count} members have the name '{name}': {Join(several)}. Write the peer id of the one that you mean."),
+                $"{several.Count} members have the name '{name}': {Join(several)}. Write the peer id of the one that you mean. "
+                + "'status' at a running silo shows its own."),
         };
 
     /// <summary>Returns the name; null if it is unknown.</summary>

@@ -127,6 +127,7 @@ public sealed partial class RaftGroup
             Incarnation = replica?.Incarnation,
             ClusterVersion = replica?.Versions.Table.Current ?? 0,
             DiskAlarm = replica?.DiskAlarm ?? _diskFault,
+            OfferedIndex = replica?.Snapshots.OfferedIndex ?? 0,
         };
     }
 

@@ -19,7 +19,9 @@ namespace Orleans.Replication.Cli;
 /// <summary><c>recover</c>: rebuilds a group from one survivor.</summary>
 internal sealed class RecoverCommand : OperatorCommand
 {
-    private const string HowToStart = "Then start this silo: with Discovery as it is, and otherwise with itself as the only peer.";
+    private const string HowToStart =
+        "Then start this silo: with Discovery as it is, and otherwise with itself as the only peer. If the lost silos could start "
+        + "again, give all remaining and new silos another ClusterSecret first. Otherwise, the lost ones would stop this cluster.";
 
     /// <summary>With these records, Orleans would first wait for the lost silos.</summary>
     private static readonly string[] OfLostSilos = [MembershipStateTable.TableName, DirectoryStateTable.TableName, SiteTable.TableName];

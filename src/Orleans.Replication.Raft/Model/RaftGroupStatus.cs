@@ -65,6 +65,9 @@ public sealed record RaftGroupStatus
     /// </summary>
     public string? DiskAlarm { get; init; }
 
+    /// <summary>The index of the last snapshot that a leader has begun to send. The commit index does not show that lag.</summary>
+    internal long OfferedIndex { get; init; }
+
     /// <summary>
     /// Set if the members' states differ and no majority of them is equal (SAFETY 14). The members continue, and an operator must decide which state is right. Null otherwise. If
     /// only a minority differs from a majority, its members go into quarantine instead.

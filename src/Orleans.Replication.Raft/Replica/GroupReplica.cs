@@ -61,7 +61,10 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         State.Failed = e => Health.Fail("Its state failed.", e);
         Metrics = new GroupMetrics(options, node.Local.Id);
         Snapshots = new SnapshotStore(folder.Snapshots, options.Name, options.SnapshotsKept, logger) { Metrics = Metrics };
-        Disk = new DiskSpace(logs.Disk, State.Limits.ReserveBytes, () => State.UnwrittenBytes, () => State.FileBytes);
+        Disk = new DiskSpace(logs.Disk, State.Limits.ReserveBytes, () => State.UnwrittenBytes, () => State.FileBytes)
+        {
+            IsShard = options.Set is not null,
+        };
         _snapshotTaker = new SnapshotTaker(options, Snapshots, State, Disk, logger, time, Metrics);
 
         var versions = new VersionTable(options);
@@ -255,7 +258,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             if (Health.Fault is { } fault)
                 return Health.Kind == FaultKind.Disk ? fault : null;
             if (Disk.IsLow)
-                return $"The disk is nearly full: {Disk.FreeBytes >> 20} MiB are free, and {Disk.ReserveBytes >> 20} MiB are kept in reserve. Delete data, or add space.";
+                return $"The disk is nearly full: {Math.Max(0, Disk.FreeBytes) >> 20} MiB are free, and {Disk.ReserveBytes >> 20} MiB are kept in reserve. Delete data, or add space.";
             if (Engine.IsGroupLow)
                 return "The disks of other members are nearly full, and writes that need space are refused. Delete data, or add space there.";
             return _snapshotTaker.Failure is { } failure ? $"No snapshot can be taken, and the log grows: {failure}" : null;

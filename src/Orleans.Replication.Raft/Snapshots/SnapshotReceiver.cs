@@ -32,6 +32,7 @@ internal sealed class SnapshotReceiver(SnapshotStore store, string from = "") : 
         var parts = begin.Files.Select(file => new SnapshotPart(file.Name, file.Length, file.Checksum));
         if (begin.Checksum != 0 && begin.Checksum != SnapshotChecksums.OfWhole(begin.Index, begin.SnapshotTerm, parts))
             throw new ProtocolViolationException("The description of a snapshot was damaged during the transfer.");
+        store.OfferedIndex = begin.Index;
         return store.BeginArrivalAsync(this, begin, cancellationToken);
     }
 

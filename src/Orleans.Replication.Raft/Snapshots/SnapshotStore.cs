@@ -64,6 +64,9 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
     /// <summary>The index of the snapshot that was given up before the start; 0 if there is none.</summary>
     public long GivenUpIndex { get; }
 
+    /// <summary>The index of the last snapshot that a leader has begun to send; 0 if there is none.</summary>
+    public long OfferedIndex { get; set; }
+
     /// <summary>The damaged snapshots that were found at the start. They were complete earlier.</summary>
     public IReadOnlyList<(string Folder, long Index, RaftStorageException Damage)> DamagedFolders => _damaged;
 

@@ -26,6 +26,7 @@ internal sealed class DiskSpace
     private long _measuredAt = long.MinValue / 2;
     private long _free;
     private long _countedUnwritten;
+    private long _countedState;
     private volatile bool _isLow;
 
     /// <param name="disk">The disk.</param>
@@ -43,6 +44,9 @@ internal sealed class DiskSpace
 
     /// <inheritdoc cref="FreeSpace.MergeTurn"/>
     public SemaphoreSlim MergeTurn => _disk.MergeTurn;
+
+    /// <summary>True for a shard. Each is small, so all shards of the disk count together as the reason for a full disk.</summary>
+    public bool IsShard { get; init; }
 
     /// <summary>The reserve in bytes.</summary>
     public long ReserveBytes { get; }
@@ -77,7 +81,7 @@ internal sealed class DiskSpace
     /// True if less space than the reserve is free, and the group's state is the reason: it uses at least a fifth of the disk. A snapshot can need the same space again, and the
     /// log needs space too. The other members have the same state, so their disks will soon be full as well.
     /// </summary>
-    public bool IsFilledByState => IsLow && _state() >= _size / 5;
+    public bool IsFilledByState => IsLow && (IsShard ? _disk.AddShardBytes(0) : _state()) >= _size / 5;
 
     /// <summary>True if less than twice the reserve is free. Then it is time to delete data that is not needed.</summary>
     public bool IsTight => FreeBytes < 2 * ReserveBytes;
@@ -94,11 +98,12 @@ internal sealed class DiskSpace
     /// <summary>Returns the free space of the disk with this folder, in bytes; null if the system does not report it.</summary>
     public static long? FreeIn(string folder) => Platform.Current.MeasureDisk(folder)?.Free;
 
-    /// <summary>Reports this group's state in memory to the other groups. Also call this after the state was closed.</summary>
-    /// <returns>The sum for all groups.</returns>
+    /// <summary>Reports the size of this group's state to the other groups. Also call this after the state was closed.</summary>
+    /// <returns>The bytes of all groups that are only in memory.</returns>
     public long CountUnwritten()
     {
-        var own = _unwritten();
+        var (own, files) = (_unwritten(), IsShard && _isLow ? _state() : 0);
+        _disk.AddShardBytes(files - Interlocked.Exchange(ref _countedState, files));
         return _disk.AddUnwritten(own - Interlocked.Exchange(ref _countedUnwritten, own));
     }
 
@@ -128,6 +133,7 @@ internal sealed class FreeSpace(string folder)
     private long _measuredAt = Environment.TickCount64;
     private long _bytes = DiskSpace.FreeIn(folder) ?? -1;
     private long _unwritten;
+    private long _shardBytes;
 
     /// <summary>The groups merge their files one at a time, so that they need the space and the disk for only one.</summary>
     public SemaphoreSlim MergeTurn { get; } = new(1);
@@ -157,6 +163,9 @@ internal sealed class FreeSpace(string folder)
 
     /// <summary>Changes the size of the states that are still in memory, and returns it.</summary>
     public long AddUnwritten(long bytes) => Interlocked.Add(ref _unwritten, bytes);
+
+    /// <summary>Changes the size of the shards' files, and returns it. It is counted only while the disk is nearly full.</summary>
+    public long AddShardBytes(long bytes) => Interlocked.Add(ref _shardBytes, bytes);
 }
 
 /// <summary>Tests whether a disk accepts writes.</summary>

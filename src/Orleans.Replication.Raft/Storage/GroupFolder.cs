@@ -397,7 +397,8 @@ internal sealed class GroupFolder : IDisposable
         catch (IOException e)
         {
             throw new RaftStorageException(
-                $"'{path}' cannot be locked: another process uses this data folder, or it is not writable. Give every silo a folder of its own. ({e.Message})", e);
+                $"'{path}' cannot be locked: another process uses this data folder, or it is not writable. "
+                + $"Stop the silo before the tool uses its folder, and give every silo a folder of its own. ({e.Message})", e);
         }
     }
 

@@ -79,7 +79,7 @@ internal sealed partial class DiskWatch(
         if (isLow && _wasLow && !_isAlarmed)
         {
             _isAlarmed = true;
-            LogLow(options.Name, disk.FreeBytes >> 20, disk.ReserveBytes >> 20);
+            LogLow(options.Name, Math.Max(0, disk.FreeBytes) >> 20, disk.ReserveBytes >> 20);
         }
         else if (!isLow && !_wasLow && _isAlarmed)
         {

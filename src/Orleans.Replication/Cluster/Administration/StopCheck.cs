@@ -98,7 +98,8 @@ internal sealed class StopRule(
         if (voters.Count - missing.Count - 1 > voters.Count / 2 && !(destroys && missing.Count > 0 && statuses.ContainsKey(silo)))
             return null;
         return missing.Count > 0
-            ? $"the replica on {string.Join(", ", missing)} is down or has not caught up. Start that silo, or wait until it is replaced."
+            ? $"the replica on {string.Join(", ", missing)} is down or has not caught up. Start that silo, or wait until it is replaced. "
+                + "If it is gone for good, 'orleans-replication members remove' with that peer id starts the replacement now."
             : $"with {voters.Count} voter(s), there is no majority without this silo. Wait for a new silo, or add one"
                 + (planned.Count > 0 ? ", or move the replicas away with 'orleans-replication shards --leave'." : ".");
     }

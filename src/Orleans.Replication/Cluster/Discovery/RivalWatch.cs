@@ -75,8 +75,8 @@ internal sealed class RivalWatch(SiloDiscovery discovery, GroupIdentities identi
             identities.Suspend(
                 $"This silo has stopped serving. Its Discovery leads to silo {peer} of another running cluster with the same ClusterId "
                 + $"and ClusterSecret. That cluster ({other.Incarnation}) is older than this one ({own.Incarnation}). To keep this "
-                + "cluster, stop the other one or correct Discovery, and restart this silo. To join the other one, start this silo "
-                + "with an empty data folder.");
+                + "cluster, stop the other one or correct Discovery, and restart this silo. Delete nothing: after a recovery or a "
+                + "restore, only this cluster has the writes since then. To give them up and join the other one, move this data folder away.");
         }
     }
 }

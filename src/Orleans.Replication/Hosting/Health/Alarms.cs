@@ -77,7 +77,7 @@ internal static class Alarms
         {
             When = "a replica is out of service, waits for its peers, knows no leader, has more than 1,000 entries to apply, "
                 + "or is new while a lost silo is not replaced",
-            Remedy = "Check that a majority of the silos runs, and that they reach each other.",
+            Remedy = "Follow the message. Without a leader, check that a majority of the silos runs, and that they reach each other.",
             Check = WithReplicas<ReplicasReadyCheck>,
         },
         new("ready", Warns, "A disk is nearly full", "alarms.md#the-disk-is-nearly-full")

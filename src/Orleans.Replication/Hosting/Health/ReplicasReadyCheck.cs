@@ -5,6 +5,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Joining;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Raft;
 
@@ -39,7 +40,8 @@ internal sealed class ReplicasReadyCheck(
                 return Task.FromResult(new HealthCheckResult(context.Registration.FailureStatus, string.Join(' ', reasons)));
 
             // Degraded, not unhealthy: reads and deletions must still reach the silo, so that data can be deleted.
-            var alarms = groups.Where(group => group.DiskAlarm is not null).Select(group => $"Group '{group.Name}': {group.DiskAlarm}").ToList();
+            var alarms = groups.Where(group => group.DiskAlarm is not null).GroupBy(group => group.DiskAlarm, group => group.Name)
+                .Select(alike => $"Group {NameList.Of(alike)}: {alike.Key}").ToList();
             return Task.FromResult(alarms.Count > 0 ? HealthCheckResult.Degraded(string.Join(' ', alarms)) : HealthCheckResult.Healthy());
         }
         catch (ReplicationUnavailableException)
@@ -65,7 +67,11 @@ internal sealed class ReplicasReadyCheck(
         if (group.Role is RaftRole.Removed)
             return $"This silo was removed from group '{group.Name}'.";
         if (group.Leader is null || group.Role is RaftRole.Candidate)
-            return $"Group '{group.Name}' has no leader that this silo knows. A majority of its voters must run and reach each other: {string.Join(", ", group.Members)}.";
+        {
+            return $"Group '{group.Name}' has no leader that this silo knows. A majority of its voters must run and reach each other: "
+                + $"{string.Join(", ", group.Members.Where(member => member.Role == RaftMemberRole.Voter))}.";
+        }
+
         if (FindLostVoter(group) is { } lost)
             return Newcomer.DescribeLostVoter(group.Name, lost, options.Value);
         if (WaitsForVote(group))
@@ -74,6 +80,9 @@ internal sealed class ReplicasReadyCheck(
                 + "or with 'orleans-replication members promote'. Do not stop another voter meanwhile.";
         }
 
+        // The learner of a shard serves no calls.
+        if (group.OfferedIndex > group.AppliedIndex && !(group.Role == RaftRole.Learner && sets.IsShard(group.Name)))
+            return $"Group '{group.Name}' is behind on this silo, and waits for a snapshot. {group.DiskAlarm}".TrimEnd();
         var lag = group.CommitIndex - group.AppliedIndex;
         return lag <= MaxApplyLag ? null : string.Create(CultureInfo.InvariantCulture, $"Group '{group.Name}' has {lag} committed entries to apply on this silo.");
     }

@@ -90,6 +90,13 @@ internal sealed partial class RpcHost : IDisposable
             return;
         if (callers.OtherToken?.IsProof(hello.Token, peer, _self) == true)
             return;
+        if (callers.Members && hello.Token.Length == 0
+            && _replication.Groups.Any(group => group is { Name: ReplicationGroups.Default, Replica: null }))
+        {
+            throw new ReplicationUnavailableException(
+                "The silo cannot check its callers, because its group 'default' is out of service. Its 'status' has the reason.");
+        }
+
         var option = callers.Token?.Option + (callers.OtherToken is { IsSet: true } other ? $" or {other.Option}" : "");
         throw new RpcException(
             FailureKind.NotAllowed,

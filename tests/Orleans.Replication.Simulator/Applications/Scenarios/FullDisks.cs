@@ -74,6 +74,40 @@ internal static class FullDisks
         }
     }
 
+    [Scenario]
+    public static async Task A_silo_is_not_ready_before_it_has_the_snapshot_that_it_has_missed(Simulation sim)
+    {
+        var world = await StartAsync(sim, silos: 3);
+        var (others, full) = (world.Deployment.Silos.Take(2).ToList(), world.Deployment.Silos[2]);
+        await FillAsync(sim, full);
+        for (var i = 0; i < 4; i++)
+        {
+            var numbers = new Numbers { All = [.. Enumerable.Range(0, 100_000).Select(_ => sim.Dice.Next())] };
+            await others[0].CallAsync(services => StateOf(services).WriteAsync(numbers).AsTask());
+        }
+
+        var snapshot = 0L;
+        foreach (var silo in others)
+            snapshot = await silo.CallAsync(services => GroupOf(services).TakeSnapshotAsync());
+        foreach (var link in sim.Network.Links.Where(link => link.To == full.Machine && link.From != link.To))
+            link.Megabits = 0.5;
+        full.Machine.Disk.Fault = DiskFault.None;
+
+        // The first heartbeat can arrive a moment before the start of the snapshot.
+        var early = 0;
+        for (var end = sim.Now + Seconds(60); await IsBehindAsync(); await sim.Delay(Seconds(1)))
+        {
+            sim.Require(sim.Now < end, "The silo does not catch up.");
+            sim.Require(await full.FindAlarmAsync("ready") is not null || ++early < 2, "A silo that cannot read is ready.");
+        }
+
+        await world.Deployment.WaitForAsync(world.Deployment.Silos, "ready");
+
+        Task<bool> IsBehindAsync() => full.CallAsync(services => Task.FromResult(GroupOf(services).GetStatus().AppliedIndex < snapshot));
+
+        static Raft.RaftGroup GroupOf(IServiceProvider services) => services.GetRequiredService<IReplicationHost>().GetGroup("default");
+    }
+
     private static async Task<ApplicationWorld> StartAsync(Simulation sim, int silos)
     {
         // Without a reserve, the disk is full with no warning.
