@@ -24,7 +24,9 @@ public interface IStateListing
     /// once. Leave the loop to stop early.
     /// </remarks>
     /// <exception cref="ArgumentException">The catalog does not have the provider.</exception>
-    /// <exception cref="ReplicationUnavailableException">A group did not answer, or the cluster version is below 3.</exception>
+    /// <exception cref="ReplicationUnavailableException">
+    /// A group did not answer, the cluster version is below 3, or a move from another store has not copied all such states yet.
+    /// </exception>
     /// <exception cref="ReplicationConfigurationException">The data has moved during the listing. List again.</exception>
     IAsyncEnumerable<ListedState> ListAsync(StateFilter filter, CancellationToken cancellationToken = default);
 }

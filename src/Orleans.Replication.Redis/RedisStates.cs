@@ -64,31 +64,21 @@ internal sealed class RedisStates : IOldStates, IDisposable
     /// <remarks>The cursor is the address of a server, and the cursor of its SCAN.</remarks>
     public async IAsyncEnumerable<OldRow> ScanAsync(string cursor, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        var connection = await ConnectAsync(cancellationToken).ConfigureAwait(false);
-        var servers = await FindPrimariesAsync(connection).WaitAsync(cancellationToken).ConfigureAwait(false);
-        var parts = cursor.Split(' ');
-        var resumed = servers.FindIndex(server => EndPointCollection.ToString(server) == parts[0]);
-        byte[] pattern = [.. _prefix.SelectMany(Escape), (byte)'*'];
-        for (var i = Math.Max(0, resumed); i < servers.Count; i++)
+        await foreach (var (page, here) in ScanKeysAsync(_prefix, cursor, cancellationToken).ConfigureAwait(false))
         {
-            var (server, position) = (connection.GetServer(servers[i]), i == resumed ? parts[1] : "0");
-            do
+            foreach (var keys in page.Chunk(ParallelReads))
             {
-                var here = $"{EndPointCollection.ToString(servers[i])} {position}";
-                object[] arguments = [position, "MATCH", pattern, "COUNT", PageKeys.ToString(CultureInfo.InvariantCulture)];
-                var page = await server.ExecuteAsync(connection.GetDatabase().Database, "SCAN", arguments, CommandFlags.DemandMaster)
-                    .WaitAsync(cancellationToken).ConfigureAwait(false);
-                position = (string)page[0]!;
-                foreach (var keys in ((byte[][])page[1]!).Chunk(ParallelReads))
-                {
-                    foreach (var row in await Task.WhenAll(
-                        keys.Select(key => ReadAsync(key[_prefix.Length..], here, cancellationToken))).ConfigureAwait(false))
-                        yield return row;
-                }
+                foreach (var row in await Task.WhenAll(
+                    keys.Select(key => ReadAsync(key[_prefix.Length..], here, cancellationToken))).ConfigureAwait(false))
+                    yield return row;
             }
-            while (position != "0");
         }
     }
+
+    /// <remarks>Finds only the default key prefix of Orleans' journal storage for Redis.</remarks>
+    public Task<bool> HasJournalsAsync(CancellationToken cancellationToken) =>
+        ScanKeysAsync(Encoding.UTF8.GetBytes($"{ServiceId}/journaling"), "", cancellationToken)
+            .AnyAsync(page => page.Keys.Length > 0, cancellationToken).AsTask();
 
     public async Task<long> CountRemindersAsync(CancellationToken cancellationToken) =>
         await (await ConnectAsync(cancellationToken).ConfigureAwait(false)).GetDatabase()
@@ -105,6 +95,30 @@ internal sealed class RedisStates : IOldStates, IDisposable
     private bool Fits(Func<string, GrainId, RedisKey> keyOf, string format) =>
         new StateId[] { new(GrainId.Create("cart", "7"), "items"), new(GrainId.Create("Order`1[[int]]", "Ä/{b}+c"), "State/2") }
             .All(state => keyOf(state.Name, state.Grain) == (RedisKey)(byte[])[.. _prefix, .. OldKeys.Of(format, state)]);
+
+    private async IAsyncEnumerable<(byte[][] Keys, string Cursor)> ScanKeysAsync(
+        byte[] prefix, string cursor, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var connection = await ConnectAsync(cancellationToken).ConfigureAwait(false);
+        var servers = await FindPrimariesAsync(connection).WaitAsync(cancellationToken).ConfigureAwait(false);
+        var parts = cursor.Split(' ');
+        var resumed = servers.FindIndex(server => EndPointCollection.ToString(server) == parts[0]);
+        byte[] pattern = [.. prefix.SelectMany(Escape), (byte)'*'];
+        for (var i = Math.Max(0, resumed); i < servers.Count; i++)
+        {
+            var (server, position) = (connection.GetServer(servers[i]), i == resumed ? parts[1] : "0");
+            do
+            {
+                var here = $"{EndPointCollection.ToString(servers[i])} {position}";
+                object[] arguments = [position, "MATCH", pattern, "COUNT", PageKeys.ToString(CultureInfo.InvariantCulture)];
+                var page = await server.ExecuteAsync(connection.GetDatabase().Database, "SCAN", arguments, CommandFlags.DemandMaster)
+                    .WaitAsync(cancellationToken).ConfigureAwait(false);
+                position = (string)page[0]!;
+                yield return ((byte[][])page[1]!, here);
+            }
+            while (position != "0");
+        }
+    }
 
     private async Task<OldRow> ReadAsync(byte[] key, string cursor, CancellationToken cancellationToken)
     {

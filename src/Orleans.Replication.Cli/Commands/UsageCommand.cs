@@ -17,6 +17,7 @@ internal sealed class UsageCommand() : DataCommand(
             {
                 Data = usage.Rows.Select(row =>
                     new { row.Provider, row.Place, row.GrainType, row.Entries, row.Cleared, row.Bytes, Unused = row.IsUnused }),
+                usage.MovingIn,
                 usage.Silo,
                 Files = usage.Files.ToDictionary(),
             },
@@ -31,6 +32,8 @@ internal sealed class UsageCommand() : DataCommand(
                 people.Line(
                     $"{Number(usage.Rows.Sum(row => row.Bytes))} bytes of keys and values in one replica, before "
                     + "compression.");
+                foreach (var move in usage.MovingIn)
+                    people.Line($"PARTIAL: '{DataFiles.Printable(move)}' has not copied all data yet. The rest is not counted.");
                 people.Table(
                     [$"files of silo {usage.Silo}", "bytes"],
                     usage.Files.OrderByDescending(kind => kind.Value).Select(kind => (string[])[kind.Key, Number(kind.Value)]));

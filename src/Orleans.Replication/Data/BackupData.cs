@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Raft;
@@ -25,7 +26,13 @@ internal sealed class BackupData(BackupArchive archive, string scratch) : IDispo
         var state = await UnpackAsync(group, cancellationToken).ConfigureAwait(false);
         var catalog = CatalogTable.Read(state.Table(CatalogTable.TableName));
         var map = DataMap.Of(catalog);
-        return new(IsWhole ? map : new(catalog, map.Service, [.. ProvidersIn(state, group)]), ScanAsync);
+        if (IsWhole)
+            return new(map, ScanAsync);
+
+        // A provider that moves in may have no keys yet.
+        var arriving = map.Providers.Where(provider => provider.Place == group
+            && MoveMark.IsCopying(catalog.Find(DataNames.Of(DataNames.MoveIn, provider.Name))));
+        return new(new(catalog, map.Service, [.. ProvidersIn(state, group).UnionBy(arriving, provider => provider.Name)]), ScanAsync);
     }
 
     public void Dispose()

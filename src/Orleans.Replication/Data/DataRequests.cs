@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
@@ -150,6 +151,8 @@ internal sealed partial class DataRequests(
         var place = new EntryPlace(layout, reader.Map.Find(entry.Provider)!.GroupOf(grain), head.Key.ToArray());
         var leavesTombstone = !layout.IsCleared(head.Value)
             && (isInOtherStore || layout.KeepsTombstone(services, DataNames.Split(entry.Provider).Name));
+        if (!leavesTombstone && head.Version == request.Etag && services.GetKeyedService<IRemovalNotes>(entry.Provider) is { } notes)
+            await notes.NoteRemovalAsync(grain, entry.Name, cancellationToken).ConfigureAwait(false);
         var deleting = head.Version != request.Etag ? Task.FromResult(false)
             : leavesTombstone ? writer.ClearAsync(place, request.Etag, cancellationToken)
             : writer.ReplaceAsync(place, [], head: null, request.Etag, cancellationToken);

@@ -26,6 +26,17 @@ internal sealed class RunningMoves(DataMap map, IServiceProvider? services)
         }
     }
 
+    /// <exception cref="ReplicationUnavailableException">The old store may have entries that match.</exception>
+    public void RequireListable(StateFilter filter)
+    {
+        if (map.Select(filter.Provider).FirstOrDefault(one => IsCopying(one.Name) && MayHave(one.Name, filter.GrainType)) is { } provider)
+        {
+            throw new ReplicationUnavailableException(
+                $"'{DataNames.Of(DataNames.MoveIn, provider.Name)}' has not copied all data yet. List again when it is complete, "
+                + $"or set {nameof(StateFilter)}.{nameof(StateFilter.Provider)} to another provider.");
+        }
+    }
+
     /// <summary>Brings entries here before they are changed, so that they count as existing.</summary>
     public async Task PrepareChangeAsync(IEnumerable<EntryId> entries, CancellationToken cancellationToken)
     {
@@ -62,10 +73,23 @@ internal sealed class RunningMoves(DataMap map, IServiceProvider? services)
 
     private StoreMove? Find(string direction, string provider) => _own.Find(move => move.Mark.Name == DataNames.Of(direction, provider));
 
+    /// <summary>False if the grain class declares states, and all are in other Raft providers. Reminders are never declared.</summary>
+    private bool MayHave(string provider, GrainType? type)
+    {
+        if (type is not { } known || provider == DataNames.Reminders)
+            return true;
+        var name = System.Text.Encoding.UTF8.GetString(DataNames.WithoutArguments(known.AsSpan()));
+        return map.Catalog.Entries.Where(entry => entry.GrainType == name).SelectMany(entry => entry.Places).DefaultIfEmpty(provider)
+            .Any(place => place == provider || place == DataNames.Outside);
+    }
+
+    private bool IsCopying(string provider) => MoveMark.IsCopying(map.Catalog.Find(DataNames.Of(DataNames.MoveIn, provider)))
+        || Find(DataNames.MoveIn, provider) is { IsCopied: false };
+
     private void RequireCopied(string provider)
     {
         var name = DataNames.Of(DataNames.MoveIn, provider);
-        if (!MoveMark.IsCopying(map.Catalog.Find(name)) && Find(DataNames.MoveIn, provider) is not { IsCopied: false })
+        if (!IsCopying(provider))
             return;
         throw services is null
             ? new IOException($"'{name}' has not copied all data yet in this backup. Use a later backup, or name another --provider.")

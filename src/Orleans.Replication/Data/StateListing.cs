@@ -4,13 +4,14 @@ using Orleans.Replication.Groups;
 namespace Orleans.Replication.Data;
 
 /// <summary>Reads the entries of the running cluster, from a silo or a client.</summary>
-internal sealed class StateListing(DataRoutes routes) : IStateListing
+internal sealed class StateListing(DataRoutes routes, IServiceProvider services) : IStateListing
 {
     public async IAsyncEnumerable<ListedState> ListAsync(
         StateFilter filter, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(filter);
         var reader = await OpenAsync(cancellationToken).ConfigureAwait(false);
+        new RunningMoves(reader.Map, services).RequireListable(filter);
         await foreach (var state in reader.ListAsync(filter, cancellationToken).ConfigureAwait(false))
             yield return state;
     }

@@ -8,6 +8,7 @@ using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers;
+using Orleans.Replication.Providers.Reminders.Moves;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Runtime;
 
@@ -56,6 +57,7 @@ internal sealed class ClaimSource(IServiceProvider services) : IClaimSource, IGr
         services.TryAddSingleton<IClaimSource>(provider => provider.GetRequiredService<ClaimSource>());
         services.AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<ClaimSource>());
         StoreMoves.AddTo(services);
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, MovedRemindersCheck>();
         StateDeclarations.AddTo(services);
         AgentRestart.AddTo(services);
         services.AddSingleton<CatalogCheck>();

@@ -102,6 +102,8 @@ internal sealed partial class AdminService(
                 call.RequireVersion(call.Group.ClusterVersion, "The backup has a new format. The tool");
                 if (request.Backup.Whole && backups is { IsPossible: true })
                     return Done((await backups.SendAsync(call, cancellationToken).ConfigureAwait(false)).Groups[0].Index);
+                if (!request.Backup.Stale)
+                    stores?.RequireCopied(sets.SetOf(group) ?? group);
                 var destination = new ChunkStream(call.SendAsync);
                 await using (destination.ConfigureAwait(false))
                     return Done((await manager.BackupAsync(group, destination, request.Backup.Stale, cancellationToken).ConfigureAwait(false)).Index);

@@ -7,6 +7,8 @@ internal interface IMoveIn
 {
     MoveMark Mark { get; }
 
+    ForgottenClears Clears { get; }
+
     /// <summary>Reads and judges all rows of the old store. Uses no group.</summary>
     Task<RowCensus> RehearseAsync(CancellationToken cancellationToken);
 
@@ -21,6 +23,13 @@ internal interface IMoveOut
     /// <summary>Makes the target follow a change that an operator has made.</summary>
     /// <exception cref="ReplicationOutcomeUnknownException">The target lacks the change.</exception>
     Task FollowAsync(GrainId grain, string name, CancellationToken cancellationToken);
+}
+
+/// <summary>Keeps a later move in from undoing an operator's deletion. A keyed service, by the provider's name in the catalog.</summary>
+internal interface IRemovalNotes
+{
+    /// <summary>Runs before the record of an entry is deleted.</summary>
+    Task NoteRemovalAsync(GrainId grain, string name, CancellationToken cancellationToken);
 }
 
 /// <summary>Checks the stored rows of a finished move in. Needs neither the old store nor its setting.</summary>

@@ -59,6 +59,10 @@ internal sealed class MoveMark(DataRoutes routes, string name)
 
     public static bool IsCopying(CatalogEntry? entry) => entry?.Places[0] == Copying;
 
+    /// <summary>Returns the names of the moves in that have not copied all data.</summary>
+    public static IEnumerable<string> UnfinishedIn(CatalogContent catalog) => catalog.Entries
+        .Where(entry => DataNames.KindOf(entry.Name) == DataNames.MoveIn && IsCopying(entry)).Select(entry => entry.Name);
+
     /// <summary>True if the cluster has all rows of this store.</summary>
     public bool HasCopied(string store, string? keyFormat) => Entry is { } entry && entry.Places[0] == Copied && Has(entry, store, keyFormat);
 

@@ -36,7 +36,10 @@ internal static class MoveReport
             return (StoreMovePhase.NeedsAttention, obstacle);
         if (!mark.Exists)
             return (StoreMovePhase.Waiting, obstacle ?? "The move begins in a moment.");
-        if (mark.IsCopied && silos.Runner is null && silos.Lacking.Count == silos.All.Count)
+
+        // Reminders count as copied after the first pass. Only the second one judges them.
+        var isSettled = mark.IsUnchecked || (progress.Passes != 1 && !progress.Listed.Any(Acceptance.IsHeld));
+        if (mark.IsCopied && isSettled && silos.Runner is null && silos.Lacking.Count == silos.All.Count)
             return question is null ? (StoreMovePhase.Complete, "The old store is no longer used.") : (StoreMovePhase.NeedsAttention, question);
         if (silos.Runner is null)
         {
@@ -50,7 +53,11 @@ internal static class MoveReport
         // A move in may have begun again since the progress was read. During a move out, a silo that has joined since the pass
         // began may have written without the setting.
         var hasNewSilo = silos.All.Except(progress.Silos).Any();
-        var isCurrent = mark.IsMoveIn ? mark.IsCopied && question is null : !hasNewSilo;
+
+        // A corrected hasher or address of reminders does not begin the move again. Only a pass finds its rows.
+        var mayBeCorrected = !mark.IsUnchecked && (progress.Listed.Count > 0 || progress.HasForgotten)
+            && silos.All.Except(progress.Silos).Except(silos.Lacking).Any();
+        var isCurrent = mark.IsMoveIn ? mark.IsCopied && question is null && !mayBeCorrected : !hasNewSilo;
         if (progress.IsEqual && progress.Requested == progress.Answered && isCurrent)
             return (StoreMovePhase.Complete, Completion(mark, progress, isLast));
         if (progress.Error.Length > 0)
@@ -87,8 +94,10 @@ internal static class MoveReport
     private static string? Question(MoveMark mark, StoreProgress progress) => progress.Undecided().ToList() is [var first, ..] all
         ? (all.Sum(rows => rows.Rows) is > 0 and var count ? $"No grain will read {count} rows. " : "")
             + $"{first.Kind}. {first.Remedy} {(all.Count > 1 ? $"'stores' lists {all.Count - 1} more kinds. " : "")}"
-            + "Keep the old store until that is corrected. To go on as it is, which deletes nothing but lets grains without "
-            + $"their row start empty: orleans-replication stores accept {CatalogConflict.ForShell(mark.Name)} --at ADDRESS"
+            + (all.TrueForAll(Acceptance.IsHeld) ? "Keep the old store until then"
+                : "Keep the old store until that is corrected. To go on as it is, which deletes nothing but lets grains without "
+                    + "their row start empty")
+            + $": orleans-replication stores accept {CatalogConflict.ForShell(mark.Name)} --at ADDRESS"
         : null;
 
     private static string Warning(MoveMark mark, StoreProgress progress) => !mark.IsUnchecked ? ""

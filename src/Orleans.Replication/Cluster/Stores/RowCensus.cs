@@ -9,6 +9,11 @@ internal sealed record RowKind(string Text, string Remedy, bool IsConflict = fal
     public static RowKind Empty { get; } = new(
         "The old store has nothing for this provider", "Check its address, and the option ServiceId of the move.");
 
+    /// <summary>See <see cref="ForgottenClears"/>.</summary>
+    public static RowKind Held { get; } = new(
+        "The entry may have been cleared or removed here, which has left no record",
+        "'stores accept' brings these rows in. Delete the unwanted ones before that in the old store, or afterwards with 'state delete'.");
+
     public static RowKind Further { get; } = new(
         "Rows of further kinds", "Correct the other kinds, then compare again.");
 }
@@ -27,11 +32,13 @@ internal sealed class RowCensus
 
     public IEnumerable<ListedRows> Listed => _listed.Values.OrderBy(rows => rows.Kind, StringComparer.Ordinal);
 
+    public bool HasHeldRows => _listed.ContainsKey(RowKind.Held.Text);
+
     public void Place(string grainClass) => Placed[grainClass] = Placed.GetValueOrDefault(grainClass) + 1;
 
     public void List(RowKind kind, string? example, long rows = 1)
     {
-        if (_listed.Count >= MaxKinds && !_listed.ContainsKey(kind.Text))
+        if (_listed.Count >= MaxKinds && kind != RowKind.Held && !_listed.ContainsKey(kind.Text))
             kind = RowKind.Further;
         if (!_listed.TryGetValue(kind.Text, out var listed))
         {
@@ -86,11 +93,28 @@ internal static class Acceptance
             seen => seen.Store == store && (seen.Kind == text || (!isListed && seen.Kind == RowKind.Further.Text)));
     }
 
+    /// <summary>True if the operator has let in the rows of <see cref="RowKind.Held"/>.</summary>
+    public static bool HasReleased(this StoreProgress progress, string store) =>
+        progress.Accepted.Any(seen => IsHeld(seen) && seen.Store == store);
+
+    public static bool IsHeld(ListedRows rows) => rows.Kind == RowKind.Held.Text;
+
+    /// <summary>An acceptance does not cover later removals.</summary>
+    public static void HoldAgain(StoreProgress progress)
+    {
+        progress.HasForgotten = true;
+        foreach (var seen in progress.Accepted.Where(IsHeld).ToList())
+            progress.Accepted.Remove(seen);
+    }
+
     public static void AcceptListed(this StoreProgress progress)
     {
         var all = progress.Listed.Select(rows => new ListedRows { Kind = rows.Kind, Store = rows.Store, Rows = rows.Rows })
             .UnionBy(progress.Accepted, rows => (rows.Kind, rows.Store)).Take(MaxKept).ToList();
         progress.Accepted.Clear();
         progress.Accepted.Add(all);
+
+        // The next review recovers them.
+        progress.IsReviewed &= !progress.Listed.Any(IsHeld);
     }
 }

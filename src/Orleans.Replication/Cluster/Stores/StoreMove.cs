@@ -79,6 +79,8 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
         // The store may be the target, whose changes must not come back.
         if (mark.IsCopied && MoveMark.Out(Routes, DataNames.Split(mark.Name).Name) is { Exists: true, Name: var other })
             throw new ReplicationConfigurationException(Refusal = $"'{mark.Name}' cannot begin with another store while '{other}' exists.");
+        if (this is IMoveIn move)
+            await move.Clears.KeepDoubtAsync(cancellationToken).ConfigureAwait(false);
         await ResetAsync().ConfigureAwait(false);
         await mark.ReopenAsync(Store, KeyFormat, cancellationToken).ConfigureAwait(false);
     }

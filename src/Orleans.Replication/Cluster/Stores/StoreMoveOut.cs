@@ -152,7 +152,7 @@ internal abstract class StoreMoveOut<TKey>(IServiceProvider services, string pro
     }
 
     /// <returns>True if no report of "all is equal" has been given, or can be given, without this write.</returns>
-    private async Task<bool> TryReportMissAsync(CancellationToken cancellationToken)
+    protected async Task<bool> TryReportMissAsync(CancellationToken cancellationToken)
     {
         try
         {

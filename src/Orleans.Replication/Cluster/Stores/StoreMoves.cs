@@ -7,6 +7,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
+using Orleans.Replication.Network.Rpc;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Cluster.Stores;
@@ -116,6 +117,20 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
                 (progress.Requested, progress.Accepts) = (progress.Requested + 1, progress.Accepts || acceptConflicts);
             if (acceptConflicts)
                 progress.AcceptListed();
+        }
+    }
+
+    /// <summary>Only the catalog in <c>default</c> shows a reader of a backup that data is still in the old store.</summary>
+    /// <exception cref="RpcException">A backup of only this group would look complete, but is not.</exception>
+    public void RequireCopied(string place)
+    {
+        var catalog = routes.View.Catalog;
+        if (place != ReplicationGroups.Default
+            && MoveMark.UnfinishedIn(catalog).FirstOrDefault(name => catalog.PlaceOf(DataNames.Split(name).Name) == place) is { } move)
+        {
+            throw new RpcException(
+                FailureKind.Rejected,
+                $"'{move}' has not copied all data yet, and a backup of only '{place}' would not show that. Take a whole backup.");
         }
     }
 

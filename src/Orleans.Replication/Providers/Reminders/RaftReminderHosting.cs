@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers;
@@ -53,6 +54,7 @@ public static class RaftReminderServiceCollectionExtensions
         services.AddTransient<IConfigurationValidator>(provider =>
             new ProviderGroupValidator("The reminder service", provider.GetRequiredService<IOptions<RaftReminderOptions>>().Value.Group, provider, canShard: true));
         services.AddSingleton(CreateReminderTable);
+        services.AddKeyedSingleton<IRemovalNotes>(DataNames.Reminders, (provider, _) => provider.GetRequiredService<RaftReminderTable>().Moves!);
         services.AddSingleton<IReminderTable>(provider => provider.GetRequiredService<RaftReminderTable>());
         return services;
     }

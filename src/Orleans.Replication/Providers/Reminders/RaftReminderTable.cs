@@ -110,6 +110,8 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
         if (!VersionETag.TryParse(eTag, out var version) || version == 0)
             return false;
         await PrepareMovesAsync(grainId, isWrite: true, cancellationToken).ConfigureAwait(false);
+        if (Moves is not null)
+            await Moves.NoteRemovalAsync(grainId, reminderName, cancellationToken).ConfigureAwait(false);
         var result = await ChangeAsync(groupOf(grainId), ReminderStateTable.Key(_service, grainId, reminderName), ReminderRecord.Remove, version, cancellationToken).ConfigureAwait(false);
         if (Moves is not null)
             await Moves.FinishAsync(new(grainId, reminderName), cancellationToken).ConfigureAwait(false);

@@ -36,6 +36,8 @@ internal sealed partial class RaftGrainStorage(
     /// <summary>Reads states whose classes were renamed; null to use only the serializer.</summary>
     public RenamedTypes? Renamed { get; init; }
 
+    public bool DeletesOnClear => options.DeleteStateOnClear;
+
     /// <summary>The command that clears a state.</summary>
     public ReadOnlyMemory<byte> Cleared => options.DeleteStateOnClear ? GrainRecord.Deletion : GrainRecord.Tombstone;
 
@@ -95,9 +97,7 @@ internal sealed partial class RaftGrainStorage(
         try
         {
             var record = await EncodeAsync(grainState.State, cancellationToken).ConfigureAwait(false);
-            grainState.ETag = await (TransactionFence.Guards(typeof(T))
-                ? WriteTransactionalAsync(stateName, grainId, record, grainState, cancellationToken)
-                : ChangeAsync("write", stateName, grainId, record, grainState.ETag, cancellationToken)).ConfigureAwait(false);
+            grainState.ETag = await WriteAsync(stateName, grainId, record, grainState, cancellationToken).ConfigureAwait(false);
             grainState.RecordExists = true;
         }
         catch (Exception e) when (e is not (InconsistentStateException or OperationCanceledException))
@@ -179,6 +179,13 @@ internal sealed partial class RaftGrainStorage(
     private ValueTask<CommandResult> ProposeAsync(GrainId grainId, Command command, CancellationToken cancellationToken) => shutdown is null
         ? group(grainId).ProposeAsync(command, cancellationToken)
         : shutdown.LimitAsync(group(grainId), command, static (access, command, stop) => access.ProposeAsync(command, stop), cancellationToken);
+
+    /// <returns>The new etag.</returns>
+    public Task<string?> WriteAsync<T>(
+        string stateName, GrainId grainId, ReadOnlyMemory<byte> record, IGrainState<T> next, CancellationToken cancellationToken) =>
+        TransactionFence.Guards(typeof(T))
+            ? WriteTransactionalAsync(stateName, grainId, record, next, cancellationToken)
+            : ChangeAsync("write", stateName, grainId, record, next.ETag, cancellationToken);
 
     /// <inheritdoc cref="TransactionalSizes"/>
     private async Task<string?> WriteTransactionalAsync<T>(

@@ -17,6 +17,9 @@ internal sealed class OtherStore(Simulation sim, string keyFormat) : IReminderTa
     /// <summary>While this is true, calls fail: new ones before their effect, running ones after it.</summary>
     public bool IsDown { get; set; }
 
+    /// <summary>While this is true, a move finds no row by its key, as with a wrong hasher.</summary>
+    public bool HasOtherHashes { get; set; }
+
     public States Open(IServiceProvider services) =>
         new(this, keyFormat, services.GetRequiredService<IGrainStorageSerializer>());
 
@@ -99,13 +102,13 @@ internal sealed class OtherStore(Simulation sim, string keyFormat) : IReminderTa
             ReplaceAsync(KeyOf(stateName, grainId), grainState, payload: null);
 
         public Task<byte[]?> FindAsync(byte[] key, CancellationToken cancellationToken) =>
-            store.UseAsync<byte[]?>(() => store._states.GetValueOrDefault(Encoding.UTF8.GetString(key)).Payload);
+            store.UseAsync<byte[]?>(() => store.HasOtherHashes ? null : store._states.GetValueOrDefault(Encoding.UTF8.GetString(key)).Payload);
 
         public async IAsyncEnumerable<OldRow> ScanAsync(string cursor, [EnumeratorCancellation] CancellationToken cancellationToken)
         {
             var keys = await store.UseAsync(() => store._states.Keys.Where(key => string.CompareOrdinal(key, cursor) >= 0).ToList());
             foreach (var (key, bytes) in keys.Select(key => (key, Encoding.UTF8.GetBytes(key))))
-                yield return new(bytes, await FindAsync(bytes, cancellationToken), key);
+                yield return new(bytes, await FindAsync(bytes, cancellationToken), key, store.HasOtherHashes ? "Its hashes do not fit." : null);
         }
 
         private string KeyOf(string name, GrainId grain) => Encoding.UTF8.GetString(OldKeys.Of(keyFormat, new(grain, name)));

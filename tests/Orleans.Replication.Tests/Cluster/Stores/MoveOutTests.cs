@@ -52,6 +52,31 @@ public sealed class MoveOutTests : StoreMoveSteps
     }
 
     [Fact]
+    [Trait("Takes", "long")]
+    public async Task After_a_move_is_complete_no_state_takes_the_row_of_another()
+    {
+        var target = new AdoNetGrainStorage();
+        await using var silos = await StartAsync(MoveOut(target));
+        var storage = silos.Services(0).Storage();
+        await storage.WriteNoteAsync(Id("7"), "first");
+        await WaitAsync(silos, Out, StoreMovePhase.Complete);
+
+        await FailsAsync("use another key", () => storage.WriteNoteAsync(Id("007"), "second"));
+        await FailsAsync("use another key", () => storage.WriteNoteAsync(Id("007"), null));
+
+        Assert.Equal(("first", null), (await target.ReadNoteAsync(Id("7")), await CallAsync(silos, Id("007"))));
+    }
+
+    [Fact]
+    [Trait("Takes", "longest")]
+    public async Task States_with_one_row_are_named_also_while_their_values_are_equal()
+    {
+        await using var silos = await StartWithSharedRowAsync(new AdoNetGrainStorage(), second: "first");
+
+        Assert.Equal(2, (await WaitAsync(silos, Out, StoreMovePhase.NeedsAttention)).Problems);
+    }
+
+    [Fact]
     [Trait("Takes", "longest")]
     public async Task A_copy_that_does_not_last_is_a_problem_in_any_target()
     {
@@ -68,11 +93,11 @@ public sealed class MoveOutTests : StoreMoveSteps
             return target;
         });
 
-    private async Task<TestSilos> StartWithSharedRowAsync(FakeStates target)
+    private async Task<TestSilos> StartWithSharedRowAsync(FakeStates target, string second = "second")
     {
         var silos = await StartAsync(_ => { });
         await silos.Services(0).Storage().WriteNoteAsync(Id("7"), "first");
-        await silos.Services(0).Storage().WriteNoteAsync(Id("007"), "second");
+        await silos.Services(0).Storage().WriteNoteAsync(Id("007"), second);
         await RestartAsync(silos, MoveOut(target));
         return silos;
     }

@@ -24,6 +24,8 @@ public abstract class StoreMoveSteps
 
     private protected Action<ISiloBuilder> Setting { get; set; } = _ => { };
 
+    private protected bool DeletesOnClear { get; set; } = true;
+
     private protected static StateId Id(string key, string type = "textnote") => new(GrainId.Create(type, key), "note");
 
     private protected static ReminderEntry Reminder(StateId state, int hours = 1) =>
@@ -81,7 +83,7 @@ public abstract class StoreMoveSteps
         return TestSilos.CreateAsync(count, silo =>
         {
             silo.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
-            Setting(silo.AddRaftGrainStorage(Notes.Provider, options => options.DeleteStateOnClear = true));
+            Setting(silo.AddRaftGrainStorage(Notes.Provider, options => options.DeleteStateOnClear = DeletesOnClear));
         });
     }
 }

@@ -155,6 +155,7 @@ public sealed class UnplacedRowTests : StoreMoveSteps
     [InlineData(OldKeys.AdoNet, OldKeys.AdoNet, "0+", false)]
     public async Task Rows_that_an_earlier_release_has_misplaced_are_recovered(string stored, string told, string prefix, bool keepsSetting)
     {
+        DeletesOnClear = false;
         var move = MoveIn(new(stored) { KeyFormat = told }, [Id($"{prefix}x"), Id($"{prefix}y"), Id($"{prefix}z/1")]);
         await using var silos = await StartAsync(move);
         await (stored == told ? WaitAsync(silos, In, StoreMovePhase.Complete) : AcceptAsync(silos, In));
@@ -172,10 +173,38 @@ public sealed class UnplacedRowTests : StoreMoveSteps
         Assert.Contains("Warning", status.Summary, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    [Trait("Takes", "longest")]
+    public async Task A_state_that_an_earlier_release_may_have_deleted_returns_only_when_it_is_accepted(bool movesAgain)
+    {
+        await using var silos = await StartAsync(MoveIn(new(OldKeys.RedisByGrain) { KeyFormat = OldKeys.Redis }, [X]));
+        await AcceptAsync(silos, In);
+        await ForgetCheckAsync(silos);
+
+        await RestartAsync(silos, movesAgain ? MoveIn(new(OldKeys.RedisByGrain), [X]) : _ => { });
+
+        if (movesAgain)
+        {
+            await FailsAsync("may have been cleared", () => CallAsync(silos, X));
+            await AcceptAsync(silos, In);
+        }
+        else
+        {
+            Assert.Null(await silos.Services(0).Storage().ReadNoteAsync(X));
+            Assert.Contains((await silos.Services(0).StatusAsync(In)).Unplaced, rows => rows.Examples.Contains("row 'textnote/x/note'"));
+            await silos.Services(0).GetRequiredService<IStoreMoves>().CompareAsync(In, acceptConflicts: true);
+        }
+
+        Assert.Equal("old x", await CallAsync(silos, X));
+    }
+
     [Fact]
     [Trait("Takes", "longest")]
     public async Task A_key_that_only_looks_misplaced_goes_to_no_other_grain()
     {
+        DeletesOnClear = false;
         await using var silos = await StartAsync(MoveIn(new(OldKeys.AdoNet), [Id("0+x"), Y]));
         await WaitAsync(silos, In, StoreMovePhase.Complete);
         await ForgetCheckAsync(silos);

@@ -4,19 +4,22 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Reminders.Moves;
 
-/// <summary>What moves from and to other stores add to the calls of the reminder table. Without a move, it sends no request.</summary>
-internal sealed class ReminderMoves
+/// <summary>What moves from and to other stores add to the calls of the reminder table.</summary>
+internal sealed class ReminderMoves : IRemovalNotes
 {
     private readonly MoveMark _inMark;
+    private readonly ForgottenClears _clears;
     private readonly RemindersMoveIn? _in;
     private readonly RemindersMoveOut? _out;
 
     public ReminderMoves(IServiceProvider services)
     {
         _inMark = MoveMark.In(services.GetRequiredService<DataRoutes>(), DataNames.Reminders);
+        _clears = new(services.GetRequiredService<DataRoutes>(), _inMark, deletes: true);
         _in = services.GetKeyedService<RemindersMoveIn>(_inMark.Name);
         _out = services.GetKeyedService<RemindersMoveOut>(DataNames.Of(DataNames.MoveOut, DataNames.Reminders));
     }
@@ -46,6 +49,9 @@ internal sealed class ReminderMoves
         else if (_inMark.Exists)
             throw new ReplicationConfigurationException(_inMark.MissingSetting);
     }
+
+    public Task NoteRemovalAsync(GrainId grain, string name, CancellationToken cancellationToken) =>
+        _in?.NoteRemovalAsync(grain, name, cancellationToken) ?? _clears.NoteAsync(cancellationToken);
 
     /// <summary>Runs after a change.</summary>
     /// <exception cref="ReplicationOutcomeUnknownException">The target of a move out lacks the change.</exception>

@@ -24,6 +24,9 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     /// <summary>How long a call on a silo without a replica waits for the copy.</summary>
     private static readonly TimeSpan RemoteWait = TimeSpan.FromSeconds(20);
 
+    /// <summary>The receipt of a reminder that was removed here, but never copied. No reminder has this period.</summary>
+    private static readonly byte[] Removed = ReminderRecord.Encode(DateTime.UnixEpoch, TimeSpan.MinValue);
+
     private static readonly RowKind States = new(
         "The old store may have states too, but no storage provider moves in",
         "If it has states, add a MoveStatesFrom… call for each provider.");
@@ -43,6 +46,20 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     /// <summary>True if the silo has a reminder table beside the Raft table and those of moves.</summary>
     public bool HasSecondProvider { get; init; }
 
+    public ForgottenClears Clears => field ??= new(Routes, Mark, deletes: true);
+
+    /// <summary>Gives a reminder a receipt before it is removed. A corrected move then reports its row as a conflict.</summary>
+    public async Task NoteRemovalAsync(GrainId grain, string name, CancellationToken cancellationToken)
+    {
+        var key = new GrainKey(grain, ReminderStateTable.Key(_receiptService, grain, name));
+        if (await _records.FindAsync(key, cancellationToken).ConfigureAwait(false) is not null)
+            return;
+
+        // A removal must work on a full disk.
+        var command = new Command(ReminderStateTable.TableName, key.Key, Removed, 0) { AddsNoData = true };
+        await _records.Route.For(grain).ProposeAsync(command, cancellationToken).ConfigureAwait(false);
+    }
+
     /// <summary>Copies some reminders now.</summary>
     /// <exception cref="ReplicationException">They are not known to be copied.</exception>
     public async Task ReadThroughAsync(Func<IReminderTable, Task<ReminderTableData>> read, CancellationToken cancellationToken)
@@ -56,7 +73,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         }
 
         if (!IsCopied)
-            await CopyAsync(await ReadOldAsync(read, cancellationToken).ConfigureAwait(false), new MovePass(), cancellationToken)
+            await CopyAsync(await ReadOldAsync(read, cancellationToken).ConfigureAwait(false), new(), new(), cancellationToken)
                 .ConfigureAwait(false);
     }
 
@@ -82,7 +99,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         // The old store may be the target now. Its changes must not come back.
         if (Mark.IsCopied && MoveMark.Out(Routes, DataNames.Reminders).Exists)
         {
-            pass.Rows = (await _receipts.ReadRows(0, 0, cancellationToken).ConfigureAwait(false)).Reminders.Count;
+            pass.Rows = (await _receipts.ReadRows(0, 0, cancellationToken).ConfigureAwait(false)).Reminders.Count(IsOfCopy);
             return;
         }
 
@@ -93,9 +110,9 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
             var (begin, end) = OtherReminderTable.RangeOf(slice);
             var receipts = await _receipts.ReadRows(begin, end, cancellationToken).ConfigureAwait(false);
             var rows = await ReadOldAsync(table => table.ReadRows(begin, end), cancellationToken).ConfigureAwait(false);
-            await RepeatAsync(() => CopyAsync(rows, pass, cancellationToken), Time, cancellationToken).ConfigureAwait(false);
+            await RepeatAsync(() => CopyAsync(rows, census, pass, cancellationToken), Time, cancellationToken).ConfigureAwait(false);
             Judge(rows, type => manifests.Current.AllGrainManifests.Any(silo => silo.Grains.ContainsKey(type)) ? type.ToString() : null, census);
-            foreach (var vanished in receipts.Reminders.ExceptBy(rows.Select(ReminderId.Of), ReminderId.Of))
+            foreach (var vanished in receipts.Reminders.Where(IsOfCopy).ExceptBy(rows.Select(ReminderId.Of), ReminderId.Of))
                 await ReportVanishedAsync(vanished, pass, cancellationToken).ConfigureAwait(false);
             await pass.AdvanceAsync(rows.Count, (slice + 1).ToString(CultureInfo.InvariantCulture), cancellationToken).ConfigureAwait(false);
         }
@@ -130,6 +147,8 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     private static GrainKey KeyOf(string service, ReminderEntry entry) =>
         new(entry.GrainId, ReminderStateTable.Key(service, entry.GrainId, entry.ReminderName));
 
+    private static bool IsOfCopy(ReminderEntry receipt) => receipt.Period != TimeSpan.MinValue;
+
     private static bool Has(StateRecord? record, ReadOnlyMemory<byte> value) => record is { } found && found.Value.Span.SequenceEqual(value.Span);
 
     /// <summary>Adds the findings that concern the whole store. A reminder table does not show the states beside it.</summary>
@@ -158,30 +177,35 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         }
     }
 
-    private async Task CopyAsync(IEnumerable<ReminderEntry> rows, MovePass pass, CancellationToken cancellationToken)
+    private async Task CopyAsync(IEnumerable<ReminderEntry> rows, RowCensus census, MovePass pass, CancellationToken cancellationToken)
     {
         foreach (var batch in rows.DistinctBy(ReminderId.Of).Chunk(BatchRows))
         {
-            while (!await TryCopyAsync(batch, pass, cancellationToken).ConfigureAwait(false))
+            while (!await TryCopyAsync(batch, census, pass, cancellationToken).ConfigureAwait(false))
                 cancellationToken.ThrowIfCancellationRequested();
         }
     }
 
     /// <returns>False if another silo has changed one of the reminders meanwhile.</returns>
-    private async Task<bool> TryCopyAsync(ReminderEntry[] rows, MovePass pass, CancellationToken cancellationToken)
+    private async Task<bool> TryCopyAsync(ReminderEntry[] rows, RowCensus census, MovePass pass, CancellationToken cancellationToken)
     {
         // Both records of a reminder are in one group, so they are read from one snapshot.
         List<GrainKey> keys = [.. rows.SelectMany(row => new[] { KeyOf(_receiptService, row), KeyOf(_service, row) })];
         var stored = await _records.FindAsync(keys, cancellationToken).ConfigureAwait(false);
         List<(GrainId, LoadedRecord[])> units = [];
-        List<ReminderId> copied = [], conflicts = [];
+        List<ReminderId> copied = [], conflicts = [], held = [];
+        bool? holds = null;
         for (var i = 0; i < rows.Length; i++)
         {
             var (receipt, own, value) = (stored[2 * i], stored[(2 * i) + 1], ReminderRecord.Encode(rows[i].StartAt, rows[i].Period));
             if (Has(receipt, value))
                 continue;
             var nextReceipt = new LoadedRecord(keys[2 * i].Key, value, 0, receipt?.Version ?? 0);
-            if (receipt is { } before ? Has(own, before.Value) : own is null)
+            if (receipt is null && own is null && (holds ??= await Clears.HoldsAsync(Store, cancellationToken).ConfigureAwait(false)))
+            {
+                held.Add(ReminderId.Of(rows[i]));
+            }
+            else if (receipt is { } before ? Has(own, before.Value) : own is null)
             {
                 units.Add((rows[i].GrainId, [nextReceipt, new(keys[(2 * i) + 1].Key, value, 0, own?.Version ?? 0)]));
                 copied.Add(ReminderId.Of(rows[i]));
@@ -205,6 +229,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
             return false;
         }
 
+        held.ForEach(reminder => census.List(RowKind.Held, reminder.ToString()));
         copied.ForEach(reminder => pass.AddChanged(reminder.ToString));
         conflicts.ForEach(reminder => pass.AddConflict(reminder.ToString(), "was changed in both stores"));
         return true;

@@ -61,8 +61,12 @@ internal sealed partial class BackgroundReviews(IServiceProvider services, ILogg
             await moves.ReviewAsync(census, visit: null, _stop.Token).ConfigureAwait(false);
             if (!await census.SaveAsync(moves.Routes, name, moves.InMark.Store, _stop.Token).ConfigureAwait(false))
                 LogUnplaced(name, string.Join(' ', census.Listed.Select(rows => new UnplacedRows(rows))));
-            await StoreMoveTable.ChangeAsync(moves.Routes, name, progress => progress.IsReviewed = true, _stop.Token).ConfigureAwait(false);
-            return true;
+
+            // Rows that were accepted meanwhile need another review.
+            var saved = await StoreMoveTable.ChangeAsync(
+                moves.Routes, name, progress => progress.IsReviewed = !(census.HasHeldRows && progress.HasReleased(moves.InMark.Store)),
+                _stop.Token).ConfigureAwait(false);
+            return saved.IsReviewed || await TryReviewAsync(moves).ConfigureAwait(false);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {

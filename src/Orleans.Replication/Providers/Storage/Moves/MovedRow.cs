@@ -19,6 +19,9 @@ internal sealed record MovedRow(byte[] Key, ulong Hash)
     /// <summary>The start of the state name under which the payload of a row is kept after a conflict.</summary>
     public const string Conflict = "conflict-";
 
+    /// <summary>The hash of a row whose hand-over has met a write. It fits neither store, so a comparison reports a conflict.</summary>
+    public const ulong Overtaken = ulong.MaxValue;
+
     private const byte HasOwner = 1;
     private const byte HasPayload = 2;
     private const byte Shared = 4;

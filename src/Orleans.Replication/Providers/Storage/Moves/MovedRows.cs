@@ -86,6 +86,16 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
     public async Task<MovedRow?> FindAsync(byte[] key, CancellationToken cancellationToken) =>
         MovedRow.Decode(key, await records.FindAsync(KeyOf(key), cancellationToken).ConfigureAwait(false));
 
+    /// <summary>Returns the rows that are not stored, except those whose state is known to have been written or cleared here.</summary>
+    public async Task<List<OldRow>> FindNewAsync(IReadOnlyList<OldRow> rows, Func<byte[], StateId?> resolve, CancellationToken cancellationToken)
+    {
+        var known = await FindAsync([.. rows.Select(row => row.Key)], cancellationToken).ConfigureAwait(false);
+        var added = rows.Where((row, i) => known[i] is null && row.Payload is not null).ToList();
+        var owners = added.ConvertAll(row => resolve(row.Key));
+        var states = await FindStatesAsync(owners.OfType<StateId>(), cancellationToken).ConfigureAwait(false);
+        return [.. added.Where((_, i) => owners[i] is not { } owner || IsBlank(owner, states[owner]))];
+    }
+
     /// <summary>Stores new and changed rows. A changed row replaces its state only if that was not written here since.</summary>
     /// <param name="resolve">Returns the state of a key if only one is possible.</param>
     public async Task AddAsync(IReadOnlyList<OldRow> rows, Func<byte[], StateId?> resolve, MovePass pass, CancellationToken cancellationToken)
@@ -95,7 +105,7 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
         foreach (var (row, before) in rows.Zip(known))
         {
             var hash = MovedRow.HashOf(row.Payload);
-            if (hash == (before?.Hash ?? 0))
+            if (hash == (before?.Hash ?? 0) && !IsLate(before))
                 continue;
 
             // An unfinished hand-over comes first. The next pass sees this row again.
@@ -139,7 +149,9 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
         var again = missed[true].Select(row => row with { Expected = StateOf(row)?.Version ?? 0 }).ToList();
         var now = await FindAsync([.. missed[false].Select(row => row.Key)], cancellationToken).ConfigureAwait(false);
         await KeepAsync(missed[false].Where((row, i) => now[i]?.Version == row.Version), cancellationToken).ConfigureAwait(false);
-        await PutAsync([.. pending.Except(missed[true]).Select(Done), .. again], cancellationToken).ConfigureAwait(false);
+        var overtaken = missed[false].Where(IsLate).ToHashSet();
+        var done = pending.Except(missed[true]).Select(row => Done(overtaken.Contains(row) ? row with { Hash = MovedRow.Overtaken } : row));
+        await PutAsync([.. done, .. again], cancellationToken).ConfigureAwait(false);
         if (again.Count > 0)
             await HandOverAsync(again, cancellationToken).ConfigureAwait(false);
 
@@ -205,6 +217,9 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
             select (KeyOf(state), RecordOf(row), 0L);
         return records.PutAsync([.. kept], cancellationToken);
     }
+
+    /// <summary>True during a hand-over to a state that its grain may have read without this row.</summary>
+    private bool IsLate(MovedRow? row) => row?.Expected is { } expected && (expected != 0 || (mark.IsCopied && !row.IsShared));
 
     private static MovedRow Done(MovedRow row) => row with { Expected = null, Payload = row.IsShared ? row.Payload : null };
 

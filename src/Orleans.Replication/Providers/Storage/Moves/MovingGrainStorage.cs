@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Replication.Cluster.Stores;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Runtime;
 using Orleans.Runtime.Hosting;
 using Orleans.Storage;
@@ -20,6 +21,7 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
     public static void AddTo(IServiceCollection services, string name)
     {
         services.TryAddKeyedSingleton(name, (provider, _) => new StateMoves(provider, name));
+        services.TryAddKeyedSingleton<IRemovalNotes>(DataNames.Of(DataNames.Storage, name), (provider, _) => StateMoves.Of(provider, name));
         services.TryAddSingleton<OldRowGuard>();
         services.TryAddSingleton<IOldRowGuard>(provider => provider.GetRequiredService<OldRowGuard>());
         services.TryAddSingleton<BackgroundReviews>();
@@ -51,7 +53,7 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
             : ChangeAsync(new(grainId, stateName), grainState, isClear: false, cancellationToken);
 
     public Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
-        IsIdle && !guard.IsAnyMovingIn
+        IsIdle && !plain.DeletesOnClear && !guard.IsAnyMovingIn
             ? plain.ClearStateAsync(stateName, grainId, grainState, cancellationToken)
             : ChangeAsync(new(grainId, stateName), grainState, isClear: true, cancellationToken);
 
@@ -66,7 +68,10 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
             {
                 record = await plain.FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false);
                 if (record is not null && moves.Out is { } target)
+                {
+                    await target.DoubtKeysAsync(cancellationToken).ConfigureAwait(false);
                     await target.FollowAsync<T>(state, cancellationToken).ConfigureAwait(false);
+                }
             }
 
             await plain.LoadAsync(state.Name, state.Grain, record, fences, grainState, cancellationToken).ConfigureAwait(false);
@@ -92,7 +97,13 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
                 await AdoptAsync(state, typeof(T), cancellationToken).ConfigureAwait(false);
             if (isClear && await NeedsTombstoneAsync(state, cancellationToken).ConfigureAwait(false))
                 record = GrainRecord.Tombstone;
-            var etag = await plain.ChangeAsync(operation, state.Name, state.Grain, record, grainState.ETag, cancellationToken).ConfigureAwait(false);
+            else if (isClear && plain.DeletesOnClear)
+                await moves.Clears.NoteAsync(cancellationToken).ConfigureAwait(false);
+            if (!grainState.RecordExists && moves.Out is { } target)
+                await target.RequireFreeRowAsync<T>(state, cancellationToken).ConfigureAwait(false);
+            var etag = await (isClear
+                ? plain.ChangeAsync(operation, state.Name, state.Grain, record, grainState.ETag, cancellationToken)
+                : plain.WriteAsync(state.Name, state.Grain, record, grainState, cancellationToken)).ConfigureAwait(false);
             await (moves.Out?.FollowAsync<T>(state, cancellationToken) ?? Task.CompletedTask).ConfigureAwait(false);
             if (isClear)
             {

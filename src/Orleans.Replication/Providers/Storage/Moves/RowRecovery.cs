@@ -7,7 +7,8 @@ namespace Orleans.Replication.Providers.Storage.Moves;
 /// Repairs a move that release 0.2.0 has completed with rows that their grains do not find. It needs no old store, changes
 /// no state, and can be repeated: a recovered row waits for its grain like any other.
 /// </summary>
-internal sealed class RowRecovery(MovedRows rows, RowPlacement placement)
+/// <param name="holds">True to only list the rows under a wrong key (<see cref="ForgottenClears"/>).</param>
+internal sealed class RowRecovery(MovedRows rows, RowPlacement placement, bool holds)
 {
     private static readonly RowKind Uncertain = new(
         "An earlier release may have stored the row for another grain",
@@ -30,7 +31,11 @@ internal sealed class RowRecovery(MovedRows rows, RowPlacement placement)
                     census.List(Uncertain, OldRow.Describe(row.Key));
                 else if (!IsMistaken(row))
                     recovered.AddRange(await ReleaseAsync(row, payload, cancellationToken).ConfigureAwait(false));
-                else if (await FindRightKeyAsync(row, payload, census, cancellationToken).ConfigureAwait(false) is { } key)
+                else if (await FindRightKeyAsync(row, payload, census, cancellationToken).ConfigureAwait(false) is not { } key)
+                    continue;
+                else if (holds)
+                    census.List(RowKind.Held, OldRow.Describe(key));
+                else
                     recovered.Add(new(key, row.Hash) { Payload = payload });
             }
 

@@ -11,15 +11,15 @@ internal sealed class SharedRows
     /// <summary>Beyond this, and in other targets, a move finds such states because their copies do not last.</summary>
     private const int MaxRows = 2_000_000;
 
-    private const ulong Several = 0;
+    /// <summary>Whether several states have a row, by the hash of its key.</summary>
+    private readonly Dictionary<ulong, bool> _values = [];
 
-    /// <summary>The hash of the value of each row, by the hash of its key.</summary>
-    private readonly Dictionary<ulong, ulong> _values = [];
+    public static bool AreCommonIn(IGrainStorage target) => target.GetType().Name == "AdoNetGrainStorage";
 
     public static async Task<SharedRows> FindAsync(MovedRows rows, IGrainStorage target, CancellationToken cancellationToken)
     {
         var shared = new SharedRows();
-        foreach (var group in rows.Records.Route.All().Where(_ => target.GetType().Name == "AdoNetGrainStorage"))
+        foreach (var group in rows.Records.Route.All().Where(_ => AreCommonIn(target)))
         {
             await foreach (var page in group.ScanAsync(new(GrainStorageTable.TableName, [rows.AllRecords]), cancellationToken).ConfigureAwait(false))
             {
@@ -34,8 +34,8 @@ internal sealed class SharedRows
     /// <summary>True if a state that is not cleared has the row of this one.</summary>
     public bool IsUsed(StateId state) => _values.Count > 0 && _values.ContainsKey(RowOf(state));
 
-    /// <summary>True if states with different values have the row of this one.</summary>
-    public bool IsContested(StateId state) => IsUsed(state) && _values[RowOf(state)] == Several;
+    /// <summary>True if several states have the row of this one. Equal values would differ after the next write.</summary>
+    public bool IsContested(StateId state) => IsUsed(state) && _values[RowOf(state)];
 
     private static ulong RowOf(StateId state) => XxHash3.HashToUInt64(OldKeys.Of(OldKeys.AdoNet, state));
 
@@ -44,9 +44,7 @@ internal sealed class SharedRows
         if (value == 0 || state.Grain.Type == MovedRow.Type)
             return;
         var row = RowOf(state);
-        if (_values.TryGetValue(row, out var known))
-            _values[row] = known == value ? value : Several;
-        else if (_values.Count < MaxRows)
-            _values[row] = value;
+        if (_values.ContainsKey(row) is var isKnown && (isKnown || _values.Count < MaxRows))
+            _values[row] = isKnown;
     }
 }

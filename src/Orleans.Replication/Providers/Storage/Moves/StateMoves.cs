@@ -14,7 +14,7 @@ namespace Orleans.Replication.Providers.Storage.Moves;
 /// The moves of one storage provider, and its rows from an old store. Every provider has this as a keyed service, because
 /// a move also concerns silos without its setting.
 /// </summary>
-internal sealed class StateMoves
+internal sealed class StateMoves : IRemovalNotes
 {
     private readonly IServiceProvider _services;
     private readonly Lazy<StatesMoveIn?> _in;
@@ -30,6 +30,7 @@ internal sealed class StateMoves
         Provider = DataNames.Of(DataNames.Storage, name);
         (InMark, OutMark) = (MoveMark.In(Routes, Provider), MoveMark.Out(Routes, Provider));
         Rows = new(name, new(services, route, GrainStorageTable.TableName), InMark, IsTransactional);
+        Clears = new(Routes, InMark, options.DeleteStateOnClear);
         _in = new(() => services.GetKeyedService<StatesMoveIn>(InMark.Name));
         _out = new(() => services.GetKeyedService<StatesMoveOut>(OutMark.Name));
     }
@@ -42,6 +43,8 @@ internal sealed class StateMoves
     public IGrainStorageSerializer Serializer { get; }
 
     public MovedRows Rows { get; }
+
+    public ForgottenClears Clears { get; }
 
     public MoveMark InMark { get; }
 
@@ -96,6 +99,8 @@ internal sealed class StateMoves
         static (string, string) Name(StateMapping state) => (state.Type, state.StateName);
     }
 
+    public Task NoteRemovalAsync(GrainId grain, string name, CancellationToken cancellationToken) => Clears.NoteAsync(cancellationToken);
+
     /// <summary>Creates the record of a state that has none, if the old store has or had a row for it.</summary>
     /// <param name="type">The type of the state; null if it is unknown.</param>
     /// <returns>The row; null if there is none.</returns>
@@ -131,7 +136,11 @@ internal sealed class StateMoves
     public async Task ReviewAsync(RowCensus census, Func<List<MovedRow>, RowVerdict[], Task>? visit, CancellationToken cancellationToken)
     {
         if (InMark.IsUnchecked)
-            await new RowRecovery(Rows, Placement).RunAsync(census, cancellationToken).ConfigureAwait(false);
+        {
+            var holds = await Clears.HoldsAsync(InMark.Store, cancellationToken).ConfigureAwait(false);
+            await new RowRecovery(Rows, Placement, holds).RunAsync(census, cancellationToken).ConfigureAwait(false);
+        }
+
         await foreach (var page in Rows.ScanAsync(cancellationToken).ConfigureAwait(false))
         {
             RowVerdict[] verdicts = [];

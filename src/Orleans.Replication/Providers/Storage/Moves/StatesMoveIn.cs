@@ -22,6 +22,10 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     private static readonly RowKind Reminders = new(
         "The old store also has reminders, which no move copies", "Add MoveRemindersFrom. Otherwise they go with the old store.");
 
+    private static readonly RowKind Journals = new(
+        "The old store also has journals of durable grains or jobs, which no move copies",
+        "Keep their provider and this store, or copy their data through grain calls. With AddRaftJournalStorage, they start empty.");
+
     private static readonly RowKind Refused = new("Rows that cannot be copied", "Each example has its remedy. These rows go with the old store.");
 
     private readonly StateMoves _moves;
@@ -31,6 +35,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     private readonly Lock _lock = new();
     private Task? _checking;
     private bool _hasMapped;
+    private volatile bool _mayHold = true;
 
     private StatesMoveIn(IServiceProvider services, string name, StateMoves moves, IOldStates old, StateMoveInOptions options)
         : base(services, moves.InMark, options)
@@ -60,6 +65,8 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     public override string Store { get; }
 
     public override string KeyFormat => _old.KeyFormat;
+
+    public ForgottenClears Clears => _moves.Clears;
 
     public IReadOnlyList<StateMapping> Mappings { get; }
 
@@ -154,6 +161,12 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
 
         if (_rows.Refuse(row) is { } reason)
             throw new ReplicationConfigurationException($"The state cannot be copied from the old store. {reason}");
+        if (_mayHold && (_mayHold = await Clears.HoldsAsync(Store, cancellationToken).ConfigureAwait(false)))
+        {
+            throw new ReplicationConfigurationException(
+                $"'{Mark.Name}' holds the {OldRow.Describe(key)} back, and will list it. {RowKind.Held.Text}. {RowKind.Held.Remedy}");
+        }
+
         await _rows.AddAsync([row], Resolve, new MovePass(), cancellationToken).ConfigureAwait(false);
         return true;
     }
@@ -171,6 +184,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         if (Mark.IsCopied && _moves.OutMark.Exists)
             return;
         var census = new RowCensus();
+        var held = await Clears.HoldsAsync(Store, cancellationToken).ConfigureAwait(false) ? census : null;
         HashSet<ulong> seen = [];
         List<OldRow> batch = [];
         var (bytes, limit) = (0L, Options.MaxRowsPerSecond is > 0 and < BatchRows and var rate ? rate : BatchRows);
@@ -180,7 +194,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
                 continue;
             if (batch.Count >= limit || bytes >= BatchBytes)
             {
-                await CopyAsync(batch, row.Cursor, pass, cancellationToken).ConfigureAwait(false);
+                await CopyAsync(batch, row.Cursor, held, pass, cancellationToken).ConfigureAwait(false);
                 (batch, bytes) = ([], 0);
             }
 
@@ -196,12 +210,12 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
                 seen.Add(XxHash3.HashToUInt64(row.Key));
         }
 
-        await CopyAsync(batch, pass.Cursor, pass, cancellationToken).ConfigureAwait(false);
+        await CopyAsync(batch, pass.Cursor, held, pass, cancellationToken).ConfigureAwait(false);
         if (pass.IsFirst)
             return;
         await ReviewAsync(census, seen, pass, cancellationToken).ConfigureAwait(false);
         await JudgeStoreAsync(census, cancellationToken).ConfigureAwait(false);
-        if (await census.SaveAsync(Routes, Mark.Name, Store, cancellationToken).ConfigureAwait(false) && pass.IsClean)
+        if (await census.SaveAsync(Routes, Mark.Name, Store, cancellationToken).ConfigureAwait(false) && pass.IsClean && !census.HasHeldRows)
             await Mark.SetCopiedAsync(Store, KeyFormat, cancellationToken).ConfigureAwait(false);
     }
 
@@ -270,6 +284,10 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         if (!mark.Exists && !Services.GetServices<StoreMove>().Any(move => move.Mark.Name == mark.Name)
             && await _old.CountRemindersAsync(cancellationToken).ConfigureAwait(false) is > 0 and var count)
             census.List(Reminders, example: null, count);
+
+        // Their number is left out, because an acceptance must last while their provider goes on writing.
+        if (await _old.HasJournalsAsync(cancellationToken).ConfigureAwait(false))
+            census.List(Journals, example: null, rows: 0);
     }
 
     /// <summary>A row waits if its grain keeps the state in another provider, or if a class without a mapping fits it too.</summary>
@@ -282,9 +300,16 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     private bool IsOfNeighbor(byte[] key) => Neighbors.Any(other =>
         other.KeyFormat == KeyFormat && other.Resolve(key) is { } state && IsElsewhere(state) && !_moves.Placement.HasRival(key, state));
 
-    private async Task CopyAsync(List<OldRow> batch, string next, MovePass pass, CancellationToken cancellationToken)
+    /// <param name="held">Lists the rows that may bring a cleared state back; null to copy them.</param>
+    private async Task CopyAsync(List<OldRow> batch, string next, RowCensus? held, MovePass pass, CancellationToken cancellationToken)
     {
         List<OldRow> rows = [.. batch.DistinctBy(row => new IdSpan(row.Key))];
+        foreach (var row in held is null ? [] : await _rows.FindNewAsync(rows, Resolve, cancellationToken).ConfigureAwait(false))
+        {
+            held!.List(RowKind.Held, OldRow.Describe(row.Key));
+            rows.Remove(row);
+        }
+
         await RepeatAsync(() => _rows.AddAsync(rows, Resolve, pass, cancellationToken), Time, cancellationToken).ConfigureAwait(false);
         var count = rows.Count(row => !row.HasTwin || !_moves.Placement.IsMistaken(row.Key));
         await pass.AdvanceAsync(count, next, cancellationToken).ConfigureAwait(false);

@@ -29,6 +29,38 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
 
     private IStateDeclarations Declared => moves.Declarations;
 
+    /// <summary>Runs before a change of a state that has no value here. A row for it in the target may be another state's.</summary>
+    /// <exception cref="ReplicationConfigurationException">The move is complete, and a database has such a row.</exception>
+    public async Task RequireFreeRowAsync<T>(StateId state, CancellationToken cancellationToken)
+    {
+        var theirs = new GrainState<T>();
+        try
+        {
+            await Target.ReadStateAsync(state.Name, state.Grain, theirs, cancellationToken).ConfigureAwait(false);
+            if (!theirs.RecordExists || MovedRow.HashOf(await Own.FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false)) != 0)
+                return;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException && !cancellationToken.IsCancellationRequested)
+        {
+            // Only a comparison can tell.
+            theirs.RecordExists = false;
+        }
+
+        if (theirs.RecordExists && SharedRows.AreCommonIn(Target)
+            && (await StoreMoveTable.ReadAsync(Routes, Mark.Name, cancellationToken).ConfigureAwait(false)).IsEqual)
+        {
+            throw new ReplicationConfigurationException(
+                $"The target of '{Mark.Name}' has the {OldRow.Describe(OldKeys.Of(OldKeys.AdoNet, state))} already. If another state "
+                + "has that row, use another key or state name. If it is a leftover, delete it there. Nothing was written.");
+        }
+
+        await TryReportMissAsync(cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Runs when a state may have arrived without that check. The move then needs another comparison.</summary>
+    public Task DoubtKeysAsync(CancellationToken cancellationToken) =>
+        SharedRows.AreCommonIn(Target) ? TryReportMissAsync(cancellationToken) : Task.CompletedTask;
+
     /// <summary>Makes the target follow a write or a clear.</summary>
     public Task FollowAsync<T>(StateId state, CancellationToken cancellationToken) =>
         FollowAsync(() => CopyAsync(new(state, typeof(T)), cancellationToken), cancellationToken);
@@ -42,6 +74,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
             if (await Own.FindAsync(grain, name, cancellationToken).ConfigureAwait(false) is not { } record)
                 return;
             var type = TypeOf(state, record.Value) ?? throw new NotSupportedException(NoType);
+            await DoubtKeysAsync(cancellationToken).ConfigureAwait(false);
             await CopyAsync(new(state, type), cancellationToken).ConfigureAwait(false);
         }
     }
