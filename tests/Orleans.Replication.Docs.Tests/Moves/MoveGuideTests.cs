@@ -29,6 +29,7 @@ public sealed class MoveGuideTests
         await shop.WriteAsync(old.Grains, ..);
         await shop.WriteAsync(old.Grains, ..1, clears: true);
         await Shop.DeliverAsync(old.Grains, batch: 4);
+        await Shop.One<TickingItem>(old.Grains).Write(1);
 
         await using (var silos = new ShopSilos(store, siloCount))
         {
@@ -41,6 +42,8 @@ public sealed class MoveGuideTests
             await shop.CompareAsync(silos.Grains, ..2);
             await shop.WriteAsync(silos.Grains, 1..2);
             await shop.WriteAsync(silos.Grains, 2..3, clears: true);
+            await Shop.One<DurableItem>(silos.Grains).Write(7);
+            await Shop.AwaitTickAsync(silos.Grains);
             await silos.AwaitMovesAsync();
             Assert.Equal(0, await silos.RunStoresAsync("--check"));
 
@@ -48,6 +51,7 @@ public sealed class MoveGuideTests
             await store.DisposeAsync();
             await shop.CompareAsync(silos.Grains, ..^1);
             await Shop.DeliverAsync(silos.Grains, batch: 4);
+            await Shop.AwaitTickAsync(silos.Grains);
 
             await store.StartAsync();
             await MoveOutAsync(shop, silos, store);
@@ -57,6 +61,7 @@ public sealed class MoveGuideTests
         await shop.CompareAsync(old.Grains, ..);
         await shop.WriteAsync(old.Grains, ..4);
         await Shop.DeliverAsync(old.Grains, batch: 4);
+        await Shop.AwaitTickAsync(old.Grains);
     }
 
     private static async Task MoveOutAsync(Shop shop, ShopSilos silos, OtherStore target)
@@ -75,5 +80,11 @@ public sealed class MoveGuideTests
         Assert.Equal(0, await silos.RunStoresAsync("--check"));
         await shop.WriteAsync(silos.Grains, 1..2);
         await shop.WriteAsync(silos.Grains, 3..4, clears: true);
+
+        // No move copies a durable grain, and the summary must say so.
+        Assert.Equal(7, await Shop.One<DurableItem>(silos.Grains).Read());
+        Assert.Contains(
+            await silos.Moves.GetStatusAsync(TestContext.Current.CancellationToken),
+            move => move.Summary.Contains("No move copies the data of durable-journals", StringComparison.Ordinal));
     }
 }

@@ -22,6 +22,15 @@ internal sealed class Shop
     public static Task DeliverAsync(IGrainFactory grains, int batch) => Eventually.PollAsync(
         _ => grains.GetGrain<ISubscriber>($"shelf-{batch}").Publish(), "an event to arrive", TestContext.Current.CancellationToken);
 
+    public static IItem One<TGrain>(IGrainFactory grains) => grains.GetGrain<ITextItem>("one", typeof(TGrain).FullName);
+
+    public static async Task AwaitTickAsync(IGrainFactory grains)
+    {
+        var before = await One<TickingItem>(grains).Read();
+        await Eventually.PollAsync(
+            async _ => await One<TickingItem>(grains).Read() > before, "a reminder to tick", TestContext.Current.CancellationToken);
+    }
+
     /// <summary>Gives new values to the grains of some batches, or clears them.</summary>
     public Task WriteAsync(IGrainFactory grains, Range batches, bool clears = false) => ForEachAsync(batches, item =>
     {

@@ -1,5 +1,7 @@
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Concurrency;
 using Orleans.EventSourcing;
+using Orleans.Journaling;
 using Orleans.Providers;
 using Orleans.Streams;
 using Orleans.Transactions.Abstractions;
@@ -135,6 +137,29 @@ public sealed class ReminderItem(IServiceProvider services) : Grain, ITextItem, 
     }
 
     public Task ReceiveReminder(string reminderName, TickStatus status) => Task.CompletedTask;
+}
+
+/// <summary>A write registers a reminder with that many seconds. The value is the number of ticks of this activation.</summary>
+public sealed class TickingItem : Grain, ITextItem, IRemindable
+{
+    private int _ticks;
+
+    public Task<int> Read() => Task.FromResult(_ticks);
+
+    public Task Write(int value) => this.RegisterOrUpdateReminder("tick", TimeSpan.Zero, TimeSpan.FromSeconds(value));
+
+    public Task ReceiveReminder(string reminderName, TickStatus status) => Task.FromResult(++_ticks);
+}
+
+public sealed class DurableItem([FromKeyedServices("stock")] IDurableValue<int> stock) : DurableGrain, ITextItem
+{
+    public Task<int> Read() => Task.FromResult(stock.Value);
+
+    public async Task Write(int value)
+    {
+        stock.Value = value;
+        await WriteStateAsync();
+    }
 }
 
 public interface ISubscriber : ITextItem

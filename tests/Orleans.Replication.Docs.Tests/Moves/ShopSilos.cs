@@ -1,10 +1,12 @@
 using System.Net;
+using System.Text.Json.Serialization.Metadata;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
+using Orleans.Journaling.Json;
 using Orleans.Replication.Cli;
 using Orleans.Replication.Nemesis.Processes;
 using Orleans.Replication.Tests.Silos;
@@ -22,6 +24,8 @@ internal sealed class ShopSilos(OtherStore store, int count = 1) : IAsyncDisposa
     private readonly WebApplication?[] _apps = new WebApplication?[count];
 
     public IGrainFactory Grains => _apps[0]!.Services.GetRequiredService<IGrainFactory>();
+
+    public IStoreMoves Moves => _apps[0]!.Services.GetRequiredService<IStoreMoves>();
 
     private static CancellationToken Token => TestContext.Current.CancellationToken;
 
@@ -70,7 +74,7 @@ internal sealed class ShopSilos(OtherStore store, int count = 1) : IAsyncDisposa
         {
             try
             {
-                var moves = await _apps[0]!.Services.GetRequiredService<IStoreMoves>().GetStatusAsync(token);
+                var moves = await Moves.GetStatusAsync(token);
                 open = [.. moves.Where(move => move.Phase != StoreMovePhase.Complete)];
             }
             catch (ReplicationUnavailableException)
@@ -125,8 +129,11 @@ internal sealed class ShopSilos(OtherStore store, int count = 1) : IAsyncDisposa
             var port = FreePorts.Take(1)[0];
             if (!setup.ToString().Contains("Raft", StringComparison.Ordinal))
                 silo.UseDevelopmentClustering(new IPEndPoint(IPAddress.Loopback, port));
+            else
+                silo.AddRaftJournalStorageAsDefault().UseJsonJournalFormat(new DefaultJsonTypeInfoResolver());
             silo.ConfigureEndpoints(IPAddress.Loopback, port, gatewayPort: 0)
                 .Configure<ClusterOptions>(options => options.ClusterId = options.ServiceId = "shop")
+                .Configure<ReminderOptions>(options => options.MinimumReminderPeriod = TimeSpan.FromSeconds(1))
                 .Configure<GrainDirectoryOptions>(options => options.CacheSize = 1000)
                 .Configure<TransactionalStateOptions>(options => options.LockTimeout = options.LockAcquireTimeout = Patience)
                 .Configure<RaftReplicationOptions>(options =>

@@ -26,15 +26,42 @@ public sealed class WrongSetupTests
     [InlineData(Server.MariaDb)]
     public Task Nor_are_they_with_the_older_keys(Server server) => TryAllAsync(server, hasOldKeys: true, Mistake.WrongMove);
 
+    [Fact]
+    public async Task A_silo_that_loses_its_reminder_service_with_the_move_does_not_start()
+    {
+        await using var store = new OtherStore(Server.Redis);
+        await store.StartAsync();
+        await FillAsync(store);
+        await using var silos = new ShopSilos(store);
+        await silos.StartAsync(store.MovingIn.Without("UseRaftReminderService"));
+        await silos.AwaitMovesAsync();
+
+        var refusal = await FindRefusalAsync(silos, store.MovedIn.Without("UseRaftReminderService"));
+
+        Assert.Contains("UseRaftReminderService", refusal, StringComparison.Ordinal);
+        Assert.Null(await FindRefusalAsync(silos, store.MovedIn));
+    }
+
+    [Fact]
+    public async Task Journals_of_durable_grains_in_Redis_are_listed()
+    {
+        await using var store = new OtherStore(Server.Redis);
+        await store.StartAsync();
+        await FillAsync(store);
+        await using var redis = await StackExchange.Redis.ConnectionMultiplexer.ConnectAsync(store.ConnectionString);
+        await redis.GetDatabase().StringSetAsync("shop/journaling:one", "data");
+        await using var silos = new ShopSilos(store);
+
+        await silos.StartAsync(store.MovingIn);
+
+        Assert.Contains(await silos.AwaitMovesAsync(IsStopped), move => move.Summary.Contains("durable grains", StringComparison.Ordinal));
+    }
+
     private static async Task TryAllAsync(Server server, bool hasOldKeys, Mistake mistake)
     {
         await using OtherStore store = new(server, hasOldKeys), empty = new(server);
         await Task.WhenAll(store.StartAsync(), empty.StartAsync());
-        await using var old = new ShopSilos(store);
-        await old.StartAsync(store.WithoutRaft);
-        var shop = new Shop(old.Grains, store, batches: 1);
-        await shop.WriteAsync(old.Grains, ..);
-        await old.StopAsync();
+        var shop = await FillAsync(store);
 
         await Assert.AllAsync(SetupsWith(mistake, store, empty, store.WayIn(!hasOldKeys)), async setup =>
         {
@@ -43,6 +70,15 @@ public sealed class WrongSetupTests
             output.WriteLine($"Mistake: '{string.Concat(wrong.Except(right))}' for '{string.Concat(right.Except(wrong))}'");
             output.WriteLine($"Result: {await TryAsync(shop, store, setup)}");
         });
+    }
+
+    private static async Task<Shop> FillAsync(OtherStore store)
+    {
+        await using var old = new ShopSilos(store);
+        await old.StartAsync(store.WithoutRaft);
+        var shop = new Shop(old.Grains, store, batches: 1);
+        await shop.WriteAsync(old.Grains, ..);
+        return shop;
     }
 
     private static IEnumerable<Setup> SetupsWith(Mistake mistake, OtherStore store, OtherStore empty, Setup otherKeys)
