@@ -10,7 +10,7 @@ updates:
       dotnet:
         patterns: ["Microsoft.Extensions.*", "Microsoft.AspNetCore.*", "System.*"]
     ignore:
-      # Each version of the consensus engine is checked against docs/safety.md by hand.
+      # Each version of the consensus engine is checked against docs/internals/safety.md by hand.
       - dependency-name: DotNext.Net.Cluster
   - package-ecosystem: npm
     directory: /tests/Orleans.Replication.Libp2p.Tests/Interop/js

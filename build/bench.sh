@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures, and prints tables and (but for 'frames') one JSON object as the last line. All sides of a comparison run in alternating rounds of one run.
-#   build/bench.sh [storage] [--quick] [--parts NAME...] [--picture docs/storage.svg] [--json FILE]
+#   build/bench.sh [storage] [--quick] [--parts NAME...] [--picture docs/images/storage.svg] [--json FILE]
 #                                                         a durable write of 256 bytes at 1, 16, 64 and 256 callers: Orleans' grain storage on this library, on Redis
 #                                                         (appendfsync always) and on PostgreSQL; ApplyAsync beside a put into a three-member etcd; also reads,
 #                                                         new keys, larger values and Redis with replicas. About 15 minutes, 8 with --quick. Systems that are not installed are left out:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the share of the silo package's lines that random seeds of the simulator run, for each folder (docs/testing.md).
+# Prints the share of the silo package's lines that random seeds of the simulator run, for each folder (docs/internals/testing.md).
 #   build/coverage.sh [OPTION...]      the options of build/simulate.sh; default: 60 seeds of the world 'application'
 # artifacts/coverage.info has each line, in the format of LCOV. Generated code does not count.
 set -euo pipefail

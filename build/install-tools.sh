@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the programs that tests need (docs/testing.md), on Debian or Ubuntu. Uses sudo unless it runs as root.
+# Installs the programs that tests need (docs/internals/testing.md), on Debian or Ubuntu. Uses sudo unless it runs as root.
 #   build/install-tools.sh [--all]      (--all: also those of the longest tests)
 # SeaweedFS needs micromamba. It goes into a folder that build/environment.sh adds to the PATH.
 set -uo pipefail

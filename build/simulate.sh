@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the simulator and runs it (docs/testing.md). Needs Linux and a C compiler.
+# Builds the simulator and runs it (docs/internals/testing.md). Needs Linux and a C compiler.
 #   build/simulate.sh [--seed N] [--minutes M]      random worlds; --help lists all options
 # A failure prints the seed, the violated rule and a short history. The last line is "N passed, N failed".
 # Exit codes: 0 nothing was violated, 1 something was, 3 the simulator cannot run on this machine.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds and runs the quick tests and the simulator's scenarios (docs/testing.md).
+# Builds and runs the quick tests and the simulator's scenarios (docs/internals/testing.md).
 #   build/test.sh [--long | --all] [--configuration Debug|Release] [--no-build]      (default: Release)
 # With --long also the long tests, and a drill for each kind of fault: real silos are killed, paused and cut off from each other.
 # With --all also the other drills.

@@ -4,7 +4,7 @@ labels: [bug]
 body:
   - type: markdown
     attributes:
-      value: "Is it a message in the log? Look for its text in docs/alarms.md first. Report vulnerabilities in private: see SECURITY.md."
+      value: "Is it a message in the log? Look for its text in docs/repair/alarms.md first. Report vulnerabilities in private: see SECURITY.md."
   - type: textarea
     id: what
     attributes:

@@ -15,7 +15,7 @@ public sealed class SerializerAnalyzer : DiagnosticAnalyzer
         "Usage",
         DiagnosticSeverity.Warning,
         isEnabledByDefault: true,
-        helpLinkUri: "https://github.com/OWNER/Orleans.Replication/blob/main/docs/alarms.md#a-type-cannot-be-serialized");
+        helpLinkUri: "https://github.com/OWNER/Orleans.Replication/blob/main/docs/repair/alarms.md#a-type-cannot-be-serialized");
 
     /// <inheritdoc/>
     public override ImmutableArray<DiagnosticDescriptor> SupportedDiagnostics { get; } = [Rule];

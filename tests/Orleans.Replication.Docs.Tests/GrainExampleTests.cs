@@ -7,7 +7,7 @@ namespace Orleans.Replication.Docs.Tests;
 [Trait("Takes", "long")]
 public sealed partial class GrainExampleTests
 {
-    private const string GettingStarted = "docs/getting-started.md";
+    private const string GettingStarted = "docs/start/getting-started.md";
 
     [Fact]
     public async Task The_shop_of_the_guides_answers_its_requests_and_its_client_as_the_pages_show()
@@ -15,7 +15,7 @@ public sealed partial class GrainExampleTests
         const string AccessToken = "a token for the client of the shop";
         using var shop = new ExampleProcess(new(GettingStarted, "MapGet")
         {
-            Types = [GettingStarted, "docs/replicated-grains.md", "docs/recipes.md", "docs/operations.md"],
+            Types = [GettingStarted, "docs/build/replicated-grains.md", "docs/build/recipes.md", "docs/operate/monitoring.md"],
             Checks = "ShopChecks",
         });
         var ports = FreePorts.Take(2);
@@ -29,7 +29,7 @@ public sealed partial class GrainExampleTests
 
         await CheckRequestsAsync(http);
 
-        using var client = new ExampleProcess(new("docs/clients.md", "GetState")
+        using var client = new ExampleProcess(new("docs/build/clients.md", "GetState")
         {
             Types = [GettingStarted],
             SiloAddress = $"127.0.0.1:{ports[1]}",
@@ -53,7 +53,7 @@ public sealed partial class GrainExampleTests
     [InlineData("new TestClusterBuilder")]
     public async Task The_tests_of_a_grain_pass(string text)
     {
-        using var program = new ExampleProcess(new("docs/testing-grains.md", text) { Types = [GettingStarted] });
+        using var program = new ExampleProcess(new("docs/build/testing-grains.md", text) { Types = [GettingStarted] });
 
         // A failed assertion of the page ends the program with an error.
         Assert.Empty(await program.RunToEndAsync());

@@ -6,12 +6,12 @@ namespace Orleans.Replication.Docs.Tests;
 
 /// <summary>
 /// Compiles every C# sample of the documentation, as in a web project with Orleans and implicit usings. Samples see the types that other samples of their page declare, and those of
-/// docs/getting-started.md.
+/// docs/start/getting-started.md.
 /// </summary>
 [Trait("Takes", "long")]
 public sealed class SampleTests
 {
-    private const string GettingStarted = "docs/getting-started.md";
+    private const string GettingStarted = "docs/start/getting-started.md";
 
     /// <summary>What the SDKs of .NET and Orleans import in a new web project.</summary>
     internal const string ImplicitUsings = """

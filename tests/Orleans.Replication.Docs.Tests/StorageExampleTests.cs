@@ -7,9 +7,9 @@ public sealed class StorageExampleTests
     [Fact]
     public async Task The_examples_of_streams_and_shards_work_on_the_silo_with_all_providers()
     {
-        using var silo = new ExampleProcess(new("docs/storage.md", "AddRaftStreams")
+        using var silo = new ExampleProcess(new("docs/build/storage.md", "AddRaftStreams")
         {
-            Types = ["docs/getting-started.md", "docs/storage.md", "docs/streams.md", "docs/shards.md"],
+            Types = ["docs/start/getting-started.md", "docs/build/storage.md", "docs/build/streams.md", "docs/operate/shards.md"],
             Checks = "StorageChecks",
         });
 
@@ -21,7 +21,7 @@ public sealed class StorageExampleTests
     [Fact]
     public async Task The_scheduled_job_runs()
     {
-        const string Jobs = "docs/scheduled-jobs.md";
+        const string Jobs = "docs/build/scheduled-jobs.md";
         using var silo = new ExampleProcess(new(Jobs, "UseOrleans") { Types = [Jobs], Checks = "JobChecks" });
 
         await silo.RunChecksAsync();
@@ -30,7 +30,7 @@ public sealed class StorageExampleTests
     [Fact]
     public async Task The_group_without_Orleans_prints_its_record()
     {
-        using var program = new ExampleProcess(new("docs/without-orleans.md", "new RaftNode("));
+        using var program = new ExampleProcess(new("docs/libraries/without-orleans.md", "new RaftNode("));
 
         Assert.Matches("^hello, version [1-9][0-9]*$", Assert.Single(await program.RunToEndAsync()));
     }

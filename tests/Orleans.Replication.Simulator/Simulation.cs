@@ -209,7 +209,7 @@ internal sealed class Simulation
 /// <summary>A violated rule, with the last lines of the history and the state at the end.</summary>
 internal sealed record Violation(string Rule, string Text, IReadOnlyList<string> History);
 
-/// <summary>The rules that the simulator checks. The numbers are those of <c>docs/safety.md</c>.</summary>
+/// <summary>The rules that the simulator checks. The numbers are those of <c>docs/internals/safety.md</c>.</summary>
 internal static class Rules
 {
     public const string OneLeader = "SAFETY 1: one leader in a term, and terms never go back";

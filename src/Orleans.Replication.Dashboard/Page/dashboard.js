@@ -121,7 +121,7 @@ const sections = {
 
   backup: ({ self, backup }) => self && [
     heading("Last backup", backup?.isRunning ? "A backup is running" : backup?.next && `Next: ${new Date(backup.next).toLocaleString()}`),
-    !backup ? quiet("No backups are scheduled. See docs/scheduled-backups.md.")
+    !backup ? quiet("No backups are scheduled. See docs/operate/backups.md.")
       : !backup.name ? quiet("No scheduled backup has succeeded yet.")
       : [el("p", "", el("b", "", age(backup.ageSeconds)), `, ${bytes(backup.bytes)}, ${backup.kept} kept`), quiet(`${backup.name} in ${backup.location}`)]],
 };

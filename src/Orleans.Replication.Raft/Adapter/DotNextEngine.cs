@@ -14,7 +14,7 @@ using static Orleans.Replication.Raft.Messages.RaftRequest;
 namespace Orleans.Replication.Raft.Adapter;
 
 /// <summary>
-/// Implements Raft on DotNext.Net.Cluster (docs/engine.md). This class has no state of the protocol. It puts the parts together,
+/// Implements Raft on DotNext.Net.Cluster (docs/internals/engine.md). This class has no state of the protocol. It puts the parts together,
 /// starts and stops them, and passes each call to the part that it belongs to.
 /// </summary>
 internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner

@@ -1,7 +1,7 @@
 namespace Orleans.Replication.Raft.Model;
 
 /// <summary>
-/// The cluster versions. Each stands for a set of formats, tables and messages (docs/formats.md). A member uses only
+/// The cluster versions. Each stands for a set of formats, tables and messages (docs/reference/formats.md). A member uses only
 /// those of its group's version, so that older members can take part until the version has risen (SAFETY 15).
 /// </summary>
 internal static class ClusterVersions

@@ -2,7 +2,7 @@ using Orleans.Replication.Groups.Catalog;
 
 namespace Orleans.Replication.Hosting;
 
-/// <summary>The only list of the kinds of data. A new kind needs its folder, and one line here (docs/kinds.md).</summary>
+/// <summary>The only list of the kinds of data. A new kind needs its folder, and one line here (docs/internals/kinds.md).</summary>
 internal static class BuiltInKinds
 {
     public static DataKind[] Create() =>

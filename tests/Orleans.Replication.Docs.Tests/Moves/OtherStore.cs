@@ -15,7 +15,7 @@ public enum Server
 /// <param name="hasOldKeys">For Redis, keys without a state name. For SQL, the hasher of Orleans 3.</param>
 internal sealed class OtherStore(Server server, bool hasOldKeys = false) : IAsyncDisposable
 {
-    private const string RedisGuide = "docs/coming-from-redis.md";
+    private const string RedisGuide = "docs/adopt/from-redis.md";
     private const string RedisOptions = "options => options.ConfigurationOptions = redis";
     private const string SqlSettings = "(options.Invariant, options.ConnectionString) = (\"Npgsql\", database)";
     private const string SqlOptions = $"options => {SqlSettings}";
@@ -41,7 +41,7 @@ internal sealed class OtherStore(Server server, bool hasOldKeys = false) : IAsyn
     {
         get
         {
-            var added = new Setup([.. Setup.Read("docs/other-stores.md", "MoveStatesTo").Lines
+            var added = new Setup([.. Setup.Read("docs/adopt/other-stores.md", "MoveStatesTo").Lines
                 .Where(line => line.StartsWith('.') && !line.Contains("Raft", StringComparison.Ordinal))]);
             added = IsRedis ? added : added.Replace(RedisOptions, SqlOptions).Replace("Redis", "AdoNet");
             return MovedIn.With(Adapt(added, hasOldKeys, "GrainStorage").Lines);
@@ -57,7 +57,7 @@ internal sealed class OtherStore(Server server, bool hasOldKeys = false) : IAsyn
     private string Kind => IsRedis ? "Redis" : "AdoNet";
 
     public Setup WayIn(bool withOldKeys) =>
-        Adapt(Setup.Read(IsRedis ? RedisGuide : "docs/coming-from-sql.md", "--rehearse"), withOldKeys, "MoveStatesFrom");
+        Adapt(Setup.Read(IsRedis ? RedisGuide : "docs/adopt/from-sql.md", "--rehearse"), withOldKeys, "MoveStatesFrom");
 
     /// <summary>Starts empty servers. Skips the test if they are not installed.</summary>
     public async Task StartAsync()

@@ -1,6 +1,6 @@
 namespace Orleans.Replication.Raft.Tests.Damage;
 
-/// <summary>The file <c>DamageMatrix.md</c>: the expected results, which <c>docs/damage.md</c> summarizes.</summary>
+/// <summary>The file <c>DamageMatrix.md</c>: the expected results, which <c>docs/repair/damage.md</c> summarizes.</summary>
 internal static class DamageTable
 {
     public const string Head = """

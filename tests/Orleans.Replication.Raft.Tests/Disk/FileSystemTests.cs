@@ -1,6 +1,6 @@
 namespace Orleans.Replication.Raft.Tests.Disk;
 
-/// <summary>The differences between the file systems of the platforms (docs/platforms.md).</summary>
+/// <summary>The differences between the file systems of the platforms (docs/reference/platforms.md).</summary>
 public sealed class FileSystemTests : IDisposable
 {
     private readonly string _folder = Directory.CreateTempSubdirectory("raft-Zoë 日本-").FullName;

@@ -14,7 +14,7 @@ using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Hosting;
 
-/// <summary>A web application with a silo, as docs/operations.md has it.</summary>
+/// <summary>A web application with a silo, as docs/operate/monitoring.md has it.</summary>
 public sealed class WebServerFirstTests : IDisposable
 {
     private readonly TestFolder _folder = new();
@@ -99,7 +99,7 @@ public sealed class WebServerFirstTests : IDisposable
             }));
         configure?.Invoke(builder.Services);
 
-        // What docs/operations.md says:
+        // What docs/operate/monitoring.md says:
         builder.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
         builder.Host.StartWebServerFirst();
 

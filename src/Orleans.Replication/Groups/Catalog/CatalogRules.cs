@@ -24,7 +24,7 @@ internal sealed record SiloClaims(IReadOnlyList<CatalogEntry> Claims)
 /// <param name="Writes">The new and the changed entries, in the order of the claims.</param>
 internal sealed record CatalogVerdict(IReadOnlyList<CatalogConflict> Conflicts, IReadOnlyList<CatalogEntry> Writes);
 
-/// <summary>The rules of the catalog, as pure functions (docs/catalog.md).</summary>
+/// <summary>The rules of the catalog, as pure functions (docs/operate/catalog.md).</summary>
 internal static class CatalogRules
 {
     /// <summary>The maximum number of classes, of types and of serializers that an entry lists.</summary>

@@ -12,7 +12,7 @@ namespace Orleans.Replication.Groups.Catalog;
 /// </summary>
 /// <remarks>
 /// A description has no state, and works without a silo. The defaults fit keys of the form <c>provider | grain | name</c>.
-/// See docs/kinds.md.
+/// See docs/internals/kinds.md.
 /// </remarks>
 /// <param name="kind">The name in the catalog, in lines and in listings.</param>
 /// <param name="table">The table with the records.</param>

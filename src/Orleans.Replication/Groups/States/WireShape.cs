@@ -24,7 +24,7 @@ internal enum WireKind
 }
 
 /// <summary>
-/// The fields that Orleans' binary serializer writes for a type, each with its kind. docs/formats.md defines the text.
+/// The fields that Orleans' binary serializer writes for a type, each with its kind. docs/reference/formats.md defines the text.
 /// </summary>
 internal sealed class WireShape(WireKind kind)
 {

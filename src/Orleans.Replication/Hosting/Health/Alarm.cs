@@ -132,6 +132,6 @@ internal sealed record RaisedAlarm(
         var alarm = Alarms.All.Where(one => one.Name == name).MaxBy(one => one.IsFailure == isFailure);
         return new(
             name, isFailure, alarm?.Title ?? $"The health check '{name}' reports a problem", text, [.. silos],
-            alarm?.Remedy ?? "Search the manual for a few words of the message.", $"docs/{alarm?.Manual ?? "alarms.md"}");
+            alarm?.Remedy ?? "Search the manual for a few words of the message.", $"docs/{alarm?.Manual ?? "repair/alarms.md"}");
     }
 }

@@ -13,7 +13,7 @@ namespace Orleans.Replication.Hosting.Health;
 
 /// <summary>
 /// All alarms. The health checks, <c>status</c>, the dashboard, <c>docs/alerts.yml</c> and the table in
-/// <c>docs/operations.md</c> derive from this list. <c>AlarmListTests</c> with <c>UPDATE_DOCS=1</c> rewrites the two files.
+/// <c>docs/operate/monitoring.md</c> derive from this list. <c>AlarmListTests</c> with <c>UPDATE_DOCS=1</c> rewrites the two files.
 /// </summary>
 /// <remarks>
 /// Use the tag <c>live</c> only if a restart helps, and <c>ready</c> only if calls or a rollout must wait. A problem of one
@@ -28,21 +28,21 @@ internal static class Alarms
 
     public static IReadOnlyList<Alarm> All { get; } =
     [
-        new("serving", Fails, "A silo does not serve", "alarms.md#a-silo-is-live-but-not-ready")
+        new("serving", Fails, "A silo does not serve", "repair/alarms.md#a-silo-is-live-but-not-ready")
         {
             When = "the silo starts or stops",
             Remedy = "Wait for its start or its stop. A starting silo needs a majority of the voters.",
             Check = By<SiloServesCheck>,
             Tags = ["ready"],
         },
-        new("reach", Warns, "A group or a silo cannot be reached", "alarms.md#a-group-or-a-silo-cannot-be-reached")
+        new("reach", Warns, "A group or a silo cannot be reached", "repair/alarms.md#a-group-or-a-silo-cannot-be-reached")
         {
             When = "the process cannot use a group or shard through other silos, or cannot call an active silo. Asks all "
                 + "silos",
             Remedy = "Check the network to the named silos in both directions, and the AccessToken.",
             Check = By<ReachCheck>,
         },
-        new("live", Fails, "A replica is out of service", "alarms.md#disks-and-data")
+        new("live", Fails, "A replica is out of service", "repair/alarms.md#disks-and-data")
         {
             When = "a replica does not come back by itself. Never because of other silos, or of a full or slow disk",
             Remedy = "Read the silo's log, and correct the cause. Then restart the silo, unless its disk was full.",
@@ -52,7 +52,7 @@ internal static class Alarms
             Rules = [new("ReplicaOutOfService", Critical, "1m", "orleans_replication_raft_fault > 0",
                 "A replica of {{ $labels.group }}{{ $labels.set }} on {{ $labels.instance }} is out of service.")],
         },
-        new("disk", Fails, "A disk hangs", "alarms.md#the-disk-hangs")
+        new("disk", Fails, "A disk hangs", "repair/alarms.md#the-disk-hangs")
         {
             When = "a flush on this silo has hung for `DiskStallTimeout` (20 s)",
             Remedy = "Check the volume and the kernel's log. Stop the silo, so that its grains move.",
@@ -61,7 +61,7 @@ internal static class Alarms
             Rules = [new("DiskHangs", Critical, null, "orleans_replication_disk_stalled > 0",
                 "A flush on {{ $labels.instance }} hangs.")],
         },
-        new("writable", Fails, "A disk accepts no writes", "alarms.md#the-disk-is-full")
+        new("writable", Fails, "A disk accepts no writes", "repair/alarms.md#the-disk-is-full")
         {
             When = "a full or failing disk has kept a group out of service for `DiskStallTimeout` (20 s), and the other "
                 + "voters are a majority",
@@ -73,21 +73,21 @@ internal static class Alarms
                 select $"The grains of this silo cannot use group '{replica.Name}': {replica.GetStatus().Fault}")),
             Tags = ["live"],
         },
-        new("ready", Fails, "A silo is not ready", "alarms.md#a-silo-is-live-but-not-ready")
+        new("ready", Fails, "A silo is not ready", "repair/alarms.md#a-silo-is-live-but-not-ready")
         {
             When = "a replica is out of service, waits for its peers, knows no leader, has more than 1,000 entries to apply, "
                 + "or is new while a lost silo is not replaced",
             Remedy = "Follow the message. Without a leader, check that a majority of the silos runs, and that they reach each other.",
             Check = WithReplicas<ReplicasReadyCheck>,
         },
-        new("ready", Warns, "A disk is nearly full", "alarms.md#the-disk-is-nearly-full")
+        new("ready", Warns, "A disk is nearly full", "repair/alarms.md#the-disk-is-nearly-full")
         {
             When = "less than `MinFreeDiskBytes` is free, or no snapshot can be taken",
             Remedy = "Delete data, lower the retention of events, or enlarge the volume. A restart alone frees no space.",
             Rules = [new("DiskNearlyFull", Critical, "1m", "orleans_replication_raft_disk_alarm > 0",
                 "A disk of {{ $labels.group }}{{ $labels.set }} is nearly full, or {{ $labels.instance }} cannot take a snapshot.")],
         },
-        new("progress", Fails, "Writes are not committed", "alarms.md#a-group-commits-nothing")
+        new("progress", Fails, "Writes are not committed", "repair/alarms.md#a-group-commits-nothing")
         {
             When = "writes to a group or shard have waited for 10 s, and none was committed. The limit rises with "
                 + "`ProposalTimeout` and `MaxElectionTimeout`",
@@ -96,7 +96,7 @@ internal static class Alarms
             Rules = [new("NoProgress", Critical, "30s", "orleans_replication_progress_stalled > 0",
                 "Writes of {{ $labels.instance }} wait, and none is committed.")],
         },
-        new("lease", Warns, "A silo has no activation lease", "alarms.md#a-silo-has-no-activation-lease")
+        new("lease", Warns, "A silo has no activation lease", "repair/alarms.md#a-silo-has-no-activation-lease")
         {
             When = "the grains of a Raft grain directory wait for the lease of their silo",
             Remedy = "If all silos report it, restore the majority of 'default'. Otherwise, check this silo's network.",
@@ -107,7 +107,7 @@ internal static class Alarms
             Rules = [new("LeaseLapsed", Critical, "30s", "orleans_replication_lease_lapsed > 0",
                 "The grains of the directory on {{ $labels.instance }} wait for its activation lease.")],
         },
-        new("equal", Fails, "The data of the silos differs", "alarms.md#the-data-of-the-silos-differs")
+        new("equal", Fails, "The data of the silos differs", "repair/alarms.md#the-data-of-the-silos-differs")
         {
             When = "no majority of the voters has the same data",
             Remedy = "Stop the writes. Take 'backup --stale' from each silo, compare them with 'export --from', and restore "
@@ -116,7 +116,7 @@ internal static class Alarms
             Rules = [new("DataDiffers", Critical, null, "orleans_replication_raft_divergence > 0",
                 "The silos have different data in {{ $labels.group }}{{ $labels.set }}.")],
         },
-        new("identity", Fails, "Data of another cluster or history", "alarms.md#a-folder-that-the-cluster-does-not-use")
+        new("identity", Fails, "Data of another cluster or history", "repair/alarms.md#a-folder-that-the-cluster-does-not-use")
         {
             When = "the silo has a folder that the cluster does not use, or has met another cluster with its name",
             Remedy = "Delete nothing. Follow the message in the silo's log, after you know which data is right.",
@@ -124,31 +124,31 @@ internal static class Alarms
             Rules = [new("ForeignData", Critical, "1m", "orleans_replication_identity_alarms > 0",
                 "{{ $labels.instance }} has a folder that the cluster does not use, or has met a cluster with the same name.")],
         },
-        new("shards", Fails, "Shards have no leader", "alarms.md#shards-are-not-available")
+        new("shards", Fails, "Shards have no leader", "repair/alarms.md#shards-are-not-available")
         {
             When = "any shard of the cluster has no leader",
             Remedy = "Start the silos with their replicas. 'orleans-replication shards' shows each reason.",
             Check = WithReplicas<ShardsCheck>,
             IsOfCluster = true,
         },
-        new("shards", Warns, "Shards lack replicas", "alarms.md#shards-are-not-available")
+        new("shards", Warns, "Shards lack replicas", "repair/alarms.md#shards-are-not-available")
         {
             When = "a shard is new, or has too few replicas",
             Remedy = "Start the missing silos, and stop no other. 'orleans-replication shards' shows each reason.",
         },
-        new("zones", Warns, "A group would not survive the loss of a zone", "alarms.md#a-group-needs-one-zone")
+        new("zones", Warns, "A group would not survive the loss of a zone", "repair/alarms.md#a-group-needs-one-zone")
         {
             When = "silos have a `Zone`, and a group or shard has no majority without one of the zones",
             Remedy = "Run silos in three zones, and give each its Zone. The votes then spread by themselves.",
             Check = Of<SiteAlarms>(sites => sites.Zones),
         },
-        new("standby", Warns, "A standby lacks data", "alarms.md#a-standby-lacks-data")
+        new("standby", Warns, "A standby lacks data", "repair/alarms.md#a-standby-lacks-data")
         {
             When = "a standby is not connected, or one of its copies is more than 30 s old",
             Remedy = "Start the standby, and check its network and disk. Remove one that is gone for good.",
             Check = Of<SiteAlarms>(sites => sites.Standbys),
         },
-        new("catalog", Fails, "Settings and catalog differ", "alarms.md#a-silo-contradicts-the-catalog")
+        new("catalog", Fails, "Settings and catalog differ", "repair/alarms.md#a-silo-contradicts-the-catalog")
         {
             When = "the silo contradicts the catalog",
             Remedy = "Run 'orleans-replication catalog', and correct the settings or the catalog.",
@@ -156,14 +156,14 @@ internal static class Alarms
             Rules = [new("CatalogConflict", Critical, "1m", "orleans_replication_catalog_conflicts > 0",
                 "The settings of {{ $labels.instance }} contradict the catalog.")],
         },
-        new("catalog", Warns, "Data is unclaimed", "catalog.md")
+        new("catalog", Warns, "Data is unclaimed", "operate/catalog.md")
         {
             When = "the silo has data that no silo claims",
             Remedy = "Run 'orleans-replication catalog'. A provider or a grain class may have been renamed.",
             Rules = [new("UnclaimedData", Warning, "15m", "orleans_replication_catalog_unclaimed > 0",
                 "{{ $labels.instance }} has data that no silo claims.")],
         },
-        new("backups", Fails, "Backups have a problem", "scheduled-backups.md#watch-them")
+        new("backups", Fails, "Backups have a problem", "operate/backups.md#watch-them")
         {
             When = "the last good scheduled backup is too old; only degraded after a failed one. The rule fits a daily "
                 + "schedule",
@@ -172,13 +172,13 @@ internal static class Alarms
             Rules = [new("BackupIsOld", Warning, "10m", "min by (job) (orleans_replication_backup_age_seconds) > 26 * 3600",
                 "The last good backup is {{ $value | humanizeDuration }} old.")],
         },
-        new("stores", Fails, "A move from or to another store is not complete", "other-stores.md")
+        new("stores", Fails, "A move from or to another store is not complete", "adopt/other-stores.md")
         {
             When = "the silo lacks the setting of an unfinished move in; only degraded until all moves are complete",
             Remedy = "Keep its settings. 'orleans-replication stores' shows the progress.",
             Check = By<StoreMovesCheck>,
         },
-        new("streams", Warns, "Events are not delivered", "alarms.md#events-are-not-delivered")
+        new("streams", Warns, "Events are not delivered", "repair/alarms.md#events-are-not-delivered")
         {
             When = "events are old, were skipped, or wait for an absent grain class",
             Remedy = "Run 'orleans-replication streams'. Correct a slow or failing subscriber, and rewind it to the skipped "
@@ -199,14 +199,14 @@ internal static class Alarms
                     "Events of {{ $labels.provider }} wait for a grain class that no silo has."),
             ],
         },
-        new("tasks", Fails, "A background task has failed", "alarms.md#a-background-task-has-failed")
+        new("tasks", Fails, "A background task has failed", "repair/alarms.md#a-background-task-has-failed")
         {
             When = "a task has failed, and has not run for a minute since",
             Remedy = "Read the exception in the silo's log. The task starts again by itself.",
             Check = Of(services => Loops.Join(
                 [services.GetService<LifecycleLoops>()?.Problem, .. GroupsOf(services).Select(group => group.FailedTasks)])),
         },
-        new("threads", Warns, "The thread pool is starved", "alarms.md#the-thread-pool-is-starved")
+        new("threads", Warns, "The thread pool is starved", "repair/alarms.md#the-thread-pool-is-starved")
         {
             When = "work waits for a thread long enough to cause elections",
             Remedy = "Remove blocking calls, raise ThreadPoolMinThreads, or add processor time.",
@@ -214,13 +214,13 @@ internal static class Alarms
             Rules = [new("ThreadPoolStarved", Warning, "2m", "orleans_replication_threads_starved > 0",
                 "The thread pool of {{ $labels.instance }} is starved, which causes elections.")],
         },
-        new("clocks", Warns, "A clock is wrong", "alarms.md#wrong-clocks")
+        new("clocks", Warns, "A clock is wrong", "repair/alarms.md#wrong-clocks")
         {
             When = "the clock of the silo, or the time of a group, differs from the majority",
             Remedy = "Check the time service of the machine.",
             Check = OfGroups(group => group.Clock is { } text ? $"Group '{group.Name}': {text}" : null),
         },
-        new("settings", Warns, "Settings need attention", "alarms.md#settings-and-clocks")
+        new("settings", Warns, "Settings need attention", "repair/alarms.md#settings-and-clocks")
         {
             When = "the process has settings that a new cluster refuses, or options have differed between silos for 15 "
                 + "minutes",
@@ -228,7 +228,7 @@ internal static class Alarms
             Check = Of(services => Loops.Join(
                 [.. services.GetService<SettingDoubts>()?.All ?? [], services.GetService<SameSettings>()?.Problem])),
         },
-        new("leader", Fails, "A group has no leader", "alarms.md#a-group-commits-nothing")
+        new("leader", Fails, "A group has no leader", "repair/alarms.md#a-group-commits-nothing")
         {
             When = "a silo knows no leader, or the dashboard finds none",
             Remedy = "Start the missing silos with their data folders, and never empty a folder to help. If only one silo "
@@ -236,17 +236,17 @@ internal static class Alarms
             Rules = [new("NoLeader", Critical, "30s", "orleans_replication_raft_leader_known == 0",
                 "{{ $labels.instance }} knows no leader of {{ $labels.group }}{{ $labels.set }}.")],
         },
-        new("silent", Fails, "A silo does not answer", "alarms.md#a-silo-vanished")
+        new("silent", Fails, "A silo does not answer", "repair/alarms.md#a-silo-vanished")
         {
             When = "the dashboard gets no answer. In Prometheus, alert on `up == 0` for your job",
             Remedy = "Start the silo, or check its machine and network. It catches up by itself. Stop no other silo meanwhile.",
         },
-        new("relay", Warns, "Silos use a relay", "clustering.md#silos-behind-a-nat")
+        new("relay", Warns, "Silos use a relay", "operate/networks.md#silos-behind-a-nat")
         {
             When = "a silo reaches a peer only through a relay",
             Remedy = "Open the port for peers between these silos. A relay makes writes slower.",
         },
-        new("flushes", Warns, "A disk is slow", "operations.md#sizing")
+        new("flushes", Warns, "A disk is slow", "operate/sizing.md#sizing")
         {
             When = "the p99 of flushes is above 50 ms",
             Remedy = "Check what else uses the disk, or use a disk with faster flushes.",
@@ -255,7 +255,7 @@ internal static class Alarms
                 + "(rate(orleans_replication_raft_flush_duration_seconds_bucket[2m]))) > 0.05",
                 "The p99 of flushes on {{ $labels.instance }} is {{ $value | humanizeDuration }}.")],
         },
-        new("elections", Warns, "Elections are frequent", "operations.md#longer-time-outs")
+        new("elections", Warns, "Elections are frequent", "operate/sizing.md#longer-time-outs")
         {
             When = "a group has more than ten elections in an hour",
             Remedy = "Look for pauses, overload and lost packets, or set longer time-outs.",
@@ -265,7 +265,7 @@ internal static class Alarms
                 "increase(orleans_replication_raft_leader_changes_total{group!=\"\"}[1h]) > 20",
                 "{{ $labels.group }} often changes its leader, as seen by {{ $labels.instance }}.")],
         },
-        new("lag", Warns, "A silo falls behind", "architecture.md#catching-up")
+        new("lag", Warns, "A silo falls behind", "internals/architecture.md#catching-up")
         {
             When = "a silo lacks more than 1,000 log entries, and the number grows",
             Remedy = "Start the silo, or check its disk and its network.",
@@ -273,7 +273,7 @@ internal static class Alarms
                 "orleans_replication_raft_peer_lag > 1000 and deriv(orleans_replication_raft_peer_lag[5m]) > 0",
                 "{{ $labels.peer }} is {{ $value }} log entries behind in {{ $labels.group }}{{ $labels.set }}.")],
         },
-        new("busy", Warns, "Writes are refused", "operations.md#overload")
+        new("busy", Warns, "Writes are refused", "operate/sizing.md#overload")
         {
             When = "a group is overloaded",
             Remedy = "Write less at once. The dashboard shows which stage of a write is slow.",

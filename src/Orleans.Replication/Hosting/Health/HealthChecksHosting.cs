@@ -10,7 +10,7 @@ public static partial class RaftReplicationExtensions
     /// Adds health checks. They also work in silos and clients without replicas.
     /// Each is named <c>raft-replication-NAME</c>. Those with the tag <c>live</c> fail only when a restart or a repair can help.
     /// Those with the tag <c>ready</c> fail while the silo should get no calls, or a rollout must wait. The others are for
-    /// alerts, and have their name as the tag. <c>docs/operations.md</c> lists all of them, with their remedies.
+    /// alerts, and have their name as the tag. <c>docs/operate/monitoring.md</c> lists all of them, with their remedies.
     /// </summary>
     /// <remarks>
     /// A starting silo waits for a majority, and ASP.NET Core starts the web server after the silo. Call <see cref="StartWebServerFirst"/> too, so that the health

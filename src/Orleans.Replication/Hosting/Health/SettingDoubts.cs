@@ -94,7 +94,7 @@ internal sealed partial class SettingDoubts(
         foreach (var (name, _) in ReadSecrets().Where(secret => Placeholders.IsInSecret(secret.Value)))
         {
             yield return $"{type}.{name} is a placeholder such as ${{NAME}}, so it is easy to guess. {Placeholders.Advice} "
-                + "In a running cluster, change it as docs/security.md describes.";
+                + "In a running cluster, change it as docs/operate/security.md describes.";
         }
 
         var id = (HasReplicas ? options.Value.ClusterId : access.Value.ClusterId) ?? cluster.Value.ClusterId ?? "";

@@ -13,7 +13,7 @@ using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Network.Rpc;
 
-/// <summary>All secrets of a running cluster are changed, as docs/security.md describes.</summary>
+/// <summary>All secrets of a running cluster are changed, as docs/operate/security.md describes.</summary>
 public sealed class SecretChangeTests : IDisposable
 {
     private const string Old = "the old value of the ";

@@ -4,7 +4,7 @@ using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Providers.Example;
 
-/// <summary>The provider in docs/architecture.md. It uses internal types, so the tests of the documentation cannot compile it.</summary>
+/// <summary>The provider in docs/internals/architecture.md. It uses internal types, so the tests of the documentation cannot compile it.</summary>
 public sealed class ExampleProviderTests
 {
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
@@ -15,7 +15,7 @@ public sealed class ExampleProviderTests
         var source = Read("tests/Orleans.Replication.Tests/Providers/Example/Tallies.cs");
         var types = source[source.IndexOf("internal ", StringComparison.Ordinal)..];
 
-        Assert.Contains($"```cs\n{types}```", Read("docs/architecture.md"), StringComparison.Ordinal);
+        Assert.Contains($"```cs\n{types}```", Read("docs/internals/architecture.md"), StringComparison.Ordinal);
     }
 
     [Fact]
