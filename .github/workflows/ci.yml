@@ -37,6 +37,28 @@ jobs:
       - if: github.event_name == 'schedule'
         run: build/test.sh --all --no-build
 
+  # Needs "GitHub Actions" as the source of the repository's Pages.
+  publish-site:
+    if: github.event_name == 'push' && vars.PUBLISH_SITE == 'true'
+    needs: build-and-test
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    permissions:
+      contents: read
+      pages: write
+      id-token: write
+    environment: github-pages
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-dotnet@v4
+        with:
+          global-json-file: global.json
+      - run: build/docs.sh
+      - uses: actions/upload-pages-artifact@v3
+        with:
+          path: artifacts/site
+      - uses: actions/deploy-pages@v4
+
   # Network namespaces, mounts and containers need root. The job above skips these tests.
   drills-as-root:
     runs-on: ubuntu-latest

@@ -9,7 +9,7 @@ public sealed class StorageExampleTests
     {
         using var silo = new ExampleProcess(new("docs/build/storage.md", "AddRaftStreams")
         {
-            Types = ["docs/start/getting-started.md", "docs/build/storage.md", "docs/build/streams.md", "docs/operate/shards.md"],
+            Types = ["docs/start/getting-started.md", "docs/build/one-activation.md", "docs/build/streams.md", "docs/operate/shards.md"],
             Checks = "StorageChecks",
         });
 

@@ -1,0 +1,47 @@
+#!/usr/bin/env bash
+# Builds the site into artifacts/site: the manual, the API reference and the search. A broken link fails it.
+#   build/docs.sh [--no-build] [--serve]      (--serve shows it at http://localhost:8080)
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+source build/environment.sh
+
+build=yes serve=no
+for argument in "$@"; do
+  case "$argument" in
+    --no-build) build=no ;;
+    --serve) serve=yes ;;
+    *) echo "usage: build/docs.sh [--no-build] [--serve]" >&2; exit 2 ;;
+  esac
+done
+
+# This project references all packages, so its output has them with their dependencies.
+project=tests/Orleans.Replication.Docs.Tests
+[ "$build" = no ] || dotnet build "$project" --configuration Release --nologo --verbosity quiet -p:RunAnalyzers=false
+dotnet tool restore > /dev/null
+
+input=artifacts/site-input
+rm -rf "$input" artifacts/site
+mkdir -p "$input"/{assemblies,references}
+cp -R docs/. "$input"
+cp "$project"/bin/Release/net10.0/*.dll "$input/references"
+for comments in "$project"/bin/Release/net10.0/Orleans.Replication*.xml; do
+  name="$(basename "$comments" .xml)"
+  [ ! -d "src/$name" ] || cp "$comments" "${comments%.xml}.dll" "$input/assemblies"
+done
+
+# The pages at the top only forward the links of earlier releases.
+rm "$input"/*.md
+cp docs/README.md "$input/index.md"
+
+# The site has no source code, so links that leave docs/ go to the repository.
+repository="$(sed -nE 's,.*<RepositoryUrl>(.*)<.*,\1,p' build/Package.props)"
+for page in docs/*/*.md; do
+  sed -e "s,](\.\./\.\./,]($repository/blob/main/,g" -e 's,](\.\./README\.md,](../index.md,g' "$page" > "$input/${page#docs/}"
+done
+
+printf -- '- name: Manual\n  href: start/\n  topicHref: start/getting-started.md\n- name: API\n  href: api/\n' > "$input/toc.yml"
+awk -F '[][()]' '/^## / { print "- name: " substr($0, 4) "\n  items:" }
+                 /^- \[/ { print "  - name: " $2 "\n    href: ../" $4 }' docs/README.md > "$input/start/toc.yml"
+
+dotnet docfx "$input/docfx.json" --warningsAsErrors --logLevel warning
+[ "$serve" = no ] || dotnet docfx serve artifacts/site
