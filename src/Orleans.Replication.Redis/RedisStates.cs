@@ -75,10 +75,14 @@ internal sealed class RedisStates : IOldStates, IDisposable
         }
     }
 
-    /// <remarks>Finds only the default key prefix of Orleans' journal storage for Redis.</remarks>
-    public Task<bool> HasJournalsAsync(CancellationToken cancellationToken) =>
-        ScanKeysAsync(Encoding.UTF8.GetBytes($"{ServiceId}/journaling"), "", cancellationToken)
-            .AnyAsync(page => page.Keys.Length > 0, cancellationToken).AsTask();
+    /// <remarks>Finds only the default key prefixes of Orleans' providers for Redis.</remarks>
+    public async Task<bool> HasOtherDataAsync(CancellationToken cancellationToken)
+    {
+        return await HasAsync("journaling").ConfigureAwait(false) || await HasAsync("streaming/").ConfigureAwait(false);
+
+        ValueTask<bool> HasAsync(string kind) => ScanKeysAsync(Encoding.UTF8.GetBytes($"{ServiceId}/{kind}"), "", cancellationToken)
+            .AnyAsync(page => page.Keys.Length > 0, cancellationToken);
+    }
 
     public async Task<long> CountRemindersAsync(CancellationToken cancellationToken) =>
         await (await ConnectAsync(cancellationToken).ConfigureAwait(false)).GetDatabase()

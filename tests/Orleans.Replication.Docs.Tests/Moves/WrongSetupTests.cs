@@ -42,14 +42,16 @@ public sealed class WrongSetupTests
         Assert.Null(await FindRefusalAsync(silos, store.MovedIn));
     }
 
-    [Fact]
-    public async Task Journals_of_durable_grains_in_Redis_are_listed()
+    [Theory]
+    [InlineData("shop/journaling:one")]
+    [InlineData("shop/streaming/events/0")]
+    public async Task Journals_of_durable_grains_and_events_in_Redis_are_listed(string key)
     {
         await using var store = new OtherStore(Server.Redis);
         await store.StartAsync();
         await FillAsync(store);
         await using var redis = await StackExchange.Redis.ConnectionMultiplexer.ConnectAsync(store.ConnectionString);
-        await redis.GetDatabase().StringSetAsync("shop/journaling:one", "data");
+        await redis.GetDatabase().StringSetAsync(key, "data");
         await using var silos = new ShopSilos(store);
 
         await silos.StartAsync(store.MovingIn);

@@ -48,9 +48,14 @@ internal class FakeStates(string format) : IOldStates, IGrainStorage
         }
     }
 
+    /// <summary>Runs once, before the next read of a state returns.</summary>
+    public Func<Task>? DuringRead { get; set; }
+
     public async Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState)
     {
         var payload = await FindAsync(OldKeys.Of(format, new(grainId, stateName)), default);
+        (var meanwhile, DuringRead) = (DuringRead, null);
+        await (meanwhile?.Invoke() ?? Task.CompletedTask);
         grainState.RecordExists = payload is not null;
         if (payload is not null)
             grainState.State = Serializer.Deserialize<T>(new BinaryData(payload));

@@ -68,6 +68,21 @@ public sealed class MoveOutTests : StoreMoveSteps
     }
 
     [Fact]
+    [Trait("Takes", "long")]
+    public async Task Two_first_writes_to_one_row_end_the_completion_at_once()
+    {
+        var target = new AdoNetGrainStorage();
+        await using var silos = await StartAsync(MoveOut(target, compareMilliseconds: 3_600_000));
+        var storage = silos.Services(0).Storage();
+        await WaitAsync(silos, Out, StoreMovePhase.Complete);
+
+        target.DuringRead = () => storage.WriteNoteAsync(Id("007"), "second");
+        await storage.WriteNoteAsync(Id("7"), "first");
+
+        Assert.NotEqual(StoreMovePhase.Complete, (await silos.Services(0).StatusAsync(Out)).Phase);
+    }
+
+    [Fact]
     [Trait("Takes", "longest")]
     public async Task States_with_one_row_are_named_also_while_their_values_are_equal()
     {
@@ -85,8 +100,8 @@ public sealed class MoveOutTests : StoreMoveSteps
         Assert.Contains("does not last", (await WaitAsync(silos, Out, StoreMovePhase.NeedsAttention)).Examples[0], StringComparison.Ordinal);
     }
 
-    private static Action<ISiloBuilder> MoveOut(FakeStates target) => silo => silo
-        .MoveStatesTo(Notes.Provider, "target", move => move.CompareInterval = TimeSpan.FromMilliseconds(100))
+    private static Action<ISiloBuilder> MoveOut(FakeStates target, int compareMilliseconds = 100) => silo => silo
+        .MoveStatesTo(Notes.Provider, "target", move => move.CompareInterval = TimeSpan.FromMilliseconds(compareMilliseconds))
         .Services.AddKeyedSingleton<IGrainStorage>("target", (services, _) =>
         {
             target.Serializer = services.GetRequiredService<IGrainStorageSerializer>();

@@ -27,8 +27,8 @@ internal interface IOldStates
     /// <summary>Counts the reminders that Orleans keeps for the service in the same database.</summary>
     Task<long> CountRemindersAsync(CancellationToken cancellationToken) => Task.FromResult(0L);
 
-    /// <summary>True if Orleans also keeps journals of durable grains or jobs there.</summary>
-    Task<bool> HasJournalsAsync(CancellationToken cancellationToken) => Task.FromResult(false);
+    /// <summary>True if Orleans also keeps events of streams there, or journals of durable grains or jobs.</summary>
+    Task<bool> HasOtherDataAsync(CancellationToken cancellationToken) => Task.FromResult(false);
 }
 
 /// <summary>A row of the old store.</summary>

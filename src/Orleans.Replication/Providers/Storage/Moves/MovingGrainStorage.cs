@@ -70,7 +70,7 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
                 if (record is not null && moves.Out is { } target)
                 {
                     await target.DoubtKeysAsync(cancellationToken).ConfigureAwait(false);
-                    await target.FollowAsync<T>(state, cancellationToken).ConfigureAwait(false);
+                    await target.FollowAsync<T>(state, isNew: false, cancellationToken).ConfigureAwait(false);
                 }
             }
 
@@ -104,7 +104,8 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
             var etag = await (isClear
                 ? plain.ChangeAsync(operation, state.Name, state.Grain, record, grainState.ETag, cancellationToken)
                 : plain.WriteAsync(state.Name, state.Grain, record, grainState, cancellationToken)).ConfigureAwait(false);
-            await (moves.Out?.FollowAsync<T>(state, cancellationToken) ?? Task.CompletedTask).ConfigureAwait(false);
+            await (moves.Out?.FollowAsync<T>(state, !grainState.RecordExists, cancellationToken) ?? Task.CompletedTask)
+                .ConfigureAwait(false);
             if (isClear)
             {
                 await DropPayloadAsync(state, cancellationToken).ConfigureAwait(false);

@@ -22,9 +22,10 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     private static readonly RowKind Reminders = new(
         "The old store also has reminders, which no move copies", "Add MoveRemindersFrom. Otherwise they go with the old store.");
 
-    private static readonly RowKind Journals = new(
-        "The old store also has journals of durable grains or jobs, which no move copies",
-        "Keep their provider and this store, or copy their data through grain calls. With AddRaftJournalStorage, they start empty.");
+    private static readonly RowKind OtherData = new(
+        "The old store also has events of streams, or journals of durable grains or jobs, which no move copies",
+        "Keep their provider and this store, or first deliver the events and copy the journals through grain calls. "
+        + "With the Raft providers, they start empty.");
 
     private static readonly RowKind Refused = new("Rows that cannot be copied", "Each example has its remedy. These rows go with the old store.");
 
@@ -286,8 +287,8 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
             census.List(Reminders, example: null, count);
 
         // Their number is left out, because an acceptance must last while their provider goes on writing.
-        if (await _old.HasJournalsAsync(cancellationToken).ConfigureAwait(false))
-            census.List(Journals, example: null, rows: 0);
+        if (await _old.HasOtherDataAsync(cancellationToken).ConfigureAwait(false))
+            census.List(OtherData, example: null, rows: 0);
     }
 
     /// <summary>A row waits if its grain keeps the state in another provider, or if a class without a mapping fits it too.</summary>

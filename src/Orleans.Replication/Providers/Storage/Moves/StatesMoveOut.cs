@@ -62,8 +62,8 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
         SharedRows.AreCommonIn(Target) ? TryReportMissAsync(cancellationToken) : Task.CompletedTask;
 
     /// <summary>Makes the target follow a write or a clear.</summary>
-    public Task FollowAsync<T>(StateId state, CancellationToken cancellationToken) =>
-        FollowAsync(() => CopyAsync(new(state, typeof(T)), cancellationToken), cancellationToken);
+    public Task FollowAsync<T>(StateId state, bool isNew, CancellationToken cancellationToken) =>
+        FollowAsync(() => CopyAsync(new(state, typeof(T), IsNew: isNew), cancellationToken), cancellationToken);
 
     public Task FollowAsync(GrainId grain, string name, CancellationToken cancellationToken)
     {
@@ -204,7 +204,8 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
 
     /// <summary>A state and its type.</summary>
     /// <param name="OnlyIfMissing">True if the state may be that of another provider, which may have changed it in the target.</param>
-    internal readonly record struct TypedState(StateId State, Type Type, bool OnlyIfMissing = false)
+    /// <param name="IsNew">True if the state had no value. A row for it may then be that of another state that is new too.</param>
+    internal readonly record struct TypedState(StateId State, Type Type, bool OnlyIfMissing = false, bool IsNew = false)
     {
         public override string ToString() => State.ToString();
     }
@@ -226,6 +227,8 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
                 var theirs = await ReadAsync(move.Target, state, cancellationToken).ConfigureAwait(false);
                 if (typed.OnlyIfMissing && (theirs.RecordExists || theirs.ETag is not null))
                     return null;
+                if (typed.IsNew && theirs.RecordExists)
+                    await move.DoubtKeysAsync(cancellationToken).ConfigureAwait(false);
                 var ours = await ReadAsync(move.Own, state, cancellationToken).ConfigureAwait(false);
                 var (original, copy) = (Bytes(ours), Bytes(theirs));
                 if (ours.RecordExists == theirs.RecordExists && original.Span.SequenceEqual(copy.Span))
