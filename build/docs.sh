@@ -43,5 +43,7 @@ printf -- '- name: Manual\n  href: start/\n  topicHref: start/getting-started.md
 awk -F '[][()]' '/^## / { print "- name: " substr($0, 4) "\n  items:" }
                  /^- \[/ { print "  - name: " $2 "\n    href: ../" $4 }' docs/README.md > "$input/start/toc.yml"
 
-dotnet docfx "$input/docfx.json" --warningsAsErrors --logLevel warning
+# The compiler has checked the comments. docfx would warn about each parameter that replaces an inherited one.
+dotnet docfx metadata "$input/docfx.json" --logLevel error
+dotnet docfx build "$input/docfx.json" --warningsAsErrors --logLevel warning
 [ "$serve" = no ] || dotnet docfx serve artifacts/site
