@@ -28,6 +28,21 @@ public sealed partial class LinkTests
         Assert.True(!relative.Any(), $"Write {Repository}… instead of relative links:\n{string.Join('\n', relative)}");
     }
 
+    /// <summary>The packages of a release keep their links. Leave a page that forwards when you rename one of these.</summary>
+    [Fact]
+    public void The_links_of_released_packages_lead_somewhere() => Assert.Empty(
+        Page.Read("tests/Orleans.Replication.Docs.Tests/released-links.txt").Lines
+            .Select(link => Check(Page.Read("docs/README.md"), "", link)).OfType<string>());
+
+    [Fact]
+    public void The_menu_has_every_page()
+    {
+        var menu = Page.Read("docs/README.md").Lines.Where(line => line.StartsWith("- [", StringComparison.Ordinal))
+            .Select(line => $"docs/{Link().Match(line).Groups["target"].Value}");
+
+        Assert.Empty(Page.All.Select(page => page.Path).Where(path => path.Split('/') is ["docs", _, _]).Except(menu));
+    }
+
     private static string? Check(Page page, string text, string target)
     {
         if (target.StartsWith(Repository, StringComparison.Ordinal))
