@@ -16,6 +16,9 @@ internal static class SiloHost
         // The host watches its content root for changed settings, with everything below it: it must not be where the log is written.
         var builder = WebApplication.CreateSlimBuilder(new WebApplicationOptions { ContentRootPath = AppContext.BaseDirectory });
         builder.Logging.AddFilter(null, LogLevel.Warning).AddFilter("Orleans.Replication", LogLevel.Information);
+
+        // ASP.NET Core would log an error for each probe of a silo that starts. The answer of a probe has the reason.
+        builder.Logging.AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None);
         builder.WebHost.ConfigureKestrel(server =>
         {
             // On loopback as well: tools on the same machine always find it there.

@@ -1,0 +1,40 @@
+using Orleans.Runtime.Messaging;
+
+// Tells the caller what has happened to its write. After 400, 409 or 503, nothing was written. After 504, that is unknown.
+// This holds for a request with one write. With several, the earlier ones have happened.
+public sealed class FailureFilter(IHostApplicationLifetime lifetime) : IEndpointFilter
+{
+    public async ValueTask<object?> InvokeAsync(EndpointFilterInvocationContext context, EndpointFilterDelegate next)
+    {
+        if (!lifetime.ApplicationStarted.IsCancellationRequested || lifetime.ApplicationStopping.IsCancellationRequested)
+            return Problem(context, "The silo is starting or stopping.", StatusCodes.Status503ServiceUnavailable);
+        try
+        {
+            return await next(context);
+        }
+        catch (Exception error) when (StatusOf(error) is { } status)
+        {
+            return Problem(context, error.Message, status);
+        }
+    }
+
+    // Any other exception is a fault of the application. It is logged, and the answer is 500.
+    private static int? StatusOf(Exception error) => error switch
+    {
+        VersionMismatchException => StatusCodes.Status409Conflict,
+        OperationRejectedException => StatusCodes.Status400BadRequest,
+        ReplicationUnavailableException => StatusCodes.Status503ServiceUnavailable,
+        ReplicationOutcomeUnknownException or TimeoutException => StatusCodes.Status504GatewayTimeout,
+
+        // The call was lost on its way to another silo, or its answer on the way back.
+        OrleansMessageRejectionException or ConnectionFailedException => StatusCodes.Status504GatewayTimeout,
+        _ => null,
+    };
+
+    private static IResult Problem(EndpointFilterInvocationContext context, string reason, int status)
+    {
+        if (status == StatusCodes.Status503ServiceUnavailable)
+            context.HttpContext.Response.Headers.RetryAfter = "1";
+        return Results.Problem(reason, statusCode: status);
+    }
+}
