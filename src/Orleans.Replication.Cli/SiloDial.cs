@@ -23,6 +23,11 @@ internal interface ISiloLink : IAsyncDisposable
 /// <summary>Connects the tool with a silo that it can trust: one with a known peer id, or one that proves the token.</summary>
 internal static class SiloDial
 {
+    private const string Remedy =
+        "Check that the silo runs, and that --at has the address in its log line 'Peer … listens on …', not its HTTP or Orleans port. "
+        + "A single silo listens only on its own machine, and on port 4001 only if it has an AdminToken and the port is free. "
+        + "To choose the address, set Orleans:Replication:ListenAddresses, for example to /ip4/127.0.0.1/tcp/4002.";
+
     /// <summary>Connects to one of several silos. The addresses with a peer id are tried first, in their order.</summary>
     /// <exception cref="AdminException">No silo can be reached, or none proves the token.</exception>
     public static async Task<ISiloLink> ConnectAsync(DialSettings settings, CancellationToken cancellationToken)
@@ -81,7 +86,7 @@ internal static class SiloDial
         }
 
         if (at.Names.Count == 0)
-            throw new AdminException(ExitCodes.Unavailable, string.Join(Environment.NewLine, problems));
+            throw new AdminException(ExitCodes.Unavailable, string.Join(Environment.NewLine, problems.Append(Remedy)));
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(timeout);
         var search = new SiloSearch(at.Names, token, timeout, TimeProvider.System);
@@ -91,6 +96,8 @@ internal static class SiloDial
         {
             problems.Add($"The silo at {string.Join(", ", at.Names.Select(SiloSeeds.Show))} "
                 + $"{(result.IsRefused ? "has not proven the token" : "cannot be reached")}. Nothing was requested. {result.Problem}");
+            if (!result.IsRefused)
+                problems.Add(Remedy);
             throw new AdminException(result.IsRefused ? ExitCodes.NotDone : ExitCodes.Unavailable, string.Join(Environment.NewLine, problems));
         }
 
@@ -113,7 +120,7 @@ internal static class SiloDial
         }
         catch (Exception error) when (error is Libp2pException or OperationCanceledException && !cancellationToken.IsCancellationRequested)
         {
-            return $"The silo at {at} cannot be reached: {error.Message} Check that the silo is running, and that it accepts peer "
+            return $"The silo at {at} cannot be reached: {error.Message} Check that the silo accepts peer "
                 + $"{host.PeerId}: the peer must be a member or in the silo's Administrators, or the silo must have an AdminToken. "
                 + "The silo closes all other connections.";
         }

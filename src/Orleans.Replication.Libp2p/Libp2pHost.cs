@@ -327,6 +327,16 @@ public sealed partial class Libp2pHost : IProtocolHost, IAsyncDisposable
     {
         try
         {
+            if (endPoint.Port == 0 && _options.PreferredPort is { } port)
+                return new TcpAcceptor(new IPEndPoint(endPoint.Address, port), _swarm.Time, _swarm.Logger);
+        }
+        catch (SocketException)
+        {
+            // The port is taken, so the system chooses one.
+        }
+
+        try
+        {
             return new TcpAcceptor(endPoint, _swarm.Time, _swarm.Logger);
         }
         catch (SocketException error)

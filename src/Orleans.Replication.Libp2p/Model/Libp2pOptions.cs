@@ -107,6 +107,9 @@ public sealed class Libp2pOptions
     /// <summary>The interval between pings to a kept peer; null for an eighth of <see cref="KeptPeerTimeout"/>.</summary>
     internal TimeSpan? KeptPeerPingInterval { get; set; }
 
+    /// <summary>The port that a listen address with port 0 gets if it is free; null for any.</summary>
+    internal int? PreferredPort { get; set; }
+
     /// <summary>
     /// Permissions and limits for relaying connections between other peers. Default: null; this host is not a relay. Using other relays needs no
     /// option: see <see cref="ListenAddresses"/>.

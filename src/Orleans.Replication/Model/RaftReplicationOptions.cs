@@ -25,7 +25,8 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     /// <summary>
     /// The addresses on which this silo listens for peers, for example <c>/ip4/0.0.0.0/tcp/4001</c>. Port 0 selects a free port. Default: the silo's own address in <see cref="Peers"/>; with
     /// <see cref="Discovery"/>, the port of the first name, on all IPv4 interfaces, and on all IPv6 interfaces too when a
-    /// name has only IPv6 addresses; with neither, a free port on loopback.
+    /// name has only IPv6 addresses; with neither, a free port on loopback. A single silo with an <see cref="AdminToken"/> or
+    /// <see cref="Administrators"/> tries port 4001 first, for the tool.
     /// </summary>
     public IList<string> ListenAddresses { get; set; } = [];
 

@@ -108,6 +108,7 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
         var run = await ToolRun.StartAsync("status", "--at", nowhere, "--identity", fixture.Identity, "--timeout", "5");
         Assert.Equal(4, run.ExitCode);
         Assert.Contains("cannot be reached", run.Errors, StringComparison.Ordinal);
+        Assert.Contains("ListenAddresses", run.Errors, StringComparison.Ordinal);
     }
 
     [Theory]

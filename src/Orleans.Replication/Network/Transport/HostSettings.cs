@@ -23,6 +23,9 @@ internal static class HostSettings
     /// <summary>A handshake has about four round trips, and a dial has one.</summary>
     private const int DialsPerHandshake = 5;
 
+    /// <summary>The port in the documented commands of the tool.</summary>
+    private const int ToolPort = 4001;
+
     /// <summary>Creates options without addresses, identity and gater. Members are dialled again at short intervals.</summary>
     public static Libp2pOptions Create(RaftReplicationOptions options)
     {
@@ -32,6 +35,7 @@ internal static class HostSettings
             Yamux = { KeepAliveInterval = options.KeepAliveInterval, KeepAliveTimeout = options.KeepAliveTimeout },
             KeptPeerPingInterval = MemberPingInterval,
             MaxReconnectDelay = TimeSpan.FromSeconds(1),
+            PreferredPort = PreferredPort(options),
         };
         settings.FollowElectionTimeout(options.MaxElectionTimeout);
         settings.BufferMessages(options.OrleansMessageBytes);
@@ -83,6 +87,11 @@ internal static class HostSettings
                 (Int128)limits.MaxBufferedBytesPerConnection + ((long)streams * settings.Yamux.WindowBytes)),
         };
     }
+
+    /// <summary>The port that a single silo tries first. If the tool may not ask it, it leaves that port to other programs.</summary>
+    public static int? PreferredPort(RaftReplicationOptions options) =>
+        options is { ListenAddresses.Count: 0, Discovery.Count: 0, Peers.Count: 0, JoinAddresses.Count: 0 }
+        && (!string.IsNullOrEmpty(options.AdminToken) || options.Administrators.Count > 0) ? ToolPort : null;
 
     private static TimeSpan Longer(TimeSpan one, TimeSpan other) => one > other ? one : other;
 }
