@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using Orleans.Runtime;
 
 namespace Orleans.Replication;
@@ -69,8 +70,31 @@ public class OperationRejectedException : ReplicationException
         : base(message) => ErrorType = errorType;
 
     /// <summary>The full type name of the exception that the operation threw; empty when it threw none.</summary>
+    /// <remarks>Only the type and the message of that exception leave the leader. Check the type with <see cref="IsCausedBy"/>.</remarks>
     [Id(0)]
     public string ErrorType { get; private set; }
+
+    /// <summary>The type of that exception and its base types, by <see cref="Type.ToString"/>. Earlier releases send none.</summary>
+    [Id(1)]
+    internal string[]? ErrorTypes { get; set; }
+
+    /// <summary>Returns true if the operation threw a <typeparamref name="TException"/>, or an exception derived from it.</summary>
+    /// <remarks>
+    /// Compares names, and loads no type. If the rejection has passed a silo of a release without this method, or was created
+    /// by a constructor, only the exact type and <see cref="Exception"/> match.
+    /// </remarks>
+    public bool IsCausedBy<TException>()
+        where TException : Exception
+    {
+        var type = typeof(TException);
+        if (ErrorTypes is { Length: > 0 } names)
+            return names.Contains(type.ToString());
+        return !string.IsNullOrEmpty(ErrorType)
+            && (type == typeof(Exception) || WithoutVersions(ErrorType) == WithoutVersions(type.FullName!));
+
+        // The full name of a generic type has the assembly versions of its arguments. They differ during a rollout.
+        static string WithoutVersions(string name) => Regex.Replace(name, ", Version=[0-9.]+", "");
+    }
 }
 
 /// <summary>

@@ -68,6 +68,7 @@ public abstract class ReplicatedStateContract
         var rejected = await Assert.ThrowsAsync<OperationRejectedException>(async () => await State.ApplyAsync(new Add(-2)));
 
         Assert.Equal(("Not enough.", typeof(InvalidOperationException).FullName), (rejected.Message, rejected.ErrorType));
+        Assert.True(rejected.IsCausedBy<SystemException>());
         Assert.Equal(new(new Tally { Total = 1 }, version), await State.ReadVersionedAsync());
     }
 

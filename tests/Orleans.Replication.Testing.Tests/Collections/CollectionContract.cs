@@ -75,6 +75,16 @@ public abstract class CollectionContract(IReplicationGroup group) : IDisposable
     }
 
     [Fact]
+    public async Task An_IOException_of_an_operation_is_a_rejection_like_any_other()
+    {
+        var rejected = await Assert.ThrowsAsync<OperationRejectedException>(async () => await Scores.ApplyAsync(new MissFile()));
+
+        Assert.Equal(("No such file.", typeof(FileNotFoundException).FullName), (rejected.Message, rejected.ErrorType));
+        Assert.True(rejected.IsCausedBy<IOException>());
+        Assert.Equal(0, await Scores.CountAsync());
+    }
+
+    [Fact]
     public async Task An_operation_changes_several_items_or_none()
     {
         await Scores.SetManyAsync([new("a", 10), new("b", 0)]);
@@ -83,6 +93,7 @@ public abstract class CollectionContract(IReplicationGroup group) : IDisposable
         var rejected = await Assert.ThrowsAsync<OperationRejectedException>(async () => await Scores.ApplyAsync(new Transfer("a", "c", 7)));
 
         Assert.Equal("Not enough.", rejected.Message);
+        Assert.True(rejected.IsCausedBy<SystemException>());
         Assert.Equal([("a", 6), ("b", 4)], await Scores.EnumerateAsync().Select(item => (item.Key, item.Value)).ToListAsync());
         Assert.Equal(2, await Scores.CountAsync());
     }
@@ -289,6 +300,16 @@ public abstract class CollectionContract(IReplicationGroup group) : IDisposable
 
     private async Task<string> KeysAsync(ItemRange<string> range) =>
         string.Join(' ', await Scores.EnumerateAsync(range).Select(item => item.Key).ToListAsync());
+}
+
+[GenerateSerializer, Alias("MissFile")]
+public sealed record MissFile : IDictionaryOperation<string, int, long>
+{
+    public long Apply(IDictionaryItems<string, int> items, in OperationContext context)
+    {
+        items.Set("a", 1);
+        throw new FileNotFoundException("No such file.");
+    }
 }
 
 /// <summary>Moves points, and returns the number of items.</summary>

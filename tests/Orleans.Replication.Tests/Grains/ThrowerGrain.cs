@@ -1,4 +1,5 @@
 using Orleans.Placement;
+using Orleans.Replication.Groups.States;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Grains;
@@ -15,6 +16,7 @@ public sealed class ThrowerGrain(ILocalSiloDetails silo) : Grain, IThrowerGrain
         nameof(ReplicationOutcomeUnknownException) => new ReplicationOutcomeUnknownException("unknown"),
         nameof(ReplicationConfigurationException) => new ReplicationConfigurationException("configuration"),
         nameof(OperationRejectedException) => new OperationRejectedException("rejected", "Some.Error"),
+        nameof(ArgumentNullException) => Rejection.Decode(Rejection.Encode(new ArgumentNullException(nameof(error)))),
         nameof(VersionMismatchException) => new VersionMismatchException(3, 4),
         _ => new ArgumentOutOfRangeException(nameof(error)),
     });

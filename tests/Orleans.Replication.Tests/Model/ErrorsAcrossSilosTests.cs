@@ -21,6 +21,8 @@ public sealed class ErrorsAcrossSilosTests(ThreeSilos silos) : IClassFixture<Thr
         Assert.Equal("configuration", (await ThrownAsync<ReplicationConfigurationException>(away)).Message);
         var rejected = await ThrownAsync<OperationRejectedException>(away);
         Assert.Equal(("rejected", "Some.Error"), (rejected.Message, rejected.ErrorType));
+        var caused = await Assert.ThrowsAsync<OperationRejectedException>(async () => await away.Throw(nameof(ArgumentNullException)));
+        Assert.True(caused.IsCausedBy<ArgumentException>());
         var mismatch = await ThrownAsync<VersionMismatchException>(away);
         Assert.Equal((3, 4), (mismatch.ExpectedVersion, mismatch.ActualVersion));
     }

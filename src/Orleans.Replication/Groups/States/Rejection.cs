@@ -12,7 +12,10 @@ internal static class Rejection
 
     private const int MaxTypeChars = 512;
 
-    /// <summary>The operation threw an exception, or is invalid. The type name is the type of the exception.</summary>
+    /// <summary>
+    /// The operation threw an exception, or is invalid. The type name is the type of the exception. The
+    /// <see cref="OperationRejectedException.ErrorTypes"/> follow. Earlier releases do not write them, and ignore them.
+    /// </summary>
     private const byte Thrown = 1;
 
     /// <summary>
@@ -46,7 +49,8 @@ internal static class Rejection
             Begin(Unknown, early.Operation, early.Reason).Int64(early.RequiredVersion).Int64(early.VersionInForce).ToArray(),
         OperationNotYetAvailableException early => Encode(Unknown, early.Operation, early.Reason),
         UnreadableStateException => Encode(Unreadable, string.Empty, error.Message),
-        _ => Encode(Thrown, error.GetType().FullName ?? error.GetType().Name, MessageOf(error)),
+        OperationFailedException { InnerException: { } thrown } => EncodeThrown(thrown),
+        _ => EncodeThrown(error),
     };
 
     /// <summary>Creates the exception for the caller: an <see cref="OperationRejectedException"/> when the operation itself was rejected.</summary>
@@ -58,7 +62,7 @@ internal static class Rejection
             var (kind, type, message) = (reader.Byte(), reader.Text(), reader.Text());
             return kind switch
             {
-                Thrown => new OperationRejectedException(message, type),
+                Thrown => new OperationRejectedException(message, type) { ErrorTypes = ReadTypes(ref reader) },
                 Unknown when !reader.IsEnd => new OperationNotYetAvailableException(type, (int)reader.Int64(), (int)reader.Int64()),
                 Unknown => new OperationNotYetAvailableException(type, message),
                 Unreadable => new ReplicationConfigurationException(message),
@@ -71,6 +75,22 @@ internal static class Rejection
         {
             return Malformed();
         }
+    }
+
+    private static byte[] EncodeThrown(Exception error)
+    {
+        var writer = Begin(Thrown, error.GetType().FullName ?? error.GetType().Name, MessageOf(error));
+        for (var type = error.GetType(); type != typeof(object); type = type.BaseType!)
+            writer.Text(type.ToString());
+        return writer.ToArray();
+    }
+
+    private static string[] ReadTypes(ref FieldReader reader)
+    {
+        List<string> names = [];
+        while (!reader.IsEnd)
+            names.Add(reader.Text());
+        return [.. names];
     }
 
     private static OperationRejectedException Malformed() => new("The operation was rejected, in a format that this silo cannot read. Nothing was written.");
@@ -94,3 +114,6 @@ internal static class Rejection
         FieldWriter.Record().Byte(kind).Text(errorType[..Math.Min(errorType.Length, MaxTypeChars)])
             .Text(message[..Math.Min(message.Length, MaxMessageChars)]);
 }
+
+/// <summary>Wraps an exception of the application's operation that would otherwise be taken for a failure of the disk.</summary>
+internal sealed class OperationFailedException(Exception thrown) : Exception(null, thrown);

@@ -200,7 +200,9 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
         {
             var (grain, name) = _changed[rejected.Step];
             var reason = Rejection.Decode(rejected.Rejection);
-            throw reason is OperationRejectedException operation ? new TransactionRejectedException(grain, name, operation.Message, operation.ErrorType) : reason;
+            throw reason is OperationRejectedException operation
+                ? new TransactionRejectedException(grain, name, operation.Message, operation.ErrorType) { ErrorTypes = operation.ErrorTypes }
+                : reason;
         }
 
         return answer.Conflicts.Count > 0

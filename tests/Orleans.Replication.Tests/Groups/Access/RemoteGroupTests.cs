@@ -72,6 +72,7 @@ public sealed class RemoteGroupTests(AccessCluster cluster) : IClassFixture<Acce
         await Assert.ThrowsAsync<VersionMismatchException>(async () => await state.ClearAsync(version - 1, Cancelled));
         var rejected = await Assert.ThrowsAsync<OperationRejectedException>(async () => await state.ApplyAsync(new Spend(10), Cancelled));
         Assert.Equal(("10 of 1", typeof(InvalidOperationException).FullName), (rejected.Message, rejected.ErrorType));
+        Assert.True(rejected.IsCausedBy<SystemException>());
         Assert.False(await state.ApplyAsync(new Take(10), Cancelled));
         Assert.Equal(version, (await state.ReadVersionedAsync(cancellationToken: Cancelled)).Version);
     }

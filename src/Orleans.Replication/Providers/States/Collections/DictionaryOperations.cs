@@ -48,6 +48,11 @@ internal sealed class DictionaryOperations(OperationRunner runner)
             {
                 result = ((IDictionaryOperation<TKey, TValue, TResult>)operation).Apply(items, context);
             }
+            catch (Exception error) when (error is IOException or Raft.RaftException)
+            {
+                // If the table has failed, End throws that failure instead.
+                throw new OperationFailedException(error);
+            }
             finally
             {
                 items.End();

@@ -69,6 +69,7 @@ public sealed class GroupTransactionTests(OneSilo one) : IClassFixture<OneSilo>
             .Apply(_b, new Spend(10))
             .Clear(_a)));
         Assert.Equal((_b.Grain, "basket", typeof(InvalidOperationException).FullName), (error.Grain, error.StateName, error.ErrorType));
+        Assert.True(error.IsCausedBy<SystemException>());
         Assert.Equal($"The transaction was rejected by an operation on state 'basket' of {_b.Grain}: 10 of 9", error.Message);
         Assert.Equal((1L, version), await ReadAsync(_a));
         Assert.Equal((0L, 0L), await ReadAsync(_b));
