@@ -28,6 +28,9 @@ internal sealed partial class StoppingSilos(
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(50);
 
+    /// <summary>How long a silo may need to write that it stops. Silos that write at the same time conflict, and retry.</summary>
+    private static readonly TimeSpan TimeToAnnounce = TimeSpan.FromSeconds(3);
+
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.StoppingSilos);
     private readonly MembershipKeys _keys = new(cluster.Value.ClusterId);
 
@@ -48,12 +51,18 @@ internal sealed partial class StoppingSilos(
         var stopping = new List<SiloAddress>();
         try
         {
-            while ((stopping = Find()).Count > 0)
-                await Task.Delay(PollInterval, time, either.Token).ConfigureAwait(false);
+            for (var began = time.GetTimestamp(); ; await Task.Delay(PollInterval, time, either.Token).ConfigureAwait(false))
+            {
+                var silos = Find();
+                stopping = [.. silos.Where(silo => silo.IsStopping).Select(silo => silo.Address)];
+                if (stopping.Count == 0 && !(MayMoreStop(silos) && time.GetElapsedTime(began) < TimeToAnnounce))
+                    return;
+            }
         }
         catch (OperationCanceledException)
         {
-            LogGaveUp(limit, string.Join(", ", stopping));
+            if (stopping.Count > 0)
+                LogGaveUp(limit, string.Join(", ", stopping));
         }
         catch (Exception error)
         {
@@ -61,15 +70,21 @@ internal sealed partial class StoppingSilos(
         }
     }
 
-    /// <summary>Finds the other silos that are stopping and still run. Reads this silo's own replica.</summary>
-    private List<SiloAddress> Find()
+    /// <summary>True if another silo stops too, while a third one is still active. Then all of them may be stopping.</summary>
+    private static bool MayMoreStop(List<OtherSilo> silos) =>
+        silos.Exists(silo => silo.Status == SiloStatus.Active)
+        && silos.Exists(silo => silo.IsStopping
+            || (silo.Peer is not null && silos.TrueForAll(row => row.Peer != silo.Peer || row.Status == SiloStatus.Dead)));
+
+    /// <summary>Finds the rows of the other silos that may still run. Reads this silo's own replica.</summary>
+    private List<OtherSilo> Find()
     {
         using var snapshot = host!.GetGroup(clustering.Value.Group).OpenSnapshot(MembershipStateTable.TableName);
         return [.. MembershipStateTable.ReadRows(_keys, snapshot)
             .Select(row => row.Entry)
-            .Where(entry => entry.Status is SiloStatus.ShuttingDown or SiloStatus.Stopping && !entry.SiloAddress.Equals(self.SiloAddress))
-            .Where(entry => MembershipStateTable.ReadPeer(_keys, entry.SiloAddress, snapshot) is not { } peer || transport!.IsConnected(peer))
-            .Select(entry => entry.SiloAddress)];
+            .Where(entry => !entry.SiloAddress.Equals(self.SiloAddress))
+            .Select(entry => new OtherSilo(entry.SiloAddress, entry.Status, MembershipStateTable.ReadPeer(_keys, entry.SiloAddress, snapshot)))
+            .Where(silo => silo.Peer is null || transport!.IsConnected(silo.Peer))];
     }
 
     [LoggerMessage(
@@ -80,6 +95,11 @@ internal sealed partial class StoppingSilos(
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "Could not check whether other silos are stopping. The replicas stop now.")]
     private partial void LogFailed(Exception exception);
+
+    private sealed record OtherSilo(SiloAddress Address, SiloStatus Status, string? Peer)
+    {
+        public bool IsStopping => Status is SiloStatus.ShuttingDown or SiloStatus.Stopping;
+    }
 }
 
 /// <summary>
