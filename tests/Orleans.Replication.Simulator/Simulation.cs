@@ -59,6 +59,9 @@ internal sealed class Simulation
     /// <summary>The lowest level of the product's log that enters the history.</summary>
     public Microsoft.Extensions.Logging.LogLevel LogLevel { get; init; }
 
+    /// <summary>For scenarios: receives the warnings and errors of the product, without those of Orleans.</summary>
+    public List<string>? Warnings { get; set; }
+
     public Machine AddMachine(string id, double clockRate = 1)
     {
         var clock = new Clock { Rate = clockRate, Phase = Dice.Next() };

@@ -17,6 +17,9 @@ internal static partial class Log
     [LoggerMessage(4, LogLevel.Warning, "Peer {Peer} cannot be reached. The host continues to dial it in the background.")]
     internal static partial void KeptPeerUnreachable(ILogger logger, string peer, Exception error);
 
+    [LoggerMessage(30, LogLevel.Information, "Peer {Peer} is not connected, and is dialled again: {Reason}")]
+    internal static partial void KeptPeerAway(ILogger logger, string peer, string reason);
+
     [LoggerMessage(5, LogLevel.Debug, "Peer {Peer} still cannot be reached. Next attempt in {Delay}.")]
     internal static partial void KeptPeerStillUnreachable(ILogger logger, string peer, TimeSpan delay, Exception error);
 

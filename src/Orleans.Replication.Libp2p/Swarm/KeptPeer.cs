@@ -8,6 +8,9 @@ namespace Orleans.Replication.Libp2p.Swarm;
 /// </summary>
 internal sealed class KeptPeer : IDisposable
 {
+    /// <summary>A peer that restarts is back within this time. Only a longer absence is a warning.</summary>
+    private static readonly TimeSpan UsualAbsence = TimeSpan.FromMinutes(1);
+
     private readonly SwarmContext _swarm;
     private readonly PeerId _peer;
     private readonly Func<PeerId, bool> _isConnected;
@@ -16,6 +19,8 @@ internal sealed class KeptPeer : IDisposable
     private readonly CancellationToken _releasedToken;
     private bool _dialNow;
     private bool _disposed;
+    private long? _failsSince;
+    private bool _hasWarned;
 
     /// <summary>Contains an item when the peer's connections or addresses have changed since the loop last checked them.</summary>
     private readonly Channel<bool> _changed =
@@ -58,6 +63,7 @@ internal sealed class KeptPeer : IDisposable
             var began = _swarm.Time.GetTimestamp();
             if (await ConnectAsync(failures, token).ConfigureAwait(false))
             {
+                (_failsSince, _hasWarned) = (null, false);
                 await WaitUntilDisconnectedAsync(token).ConfigureAwait(false);
                 // A connection that the peer closes immediately counts as a failure. Otherwise the loop would dial again without a delay.
                 failures = _swarm.Time.GetElapsedTime(began) >= _swarm.Options.MaxReconnectDelay ? 0 : failures + 1;
@@ -86,8 +92,12 @@ internal sealed class KeptPeer : IDisposable
 #pragma warning restore CA1031
         {
             LastFailure = error;
-            if (failures == 0)
+            var warns = !_hasWarned && _swarm.Time.GetElapsedTime(_failsSince ??= _swarm.Time.GetTimestamp()) >= UsualAbsence;
+            _hasWarned |= warns;
+            if (warns)
                 Log.KeptPeerUnreachable(_swarm.Logger, _peer.ToShortString(), error);
+            else if (failures == 0)
+                Log.KeptPeerAway(_swarm.Logger, _peer.ToShortString(), error.Message);
             else
                 Log.KeptPeerStillUnreachable(_swarm.Logger, _peer.ToShortString(), Delay(failures), error);
             return _isConnected(_peer); // The peer may have dialled this host in the meantime.

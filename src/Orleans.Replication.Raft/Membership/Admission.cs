@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
@@ -34,6 +35,8 @@ internal sealed partial class Admission(
     private volatile string? _waitsFor;
     private volatile TaskCompletionSource _news = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int _sinceChange;
+    private long? _waitsSince;
+    private LogLevel _loggedLevel;
     private bool _hasNews = true;
     private bool _isFounding;
 
@@ -186,12 +189,16 @@ internal sealed partial class Admission(
         var sentence = $"{reason} If the group runs without this member, add it there: orleans-replication members add {node.FormatEndPoint(node.Local.EndPoint)}";
         _sinceChange = sentence == _waitsFor ? _sinceChange + 1 : 0;
         _waitsFor = sentence;
-        if (_sinceChange == IntervalsBeforeLogging)
-            LogWaiting(sentence);
+        var level = WaitLevel.After(time.GetElapsedTime(_waitsSince ??= time.GetTimestamp()));
+        if (_sinceChange == IntervalsBeforeLogging || (_sinceChange > IntervalsBeforeLogging && level != _loggedLevel))
+        {
+            _loggedLevel = level;
+            LogWaiting(level, sentence);
+        }
     }
 
-    [LoggerMessage(Level = LogLevel.Warning, Message = "{Reason}")]
-    private partial void LogWaiting(string reason);
+    [LoggerMessage(Message = "{Reason}")]
+    private partial void LogWaiting(LogLevel level, string reason);
 
     [LoggerMessage(Level = LogLevel.Information, Message = "Group '{Group}' was founded (incarnation {Incarnation}). Its first voters are {Voters}.")]
     private partial void LogFounded(string group, string incarnation, IReadOnlyList<string> voters);

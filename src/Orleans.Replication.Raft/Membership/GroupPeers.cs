@@ -21,6 +21,7 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
 
     /// <summary>For each peer: how often its time limit for a status is doubled.</summary>
     private readonly ConcurrentDictionary<string, int> _doublings = new();
+    private readonly ConcurrentDictionary<string, bool> _former = new();
     private GroupConfiguration? _logged;
     private LoggedConfiguration? _told;
     private IReadOnlyList<RaftPeer> _found = [];
@@ -41,6 +42,9 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
 
     /// <summary>True if a peer may communicate with this member.</summary>
     public bool Contains(string id) => _channels.ContainsKey(id);
+
+    /// <summary>True if a peer has left the group since this replica has started. That gives it no rights.</summary>
+    public bool IsFormer(string id) => _former.ContainsKey(id);
 
     /// <inheritdoc cref="Trusts"/>
     public Func<string, bool>? IsTrusted { get; init; }
@@ -149,6 +153,7 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
 
     private void Remove(string id)
     {
+        _former[id] = true;
         if (_channels.TryRemove(id, out var known))
             _closing.Add(known.Channel.DisposeAsync().AsTask());
     }

@@ -32,6 +32,14 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
 
     public GroupReplica? FindGroup(string name) => findGroup(name);
 
+    /// <summary>
+    /// True if a healthy cluster also refuses this peer as not a member. A group is missing while its members start, and after
+    /// it was removed here. A new replica asks before it is added, and a removed one asks whether it was added again.
+    /// </summary>
+    public bool IsNormalNonMember(OpenChannel open, string peer, GroupReplica? replica) =>
+        replica is null || replica.Peers.Trusts(peer)
+        || ((isMember(peer) || replica.Peers.IsFormer(peer)) && !Handshake.MayBlockElection(open, replica));
+
     /// <summary>Serves a connection until it ends. Returns when all its requests have ended.</summary>
     /// <exception cref="ProtocolViolationException">The peer has sent an invalid message.</exception>
     public async Task ServeAsync(ConnectionContext connection, string peer, CancellationToken cancellationToken)
@@ -61,7 +69,7 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
         for (var count = 0; !isMember(peer); count++)
         {
             if (request?.Open is { } open && findGroup(open.Group) is var replica)
-                await RefuseAsync(Handshake.RefuseNonMember(Handshake.RequireSmall(open), peer, replica), request.Id, isNormal: replica is null).ConfigureAwait(false);
+                await RefuseAsync(Handshake.RefuseNonMember(Handshake.RequireSmall(open), peer, replica), request.Id, IsNormalNonMember(open, peer, replica)).ConfigureAwait(false);
             if (count == MaxRefusedRequests || (request = await messages.ReadAsync(ChannelRequest.Parser, deadline.Token).ConfigureAwait(false)) is null)
                 return default;
         }

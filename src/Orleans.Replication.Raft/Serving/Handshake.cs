@@ -38,7 +38,7 @@ internal static class Handshake
         // Each group checks itself whether it follows the sender of a shared heartbeat.
         if (open is { Purpose: Purpose.Heartbeats, Group.Length: 0 })
             return null;
-        if (replica is null || !(replica.Peers.Contains(peer) || MayBeNewVoter(open, peer, replica)))
+        if (replica is null || !MayOpen(open, peer, replica))
             return RefuseNonMember(open, peer, replica);
         if (IsSameIncarnation(open, replica) && CompareVersions(open, peer, replica) is { } older)
             return Refuse(older, new GroupResponse { Answer = Answer.Refused, Reason = older });
@@ -52,7 +52,7 @@ internal static class Handshake
     /// <summary>Creates the refusal for a peer that is not a member. The peer learns only that, and from which configuration on. A configuration of another incarnation does not remove it.</summary>
     public static ChannelResponse RefuseNonMember(OpenChannel open, string peer, GroupReplica? replica) => Refuse(
         $"'{peer}' is not a member of group '{open.Group}' here"
-            + (open.Purpose == Purpose.Election && replica is { Engine.Leader: null }
+            + (MayBlockElection(open, replica)
                 ? ". If it became a voter while this member was away, and the group has no leader, add it to this member's Peers "
                     + "(Voters without Orleans), or give both the same JoinToken, and restart this member"
                 : string.Empty),
@@ -67,6 +67,14 @@ internal static class Handshake
     public static bool IsStillValid(OpenChannel open, string peer, GroupReplica replica) =>
         ClusterVersions.Of(open.Speaks) >= replica.Versions.Table.Current
         && (open.Purpose == Purpose.Group ? replica.Peers.Contains(peer) : IsSameIncarnation(open, replica));
+
+    /// <summary>False if the peer is refused because it is not a member.</summary>
+    public static bool MayOpen(OpenChannel open, string peer, GroupReplica replica) =>
+        replica.Peers.Contains(peer) || MayBeNewVoter(open, peer, replica);
+
+    /// <summary>True if the refusal of this channel may keep the group without a leader.</summary>
+    public static bool MayBlockElection(OpenChannel open, GroupReplica? replica) =>
+        open.Purpose == Purpose.Election && replica is { Engine.Leader: null };
 
     public static ChannelResponse Refuse(string reason, GroupResponse? details = null) => new() { Refused = reason, Group = details };
 

@@ -109,10 +109,10 @@ internal sealed class ServedChannel(ChannelServer server, string peer, ulong num
 
     private ChannelResponse? Check()
     {
+        var isMember = _replica is not null && Handshake.MayOpen(open, peer, _replica);
         if (Handshake.CheckChannel(open, peer, _replica) is { } refusal)
         {
-            // A missing group is normal while its members start, and after it was removed from this member.
-            server.Refusals.Add(peer, refusal.Refused, isNormal: _replica is null);
+            server.Refusals.Add(peer, refusal.Refused, isNormal: !isMember && server.IsNormalNonMember(open, peer, _replica));
             return refusal;
         }
 

@@ -3,8 +3,8 @@ using Microsoft.Extensions.Logging;
 
 namespace Orleans.Replication.Raft.Tests.Divergence;
 
-/// <summary>Collects all messages that are logged as errors.</summary>
-internal sealed class RecordedErrors : ILoggerFactory, ILogger
+/// <summary>Collects all messages that are logged as errors, or with another level.</summary>
+internal sealed class RecordedErrors(LogLevel level = LogLevel.Error) : ILoggerFactory, ILogger
 {
     public ConcurrentQueue<string> Messages { get; } = new();
 
@@ -15,11 +15,11 @@ internal sealed class RecordedErrors : ILoggerFactory, ILogger
     public IDisposable? BeginScope<TState>(TState state)
         where TState : notnull => null;
 
-    public bool IsEnabled(LogLevel logLevel) => logLevel == LogLevel.Error;
+    public bool IsEnabled(LogLevel logLevel) => logLevel == level;
 
     public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
     {
-        if (logLevel == LogLevel.Error)
+        if (logLevel == level)
             Messages.Enqueue(formatter(state, exception));
     }
 

@@ -1,4 +1,5 @@
 using Microsoft.AspNetCore.Connections;
+using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Tests.Cluster;
 
 namespace Orleans.Replication.Raft.Tests.Wire;
@@ -158,6 +159,25 @@ public sealed class HandshakeTests
         var messages = await GreetAsync(connection, Good);
         for (var channel = 1u; channel <= 3; channel++)
             Assert.Equal(Answer.NotMember, (await CallAsync(messages, Status(channel))).Group.Answer);
+    }
+
+    [Fact]
+    public async Task An_unknown_peer_causes_a_warning_and_a_removed_member_does_not()
+    {
+        using var warnings = new Divergence.RecordedErrors(LogLevel.Warning);
+        await using var cluster = await TestCluster.StartAsync(1, loggers: warnings);
+        var leader = await cluster.WaitForLeaderAsync();
+        await leader.Group.AddLearnerAsync(TestMember.Peer("removed"));
+        await leader.Group.RemoveAsync("removed");
+        foreach (var peer in (string[])["removed", "stranger"])
+        {
+            await using var connection = await DialAsync(cluster, peer, "group");
+            var messages = await GreetAsync(connection, new Hello(Good) { Sender = peer });
+            Assert.Contains("is not a member", (await CallAsync(messages, Status(1))).Refused, StringComparison.Ordinal);
+        }
+
+        var warning = Assert.Single(warnings.Messages, message => message.Contains("is not a member", StringComparison.Ordinal));
+        Assert.StartsWith("Connection from stranger", warning, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -75,9 +75,9 @@ internal sealed class Machine
     public override string ToString() => Id;
 
     /// <summary>Puts the product's log into the history. Only a fault of the disk justifies a critical message.</summary>
-    private sealed class ProcessLog(Simulation sim, SimProcess process) : ILoggerFactory, ILogger
+    private sealed class ProcessLog(Simulation sim, SimProcess process, string category = "") : ILoggerFactory, ILogger
     {
-        public ILogger CreateLogger(string categoryName) => this;
+        public ILogger CreateLogger(string categoryName) => new ProcessLog(sim, process, categoryName);
 
         public void AddProvider(ILoggerProvider provider)
         {
@@ -89,7 +89,7 @@ internal sealed class Machine
 
         public IDisposable? BeginScope<TState>(TState state) where TState : notnull => null;
 
-        public bool IsEnabled(LogLevel logLevel) => logLevel >= sim.LogLevel && !process.IsDead;
+        public bool IsEnabled(LogLevel logLevel) => (logLevel >= sim.LogLevel || IsCollected(logLevel)) && !process.IsDead;
 
         public void Log<TState>(
             LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
@@ -98,9 +98,14 @@ internal sealed class Machine
                 return;
             var text = formatter(state, exception);
             sim.Note($"{process.Machine} {logLevel}: {text} {exception?.Message}");
+            if (IsCollected(logLevel))
+                sim.Warnings!.Add($"[{sim.Now.TotalSeconds:F3}] {process.Machine}: {text} {exception?.Message}");
             var isOfDisk = exception is IOException || text.Contains("(Disk)", StringComparison.Ordinal);
             if (logLevel == LogLevel.Critical && !(isOfDisk && process.Machine!.Disk.HasEverFailed) && !process.Machine!.HasOlderCopy)
                 sim.Fail(Rules.Intact, $"{process.Machine}: {text} {exception}");
         }
+
+        private bool IsCollected(LogLevel level) => level >= LogLevel.Warning && sim.Warnings is not null
+            && (category.Contains("Replication", StringComparison.Ordinal) || category.Contains("Raft", StringComparison.Ordinal));
     }
 }

@@ -8,6 +8,7 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Cluster.Catalog;
@@ -44,6 +45,7 @@ internal sealed partial class CatalogWatch(
     private (CatalogContent? Catalog, ILookup<string, Fence>? Fences) _wanted;
     private (List<Unclaimed> Places, long At) _searched = ([], 0);
     private (long Step, long Since) _held;
+    private Dictionary<string, (long Since, LogLevel Level)> _logged = [];
     private volatile List<string> _unclaimed = [];
 
     /// <summary>Describes the names for which this silo refuses calls.</summary>
@@ -172,13 +174,23 @@ internal sealed partial class CatalogWatch(
             return;
         _searched = (places, time.GetTimestamp());
         List<string> found = [.. places.Where(place => data.MayHave(catalog, place)).Select(place => place.ToString())];
-        foreach (var alarm in found.Except(_unclaimed))
-            LogUnclaimed(alarm);
+        _logged = found.Distinct().ToDictionary(alarm => alarm, Report);
         _unclaimed = found;
     }
 
-    [LoggerMessage(Level = LogLevel.Warning, Message = "{Alarm}")]
-    private partial void LogUnclaimed(string alarm);
+    /// <summary>Logs unclaimed data. In a cluster, the warning waits: the only silo with the grain class may just be restarting.</summary>
+    private (long Since, LogLevel Level) Report(string alarm)
+    {
+        var (since, before) = _logged.GetValueOrDefault(alarm, (_searched.At, LogLevel.None));
+        var isAlone = host?.GetGroup(ReplicationGroups.Default).GetStatus().Members.Count == 1;
+        var level = isAlone ? LogLevel.Warning : WaitLevel.After(time.GetElapsedTime(since));
+        if (level != before)
+            LogUnclaimed(level, alarm);
+        return (since, level);
+    }
+
+    [LoggerMessage(Message = "{Alarm}")]
+    private partial void LogUnclaimed(LogLevel level, string alarm);
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "This silo could not follow the catalog. Trying again.")]
     private partial void LogRetry(Exception exception);

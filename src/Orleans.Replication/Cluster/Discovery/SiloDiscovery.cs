@@ -10,6 +10,7 @@ using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.Storage;
@@ -148,7 +149,8 @@ internal sealed partial class SiloDiscovery(
                 if (time.GetElapsedTime(began) > TimeBeforeLogging && (step.Reason != reason || time.GetElapsedTime(loggedAt) > LoggingInterval))
                 {
                     (reason, loggedAt) = (step.Reason, time.GetTimestamp());
-                    LogWaiting(reason);
+                    var level = WaitLevel.After(time.GetElapsedTime(began));
+                    LogWaiting(level, reason);
                 }
 
                 await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false);
@@ -257,6 +259,7 @@ internal sealed partial class SiloDiscovery(
     /// <summary>Waits until each founder has an address. Otherwise this silo would start with fewer voters.</summary>
     private async Task CompleteAddressesAsync(string file, CancellationToken cancellationToken)
     {
+        var began = time.GetTimestamp();
         for (long? loggedAt = null; _own!.Members.FirstOrDefault(IsUnknown) is { } unknown;)
         {
             await LookAroundAsync(cancellationToken).ConfigureAwait(false);
@@ -270,8 +273,10 @@ internal sealed partial class SiloDiscovery(
             if (loggedAt is not { } at || time.GetElapsedTime(at) > LoggingInterval)
             {
                 loggedAt = time.GetTimestamp();
-                LogWaiting($"This silo has no address of the founder {unknown.PeerId}, and waits for it. If that silo is gone, "
-                    + $"copy '{file}' from another silo of the cluster.");
+                var level = WaitLevel.After(time.GetElapsedTime(began));
+                var reason = $"This silo has no address of the founder {unknown.PeerId}, and waits for it. If that silo is gone, "
+                    + $"copy '{file}' from another silo of the cluster.";
+                LogWaiting(level, reason);
             }
 
             await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false);
@@ -283,6 +288,7 @@ internal sealed partial class SiloDiscovery(
     /// <summary>Waits for an answer from a silo of the cluster. The founders may be gone, and a silo without data knows no others.</summary>
     private async Task FindClusterAsync(CancellationToken cancellationToken)
     {
+        var began = time.GetTimestamp();
         for (long? loggedAt = null; !_offers.Values.Any(other => other.Offer.Founders?.IsSettled == true);)
         {
             await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false);
@@ -290,7 +296,9 @@ internal sealed partial class SiloDiscovery(
             if (silent.Count == 0 || (loggedAt is { } at && time.GetElapsedTime(at) < LoggingInterval))
                 continue;
             loggedAt = time.GetTimestamp();
-            LogWaiting($"This silo looks for a silo of its cluster, to join it. {AbsentSilos.Describe(silent)}.");
+            var level = WaitLevel.After(time.GetElapsedTime(began));
+            var reason = $"This silo looks for a silo of its cluster, to join it. {AbsentSilos.Describe(silent)}.";
+            LogWaiting(level, reason);
         }
     }
 
@@ -463,8 +471,8 @@ internal sealed partial class SiloDiscovery(
     private static FounderOffer Read(string peer, Offer offer) =>
         new(peer, ListOf(offer.Founders), offer.Founders?.IsSettled == true) { Disk = offer.Disk };
 
-    [LoggerMessage(Level = LogLevel.Warning, Message = "{Reason}")]
-    private partial void LogWaiting(string reason);
+    [LoggerMessage(Message = "{Reason}")]
+    private partial void LogWaiting(LogLevel level, string reason);
 
     [LoggerMessage(Level = LogLevel.Information, Message = "The founders of the cluster are {Founders}. This silo {Role}.")]
     private partial void LogFound(IReadOnlyList<string> founders, string role);

@@ -175,14 +175,14 @@ internal sealed partial class JoinClient(
         if (refusal is null)
             LogWaiting(peer);
         else
-            LogRefused(peer, refusal);
+            LogRefused(failure is { Kind: FailureKind.Unavailable or FailureKind.Busy } ? LogLevel.Information : LogLevel.Warning, peer, refusal);
     }
 
     [LoggerMessage(Level = LogLevel.Information, Message = "This silo asked {Peer} to join, and waits until it is added.")]
     private partial void LogWaiting(string peer);
 
-    [LoggerMessage(Level = LogLevel.Warning, Message = "{Peer} refused this silo's request to join: {Reason} This silo will retry.")]
-    private partial void LogRefused(string peer, string reason);
+    [LoggerMessage(Message = "{Peer} refused this silo's request to join: {Reason} This silo will retry.")]
+    private partial void LogRefused(LogLevel level, string peer, string reason);
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "Could not ask {Peer} to let this silo join")]
     private partial void LogFailed(Exception exception, string peer);

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.Extensions.Logging;
 using Orleans.Replication.Rpc;
 
 namespace Orleans.Replication.Network.Rpc;
@@ -35,7 +36,7 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
     private readonly RequestRate _rate = new(service.MaxRequestsPerSecond, host.Time);
     private readonly UnauthenticatedStreams _unauthenticated = new(Math.Min(service.MaxStreams / 4, MaxUnauthenticated));
     private readonly OpenStreams _open = new(service.MaxStreams, service.MaxStreamsPerPeer);
-    private readonly ConcurrentDictionary<(string Peer, FailureKind Reason), bool> _logged = new();
+    private readonly ConcurrentDictionary<(string Peer, FailureKind Reason, LogLevel Level), bool> _logged = new();
 
     /// <summary>Offers the service to the peers that may open its streams.</summary>
     public void Register(ISiloTransport transport) => transport.Serve(RpcExchange<TResponse>.Protocol, peer => host.MayOpen(service.Callers, peer), ServeAsync);
@@ -132,8 +133,9 @@ internal sealed class RpcEndpoint<TRequest, TResponse>(RpcService<TRequest, TRes
         {
             var refusal = error is InvalidDataException ? new Failure { Kind = FailureKind.Malformed, Message = error.Message } : RpcFailures.Describe(error, mayHaveChanged: false);
             host.CountRefusal(TResponse.Service, refusal.Kind);
-            if (error is not ReplicaElsewhereException && _logged.Count < MaxLoggedRefusals && _logged.TryAdd((peer, refusal.Kind), true))
-                host.LogRefused(peer, TResponse.Service, refusal.Message);
+            var level = error is ReplicationUnavailableException or RpcException { IsRoutine: true } ? LogLevel.Information : LogLevel.Warning;
+            if (error is not ReplicaElsewhereException && _logged.Count < MaxLoggedRefusals && _logged.TryAdd((peer, refusal.Kind, level), true))
+                host.LogRefused(level, peer, TResponse.Service, refusal.Message);
             return refusal;
         }
 

@@ -10,6 +10,9 @@ internal sealed class RpcException(FailureKind kind, string message) : Exception
 {
     /// <summary>The reason.</summary>
     public FailureKind Kind => kind;
+
+    /// <summary>True for a refusal that a healthy cluster has too. It causes no warning.</summary>
+    public bool IsRoutine { get; init; }
 }
 
 /// <summary>Translates exceptions to failures in responses. The failure still shows whether something was written.</summary>

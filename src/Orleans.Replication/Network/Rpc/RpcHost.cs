@@ -103,7 +103,10 @@ internal sealed partial class RpcHost : IDisposable
             callers.Members && hello.Token.Length == 0
                 ? $"Peer {peer} is not a member of {(hello.Group.Length == 0 ? "a group of this silo" : "this group")}, nor in its Administrators, and sent no {option}. "
                     + "Use the identity of a current member or an administrator, or the token."
-                : $"The caller's {option} differs from the one of this silo. Write the same one on both.");
+                : $"The caller's {option} differs from the one of this silo. Write the same one on both.")
+        {
+            IsRoutine = callers.Members && hello.Token.Length == 0 && MayBeNewMember(peer),
+        };
     }
 
     /// <summary>Counts a request with the previous value of a secret, and logs one each minute. Operators wait for their end.</summary>
@@ -136,8 +139,8 @@ internal sealed partial class RpcHost : IDisposable
     /// <summary>Counts an admitted request that failed.</summary>
     public void CountFailure(string service, FailureKind reason) => _former.CountFailure(service, reason);
 
-    [LoggerMessage(Level = LogLevel.Warning, Message = "A request of peer {Peer} to service '{Service}' was refused: {Reason} Further refusals for the same reason are only counted.")]
-    public partial void LogRefused(string peer, string service, string reason);
+    [LoggerMessage(Message = "A request of peer {Peer} to service '{Service}' was refused: {Reason} Further refusals for the same reason are only counted.")]
+    public partial void LogRefused(LogLevel level, string peer, string service, string reason);
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "A request of peer {Peer} to service '{Service}' failed.")]
     public partial void LogFailed(Exception exception, string peer, string service);
@@ -150,6 +153,10 @@ internal sealed partial class RpcHost : IDisposable
 
     private bool IsMember(string peer, string group) =>
         _replication.Groups.Any(candidate => (group.Length == 0 || candidate.Name == group || candidate.Name == ReplicationGroups.Default) && candidate.IsMember(peer));
+
+    /// <summary>True if the peer's addition is not committed here yet, or if this silo still joins and so knows no members.</summary>
+    private bool MayBeNewMember(string peer) => _replication.Groups.Any(group =>
+        group.Replica?.Peers.Contains(peer) == true || (group.Name == ReplicationGroups.Default && !group.IsMember(_self)));
 
     private RaftGroup FindGroup(Hello hello)
     {

@@ -3,6 +3,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
+using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Clustering.Membership;
@@ -45,8 +46,9 @@ internal sealed partial class JoinWait(
                 break;
             await lost.LookBeforeJoinAsync(cancellationToken).ConfigureAwait(false);
             _reason = await DescribeAsync(began, cancellationToken).ConfigureAwait(false);
+            var level = WaitLevel.After(Interval * (look + 1));
             if (_reason is { } reason && look % LooksPerLogLine == 0 && self.CurrentStatus == SiloStatus.Joining)
-                LogWaiting(reason);
+                LogWaiting(level, reason);
         }
 
         _reason = null;
@@ -80,6 +82,6 @@ internal sealed partial class JoinWait(
                 : "Orleans' verdict is due. If it does not come, start more silos, so that there are enough votes.");
     }
 
-    [LoggerMessage(Level = LogLevel.Warning, Message = "{Reason}")]
-    private partial void LogWaiting(string reason);
+    [LoggerMessage(Message = "{Reason}")]
+    private partial void LogWaiting(LogLevel level, string reason);
 }
