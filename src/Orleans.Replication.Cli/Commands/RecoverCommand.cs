@@ -76,7 +76,7 @@ internal sealed class RecoverCommand : OperatorCommand
             if (folder.Group == ReplicationGroups.Default)
                 DescribeOthers(people, folder);
             people.Line($"Stop the other survivors, and move their folder 'groups/{folder.Group}' away. Keep their other folders.");
-            people.Line(HowToStart);
+            people.Line(folder.Group == ReplicationGroups.Default ? HowToStart : "Then start the silos.");
         });
         return Task.FromResult(ExitCodes.Done);
     }

@@ -295,7 +295,10 @@ internal sealed partial class ReplicationHost(
     private async Task CatchUpAsync(CancellationToken cancellationToken)
     {
         await new CatchUp(_logger).WaitAsync(Groups, options.Value.CatchUpTimeout, cancellationToken).ConfigureAwait(false);
-        foreach (var group in Groups.Select(group => group.GetStatus()).Where(group => group.UnknownVoters.Count > 0))
+
+        // With Discovery, the listed voters are the founders. They are no setting, and a recovered group has dropped them.
+        var hasPeers = options.Value.Peers.Count > 0;
+        foreach (var group in Groups.Select(group => group.GetStatus()).Where(group => hasPeers && group.UnknownVoters.Count > 0))
         {
             var unknown = options.Value.Peers.Where(address => group.UnknownVoters.Any(id => address.EndsWith(id, StringComparison.Ordinal))).ToList();
             throw new ReplicationConfigurationException(

@@ -72,6 +72,8 @@ internal sealed class SiloNetwork(
 
         if (joins)
             joining.Begin(peers);
+        else if (searches)
+            joining.BeginAsFounder(discovery.FindServing);
         joining.BeginIntroductions();
         var own = new RaftPeer(self, new SiloEndPoint(self, peers.Addresses.GetValueOrDefault(self) ?? SiloEndPoint.Announce(transport)));
         var voters = peers.Addresses.Count == 0 ? [own] : peers.Addresses.Select(peer => new RaftPeer(peer.Key, new SiloEndPoint(peer.Key, peer.Value))).ToArray();

@@ -31,7 +31,9 @@ internal sealed class RestoreWorld
             A_restore_is_refused_until_the_original_is_stopped,
             A_silo_that_loses_its_disk_after_a_restore_gets_the_current_data,
             A_silo_of_a_restore_that_is_lost_for_good_leaves_its_share_to_the_others,
-            A_learner_recovers_the_cluster_after_all_voters_have_lost_their_disks)(sim);
+            A_learner_recovers_the_cluster_after_all_voters_have_lost_their_disks,
+            A_founder_recovers_the_cluster_after_two_lost_disks,
+            A_founder_joins_the_learner_that_has_recovered_the_cluster)(sim);
 
     [Scenario]
     public static async Task A_restore_on_another_number_of_silos_is_interrupted_at_any_step(Simulation sim)
@@ -118,23 +120,37 @@ internal sealed class RestoreWorld
         await world._cluster.RequireSettledAsync(world._silos);
     }
 
-    private static async Task A_learner_recovers_the_cluster_after_all_voters_have_lost_their_disks(Simulation sim)
+    private static Task A_learner_recovers_the_cluster_after_all_voters_have_lost_their_disks(Simulation sim) =>
+        RecoverAsync(sim, (_, learners) => learners);
+
+    [Scenario]
+    public static Task A_founder_recovers_the_cluster_after_two_lost_disks(Simulation sim) =>
+        RecoverAsync(sim, (voter, learners) => [voter, .. learners]);
+
+    [Scenario]
+    public static Task A_founder_joins_the_learner_that_has_recovered_the_cluster(Simulation sim) =>
+        RecoverAsync(sim, (voter, learners) => [.. learners, voter]);
+
+    /// <summary>Recovers on the first of the survivors, which are chosen from one voter and the learners.</summary>
+    private static async Task RecoverAsync(Simulation sim, Func<Silo, List<Silo>, List<Silo>> choose)
     {
         var world = new RestoreWorld(sim, new() { Silos = 5, HasFurtherGroup = true }, first: 5);
         var (cluster, silos) = (world._cluster, world._silos);
         await world.StartAndBackUpAsync();
         await sim.Delay(Seconds(5));
         var learners = silos.FindAll(silo => silo.Find("default")!.Role == RaftRole.Learner);
+        var survivors = choose(silos.Except(learners).First(), learners);
         var highest = cluster.Histories.Values.ToDictionary(history => history.Group, history => history.HighestVersion);
         silos.ForEach(silo => silo.Machine.Kill());
         foreach (var group in cluster.Histories.Keys)
         {
             cluster.GoBack(group, long.MaxValue);
-            RaftGroupFolder.Recover(learners[0].Machine.Folder, group, acceptDataLoss: true);
-            Directory.Delete(GroupFolder.PathOf(learners[1].Machine.Folder, group), recursive: true);
+            RaftGroupFolder.Recover(survivors[0].Machine.Folder, group, acceptDataLoss: true);
+            foreach (var other in survivors.Skip(1))
+                Directory.Delete(GroupFolder.PathOf(other.Machine.Folder, group), recursive: true);
         }
 
-        silos.Except(learners).ToList().ForEach(silo => silo.Wipe());
+        silos.Except(survivors).ToList().ForEach(silo => silo.Wipe());
         cluster.Start(silos);
         await cluster.RequireSettledAsync(silos);
         sim.Require(cluster.Histories.Values.All(history => history.FirstNewVersion > highest[history.Group] + 1_000_000), "No margin.");

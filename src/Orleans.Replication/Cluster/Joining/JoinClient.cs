@@ -47,6 +47,16 @@ internal sealed partial class JoinClient(
             _asking = loops.Run("requests to join", _ => AskAsync(members, token), _stopping.Token);
     }
 
+    /// <summary>
+    /// A founder takes itself for a member, but a group that was recovered on another silo has dropped it. So it asks to join
+    /// the groups that it has no data of, if it still waits while the cluster serves.
+    /// </summary>
+    public void BeginAsFounder(Func<IReadOnlyList<RaftPeer>> findServing)
+    {
+        if (options.Value.JoinTokens() is { IsSet: true } token)
+            _asking = loops.Run("requests to join", _ => AskAsFounderAsync(findServing, token), _stopping.Token);
+    }
+
     /// <summary>Starts to prove the token to the voters of groups without a leader (<see cref="ProvenPeers"/>).</summary>
     public void BeginIntroductions()
     {
@@ -88,6 +98,41 @@ internal sealed partial class JoinClient(
             }
 
             await Task.Delay(groups is null ? StartInterval : Interval, time, _stopping.Token).ConfigureAwait(false);
+        }
+    }
+
+    private async Task AskAsFounderAsync(Func<IReadOnlyList<RaftPeer>> findServing, RpcToken token)
+    {
+        for (List<string> before = []; ;)
+        {
+            await Task.Delay(Interval, time, _stopping.Token).ConfigureAwait(false);
+            var serving = findServing();
+            var waiting = serving.Count > 0 ? FindWaitingGroups() : [];
+            var groups = waiting.Intersect(before).ToList();
+            before = waiting;
+            if (groups.Count == 0)
+            {
+                Refusal = null;
+                continue;
+            }
+
+            var request = new JoinRequest();
+            (options.Value.Standby ? request.StandbyAddresses : request.Addresses).Add(SiloEndPoint.Announce(transport));
+            await Task.WhenAll(serving.Select(peer => AskAsync(peer.Id, groups, request, token))).ConfigureAwait(false);
+        }
+    }
+
+    private List<string> FindWaitingGroups()
+    {
+        try
+        {
+            return [.. host.Groups.Where(group => group.Replica is { WaitsFor: not null, QuarantineReason: null })
+                .Select(group => group.GetStatus()).Where(status => status is { Leader: null, Role: not RaftRole.Removed })
+                .Select(status => status.Name).Where(name => !sets.IsShard(name))];
+        }
+        catch (Exception error) when (error is ReplicationUnavailableException or GroupUnavailableException)
+        {
+            return [];
         }
     }
 
