@@ -140,11 +140,20 @@ internal sealed class AccessService(
 
     private async ValueTask RequireRightAsync(RaftGroup group, Command command, string peer, CancellationToken cancellationToken)
     {
-        if (IRemoteTable.Require(group, command.Table) is IRestrictedTable table && !IsMember(peer)
-            && await table.FindForbiddenAsync(group, command, cancellationToken).ConfigureAwait(false) is { } forbidden)
+        if (IRemoteTable.Require(group, command.Table) is not IRestrictedTable table || IsMember(peer))
+            return;
+        try
         {
-            throw new ArgumentException(
-                $"A caller with the {nameof(RaftReplicationOptions.AccessToken)} may not {forbidden}. Nothing was written.");
+            if (await table.FindForbiddenAsync(group, command, cancellationToken).ConfigureAwait(false) is { } forbidden)
+            {
+                throw new OperationRejectedException(
+                    $"A caller with the {nameof(RaftReplicationOptions.AccessToken)} may not {forbidden}. Nothing was written.");
+            }
+        }
+        catch (UnreadableStateException malformed)
+        {
+            // The leader answers a malformed command in the same way.
+            throw new OperationRejectedException(malformed.Message);
         }
     }
 
