@@ -28,6 +28,8 @@ internal sealed class Deliveries(
     public async Task RunAsync(
         IOutgoingGrainCallContext call, GuidId subscription, IBatchContainer batch, EventReader? reader, bool mayRewind)
     {
+        // Orleans starts some deliveries without the flow of the execution context. A wait then drops the request context.
+        var losesContext = ExecutionContext.IsFlowSuppressed();
         long? excusedAt = null;
         if (mayRewind && reader is not null)
         {
@@ -63,6 +65,8 @@ internal sealed class Deliveries(
                 excusedAt = time.GetTimestamp();
             }
 
+            if (losesContext)
+                batch.ImportRequestContext();
             var (silos, calledAt) = (classes.Current.Version, time.GetTimestamp());
             try
             {

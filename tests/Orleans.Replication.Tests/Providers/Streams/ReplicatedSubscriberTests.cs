@@ -56,6 +56,12 @@ public sealed class ReplicatedSubscriberTests(ReplicatedSubscriberTests.Cluster 
         Assert.Equal(7, tenant);
     });
 
+    /// <summary>Only a few of these deliveries both start without the flow of the context, and wait.</summary>
+    [Fact]
+    [Trait("Takes", "longest")]
+    public Task Each_of_many_rewinds_gets_the_request_context() => Parallel.ForAsync(
+        0, 200, new ParallelOptions { MaxDegreeOfParallelism = 5 }, (_, _) => new(A_subscription_rewinds_and_gets_the_request_context()));
+
     [Theory]
     [InlineData(Raft)]
     [InlineData(Memory)]
