@@ -44,6 +44,19 @@ internal static class QuietLogs
             $"No member has reported the wrong secret. {string.Join('\n', sim.Warnings)}");
     }
 
+    [Scenario]
+    public static async Task The_voters_wait_for_a_silo_that_stops_a_second_later(Simulation sim)
+    {
+        var deployment = new Deployment(sim, Settings.Default(sim) with { Silos = 4 });
+        await Task.WhenAll(deployment.Silos.Take(3).Select(silo => silo.StartAsync()));
+        var late = deployment.Silos[^1];
+        await late.StartAsync();
+        var voters = Task.WhenAll(deployment.Silos.Take(3).Select(silo => silo.StopAsync()));
+        await sim.Delay(Seconds(1));
+        sim.Require(deployment.Silos.Count(silo => silo.IsStopping) >= 2, "The last silo has no majority for its last writes.");
+        await Task.WhenAll(voters, late.StopAsync());
+    }
+
     private static async Task RunAsync(Simulation sim, Settings settings)
     {
         sim.Warnings = [];
