@@ -3,6 +3,7 @@ using System.IO.Hashing;
 using System.Security.Cryptography;
 using System.Text;
 using System.Text.RegularExpressions;
+using Orleans.Replication.Docs.Tests;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Testing.Silos;
 
@@ -55,15 +56,27 @@ public sealed partial class MigrationTests : IDisposable
 
     [Fact]
     [Trait("Takes", "long")]
+    [Trait(Procedure.Trait, "operate/upgrade-from-0-1.md#if-the-old-cluster-is-stopped")]
+    [Trait(Procedure.Trait, "operate/upgrade-from-0-1.md#restore")]
     public async Task Stopped_folders_are_migrated_and_restored_in_place_with_every_record()
     {
         var before = Describe("stopped");
-        var text = await Tool.SucceedAsync(["migrate", Backup, "--from", .. Stopped]);
+        var text = await FollowAsync(
+            "if-the-old-cluster-is-stopped", [("FILE", Backup), .. Stopped.Select((data, i) => ($"silo-{i + 1}/data", data))]);
         Assert.Equal(before, Describe("stopped"));
         Assert.Contains($"restore {Backup}.other", text, StringComparison.Ordinal);
 
-        await _data.RestoreAsync([Backup, Backup + ".other"], "stopped", "--replace");
+        var voters = string.Join(',', Silos.PeerIdsIn(_data["stopped"]));
+        foreach (var data in Stopped)
+        {
+            foreach (var file in (string[])[Backup, Backup + ".other"])
+                await FollowAsync("restore", [("FILE", file), ("DIR", data), ("VOTERS", voters)]);
+        }
+
         await _data.CompareAndWriteOnAsync("stopped", "stopped", isRestored: true);
+
+        static Task<string> FollowAsync(string section, (string, string)[] values) =>
+            Tool.SucceedAsync(Assert.Single(Procedure.Steps[$"operate/upgrade-from-0-1.md#{section}"]).Fill(values)[1..]);
     }
 
     [Fact]

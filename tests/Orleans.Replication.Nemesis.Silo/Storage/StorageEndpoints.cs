@@ -3,6 +3,7 @@ using System.Text.Json;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Orleans.Providers;
@@ -14,7 +15,7 @@ namespace Orleans.Replication.Nemesis.Silo.Storage;
 
 /// <summary>
 /// The job <c>storage</c>: serves keys and counters from the default grain storage, with the HTTP surface of samples/KeyValue. So the same clients and checkers test both. It uses the storage without grains:
-/// the state in the memory of an activation would hide what is stored.
+/// the state in the memory of an activation would hide what is stored. With <c>--grains true</c>, each key is a <see cref="CartGrain"/>.
 /// </summary>
 internal sealed class StorageEndpoints(int port, IServiceProvider services, IReplicationHost replication) : IHostedService, IAsyncDisposable
 {
@@ -32,10 +33,14 @@ internal sealed class StorageEndpoints(int port, IServiceProvider services, IRep
         builder.Services.AddRoutingCore();
         _server = builder.Build();
         _server.MapGet("/status", () => TypedResults.Json(Describe(), JsonSerializerOptions.Web));
-        _server.MapGet("/kv/{key}", (string key) => AnswerAsync(async () => TextOf(await ReadAsync(GrainId.Create("key", key)))));
+        var grains = services.GetRequiredService<IConfiguration>().GetValue<bool>("grains") ? services.GetRequiredService<IGrainFactory>() : null;
+        _server.MapGet("/kv/{key}", (string key) => AnswerAsync(async () =>
+            grains is not null ? await grains.GetGrain<ICartGrain>(key).ReadAsync() : TextOf(await ReadAsync(GrainId.Create("key", key)))));
         _server.MapPut("/kv/{key}", (string key, HttpContext call) => AnswerAsync(async () =>
         {
             var text = await ReadBodyAsync(call);
+            if (grains is not null)
+                return await grains.GetGrain<ICartGrain>(key).WriteAsync(text);
             return await ChangeAsync(GrainId.Create("key", key), _ => text, call.RequestAborted);
         }));
         _server.MapGet("/counters/{key}", (string key) => AnswerAsync(async () => ToText(ToNumber(TextOf(await ReadAsync(GrainId.Create("counter", key)))))));

@@ -54,6 +54,9 @@ internal sealed class KeyValueSilo : IAsyncDisposable
     /// <summary>The environment variables that its next start adds.</summary>
     public IReadOnlyDictionary<string, string>? Variables { get; set; }
 
+    /// <summary>Returns the arguments that each start adds.</summary>
+    public Func<string[]> FurtherArguments { get; init; } = () => [];
+
     public KeyValueClient Client { get; }
 
     /// <summary>The id of its process.</summary>
@@ -69,10 +72,12 @@ internal sealed class KeyValueSilo : IAsyncDisposable
         if (_process is not null)
             await _process.DisposeAsync();
 
+        string[] command = [Program, .. _arguments, .. FurtherArguments()];
+
         // The program "ip" becomes the silo and keeps its process id, so signals reach the silo.
         _process = _host is null
-            ? ChildProcess.Start("dotnet", [Program, .. _arguments], _logFile, Variables)
-            : ChildProcess.Start("ip", ["netns", "exec", _host.Namespace, .. _host.Launcher, "dotnet", Program, .. _arguments], _logFile, Variables);
+            ? ChildProcess.Start("dotnet", command, _logFile, Variables)
+            : ChildProcess.Start("ip", ["netns", "exec", _host.Namespace, .. _host.Launcher, "dotnet", .. command], _logFile, Variables);
     }
 
     /// <summary>Ends its process in good order, and waits until it is gone.</summary>

@@ -1,3 +1,5 @@
+using Orleans.Replication.Docs.Tests;
+using Orleans.Replication.Nemesis.Procedures;
 using Orleans.Replication.Nemesis.Processes;
 using Orleans.Replication.Nemesis.Workloads;
 
@@ -26,34 +28,32 @@ public sealed class MachineLossTests(ITestOutputHelper output)
     [Theory]
     [InlineData(3)]
     [InlineData(5)]
+    [Trait(Procedure.Trait, "repair/lost-silo.md#replace-a-silo")]
     public async Task All_machines_are_replaced_by_the_documented_steps(int silos)
     {
-        await using var cluster = new ShardedSilos(8) { GracePeriod = TimeSpan.FromHours(1) };
+        await using var cluster = new ShardedSilos(8) { HasGrains = true, GracePeriod = TimeSpan.FromHours(1) };
+        var manual = new Manual(cluster);
         await cluster.AddAsync(silos, Cancelled);
         await RunUnderLoadAsync(cluster, async () =>
         {
             foreach (var silo in cluster.Silos)
             {
-                var (old, other) = (await Keygen.RunAsync(cluster[silo.Name], Cancelled), cluster.Silos.Last(one => one != silo));
-                await RunAsync(other, "can-stop", old, "--destroy", "--wait", "1m");
+                var old = await Keygen.RunAsync(cluster[silo.Name], Cancelled);
+                manual.At = cluster.Silos.Last(one => one != silo);
+                Assert.Contains(old, await manual.RunAsync("members$"), StringComparison.Ordinal);
+
+                // The first machine fails. The others are replaced on purpose.
+                if (silo == cluster.Silos[0])
+                    silo.Kill();
+                await manual.RunAsync("can-stop", ("OLD", old));
                 silo.Kill();
                 Directory.Delete(cluster[silo.Name], recursive: true);
                 await silo.StartAsync();
-                await RunAsync(other, "members", "remove", old);
+                await manual.RepeatAsync("members remove", ("OLD", old));
                 await cluster.HealAsync(Cancelled);
             }
         });
-
-        Task RunAsync(KeyValueSilo at, params string[] command) => Eventually.HoldsAsync(
-            async token =>
-            {
-                var run = await cluster.AskAsync(at, command, token);
-                output.WriteLine($"{run.Output}{run.Errors}");
-                return run.ExitCode == 0;
-            },
-            string.Join(' ', command),
-            Cancelled,
-            ShardedSilos.Patience);
+        manual.Finish();
     }
 
     private async Task RunUnderLoadAsync(ShardedSilos cluster, Func<Task> act)

@@ -1,3 +1,5 @@
+using Orleans.Replication.Docs.Tests;
+using Orleans.Replication.Nemesis.Procedures;
 using Orleans.Replication.Nemesis.Processes;
 using Orleans.Replication.Nemesis.Tool;
 using Orleans.Replication.Nemesis.Workloads;
@@ -10,7 +12,7 @@ public sealed class ShardRestoreTests : IAsyncLifetime
     private const int Writes = 100;
 
     // A shard must stay under-replicated until the drill has seen it.
-    private readonly ShardedSilos _cluster = new(count: 4) { GracePeriod = TimeSpan.FromHours(1) };
+    private readonly ShardedSilos _cluster = new(count: 4) { HasGrains = true, GracePeriod = TimeSpan.FromHours(1) };
     private readonly UniqueWrites _before = new("before");
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
@@ -46,18 +48,37 @@ public sealed class ShardRestoreTests : IAsyncLifetime
         await ReadAndWriteAsync();
     }
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
+    [Fact]
+    [Trait(Procedure.Trait, "operate/backups.md#take-a-backup")]
+    [Trait(Procedure.Trait, "repair/restore.md#restore")]
+    public async Task The_documented_restore_returns_to_the_backup_on_new_and_used_disks()
+    {
+        var manual = new Manual(_cluster) { ComparesOutput = true };
+        await manual.RunAsync("backup monday", ("localhost:4001", Silos[0].Address));
+        var later = new UniqueWrites("later");
+        await later.UntilAsync(Silos, Writes, () => { }, Cancelled);
+        await KillAllAsync();
+        foreach (var silo in Silos.Take(2))
+            Directory.Delete(_cluster[silo.Name], recursive: true);
+
+        await manual.RunAsync("verify");
+        foreach (var silo in Silos)
+            await manual.RunAsync("restore", ("/var/lib/shop", silo.Name));
+        await _cluster.HealAsync(Cancelled);
+        Assert.Equal(later.AcknowledgedCount, (await later.FindLostAsync(Silos, Cancelled)).Count);
+        await ReadAndWriteAsync();
+        await manual.RunAsync("status");
+        manual.Finish();
+    }
+
+    [Fact]
     [Trait("Takes", "longest")]
-    public async Task One_backup_and_one_command_restore_all_shards(bool namesVoters)
+    public async Task One_backup_restores_all_shards_for_named_voters()
     {
         await AskUntilAsync(run => run.ExitCode == 0, "backup", _cluster["whole"]);
         await LoseAllFoldersAsync();
-        var silos = namesVoters ? Silos.Take(3).ToList() : [.. Silos];
-        string[] voters = namesVoters
-            ? ["--voters", .. await Task.WhenAll(silos.Select(silo => Keygen.RunAsync(_cluster[silo.Name], Cancelled)))]
-            : [];
+        var silos = Silos.Take(3).ToList();
+        string[] voters = ["--voters", .. await Task.WhenAll(silos.Select(silo => Keygen.RunAsync(_cluster[silo.Name], Cancelled)))];
         foreach (var silo in silos)
             (await ToolRun.StartAsync(["restore", _cluster["whole"], "--data", _cluster[silo.Name], .. voters])).Done();
         await _cluster.HealAsync(Cancelled);
@@ -86,13 +107,18 @@ public sealed class ShardRestoreTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "longest")]
+    [Trait(Procedure.Trait, "repair/restore.md#shard-sets")]
     public async Task A_restore_in_place_drops_later_writes_and_its_replicas_can_move_and_restart()
     {
-        await BackUpAsync();
+        var manual = new Manual(_cluster);
+        await manual.RunAsync("backup");
         var later = new UniqueWrites("later");
         await later.UntilAsync(Silos, Writes, () => { }, Cancelled);
         await KillAllAsync();
-        await RestoreAsync();
+        var ids = await Task.WhenAll(Silos.Select(silo => Keygen.RunAsync(_cluster[silo.Name], Cancelled)));
+        foreach (var silo in Silos)
+            await manual.RunAsync("restore", ("DIR", silo.Name), ("SILOS", string.Join(',', ids)));
         await _cluster.HealAsync(Cancelled);
         Assert.Equal(later.AcknowledgedCount, (await later.FindLostAsync(Silos, Cancelled)).Count);
 
@@ -101,6 +127,7 @@ public sealed class ShardRestoreTests : IAsyncLifetime
         await Silos[0].StopAsync(Cancelled);
         await _cluster.HealAsync(Cancelled);
         await ReadAndWriteAsync();
+        manual.Finish();
     }
 
     /// <summary>Waits for a condition. Restarts silos that have exited: on a slow machine, Orleans may declare a silo dead.</summary>

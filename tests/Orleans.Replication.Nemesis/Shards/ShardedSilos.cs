@@ -24,8 +24,10 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
     /// <summary>The silo of this build.</summary>
     public static readonly string CurrentBuild = Path.Combine(AppContext.BaseDirectory, "Orleans.Replication.Nemesis.Silo.dll");
 
+    /// <summary>The <c>AdminToken</c>.</summary>
+    public const string Token = "what the operators of this test share";
+
     private const string Set = "orders";
-    private const string Token = "what the operators of this test share";
 
     /// <summary>The time without a change after which the moves have ended. The silos look for the next move every second.</summary>
     private static readonly TimeSpan Quiet = TimeSpan.FromSeconds(5);
@@ -59,6 +61,12 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
 
     /// <summary>Further arguments of the silo with this index.</summary>
     public Func<int, string[]> ArgumentsOf { get; init; } = _ => [];
+
+    /// <summary>Settings under <c>Orleans:Replication</c>, which each silo gets at its next start.</summary>
+    public Dictionary<string, string> Settings { get; } = [];
+
+    /// <summary>True reads and writes the keys through grains.</summary>
+    public bool HasGrains { get; init; }
 
     /// <summary>Set at the end of a successful drill. Otherwise, the data and the logs are kept.</summary>
     public bool IsDone { get; set; }
@@ -97,6 +105,10 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
         silo.Kill();
         Silos.Remove(silo);
     }
+
+    /// <summary>Stops all silos together.</summary>
+    public Task StopAsync(CancellationToken cancellationToken) =>
+        Task.WhenAll(Silos.Where(silo => silo.IsRunning).Select(silo => silo.StopAsync(cancellationToken)));
 
     /// <summary>Resumes paused silos, starts those that have exited, as a supervisor does, and waits until all serve. Orleans ends a silo that the others have declared dead.</summary>
     public Task HealAsync(CancellationToken cancellationToken) => HealAsync(Silos, cancellationToken);
@@ -233,6 +245,7 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
                 "--gateway-port", $"{ports[1]}",
                 "--http", $"{ports[2]}",
                 "--storage", Set,
+                "--grains", $"{HasGrains}",
                 "--Orleans:Replication:DataDirectory", Path.Combine(_folder.FullName, name),
                 "--Orleans:Replication:ListenAddresses:0", listen,
                 "--Orleans:Replication:Discovery", _names,
@@ -243,7 +256,6 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
                 $"--Orleans:Replication:Shards:{Set}:Count", $"{count}",
                 $"--Orleans:Replication:Shards:{Set}:Replicas", $"{Replicas}",
                 .. Arguments,
-                .. ArgumentsOf(index),
             ],
             ports[2],
             Path.Combine(_folder.FullName, $"{name}.log"),
@@ -251,6 +263,7 @@ internal sealed class ShardedSilos(int count, NetworkNamespaces? network = null)
         {
             Address = listen,
             Program = Program,
+            FurtherArguments = () => [.. ArgumentsOf(index), .. Settings.Select(one => $"--Orleans:Replication:{one.Key}={one.Value}")],
         };
     }
 }

@@ -21,25 +21,35 @@ internal sealed record ToolRun(int ExitCode, string Output, string Errors)
 
     public static Task<ToolRun> StartAsync(params string[] arguments) => StartAsync(null, arguments);
 
-    public static async Task<ToolRun> StartAsync(string? token, string[] arguments, string? networkNamespace = null, string? program = null)
+    public static Task<ToolRun> StartAsync(string? token, string[] arguments, string? networkNamespace = null, string? program = null)
     {
-        var cancellationToken = TestContext.Current.CancellationToken;
         string[] command = [.. networkNamespace is null ? (string[])[] : ["ip", "netns", "exec", networkNamespace],
             "dotnet", program ?? Program, .. arguments];
-        var start = new ProcessStartInfo(command[0], command[1..])
+        return RunAsync(new ProcessStartInfo(command[0], command[1..]), token);
+    }
+
+    /// <summary>Runs a line with pipes and redirections, and answers a question with yes.</summary>
+    public static Task<ToolRun> InShellAsync(string line, string folder, string at, string token) => RunAsync(
+        new ProcessStartInfo("bash", ["-o", "pipefail", "-c", $"orleans-replication() {{ dotnet \"$0\" \"$@\"; }}; exec <<< yes; {line}", Program])
         {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
+            WorkingDirectory = folder,
+            Environment = { ["ORLEANS_REPLICATION_AT"] = at },
+        },
+        token);
+
+    private static async Task<ToolRun> RunAsync(ProcessStartInfo start, string? token)
+    {
+        var cancellationToken = TestContext.Current.CancellationToken;
+        start.RedirectStandardOutput = start.RedirectStandardError = true;
         if (token is not null)
             start.Environment["ORLEANS_REPLICATION_TOKEN"] = token;
         using var process = Process.Start(start)!;
         using var deadline = new CancellationTokenSource(Patience);
-        using var killing = deadline.Token.Register(process.Kill);
+        using var killing = deadline.Token.Register(() => process.Kill(entireProcessTree: true));
         var errors = process.StandardError.ReadToEndAsync(cancellationToken);
         var output = await process.StandardOutput.ReadToEndAsync(cancellationToken);
         await process.WaitForExitAsync(cancellationToken);
-        Assert.False(deadline.IsCancellationRequested, $"Waited {Patience} for the tool: {string.Join(' ', arguments)}");
+        Assert.False(deadline.IsCancellationRequested, $"Waited {Patience} for the tool: {string.Join(' ', start.ArgumentList)}");
         return new ToolRun(process.ExitCode, output, await errors);
     }
 

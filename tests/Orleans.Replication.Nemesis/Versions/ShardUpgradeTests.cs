@@ -1,4 +1,6 @@
 using System.Text.Json;
+using Orleans.Replication.Docs.Tests;
+using Orleans.Replication.Nemesis.Procedures;
 using Orleans.Replication.Nemesis.Processes;
 using Orleans.Replication.Nemesis.Shards;
 using Orleans.Replication.Nemesis.Workloads;
@@ -6,6 +8,8 @@ using Orleans.Replication.Nemesis.Workloads;
 namespace Orleans.Replication.Nemesis.Versions;
 
 /// <summary>A cluster of the last release, with shards and under load, is upgraded one silo at a time (SAFETY 15).</summary>
+[Trait(Procedure.Trait, "operate/upgrades.md#restart-one-silo-after-the-other")]
+[Trait(Procedure.Trait, "operate/upgrades.md#a-new-release-of-orleansreplication")]
 public sealed class ShardUpgradeTests(ITestOutputHelper output)
 {
     private const int Shards = 8;
@@ -40,6 +44,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
             .Select((counter, i) => counter.RunAsync(cluster.Silos, clients: 1, stop.Token, first: i))
             .Append(writes.RunAsync(cluster.Silos, writers: 4, stop.Token)));
         var silos = cluster.Silos.ToArray();
+        var manual = new Manual(cluster);
 
         await ReplaceAsync("upgrade", silos[..2], ShardedSilos.CurrentBuild);
         await AssertRiseIsRefusedAsync(cluster, silos[0]);
@@ -55,10 +60,17 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
             Cancelled);
 
         await ReplaceAsync("going back", silos, earlier.Silo);
-        await ReplaceAsync("second upgrade", silos, ShardedSilos.CurrentBuild);
+        foreach (var silo in silos)
+        {
+            // Only an upgraded silo can answer.
+            if (silo != silos[0])
+                await manual.RunAsync("can-stop", ("SILO", silo.Name));
+            await ReplaceAsync($"second upgrade of {silo}", [silo], ShardedSilos.CurrentBuild);
+        }
+
+        Assert.Contains($"Cluster version {held.Current}", await manual.RunAsync("status"), StringComparison.Ordinal);
         _pauses.Begin("rise");
-        await Eventually.HoldsAsync(
-            async token => (await cluster.AskAsync(silos[1], ["raise-version"], token)).ExitCode == 0, "the version to rise", Cancelled);
+        await manual.RepeatAsync("raise-version");
         await Eventually.HoldsAsync(
             async _ => await ReadVersionAsync(cluster, silos[2]) == (held.Speaks, held.Speaks), $"{silos[2]} to apply the rise", Cancelled);
         await writes.WaitForAsync(writes.AcknowledgedCount + 100, Cancelled);
@@ -71,7 +83,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         Assert.True(lost.Count == 0, $"{lost.Count} acknowledged writes are lost, among them: {string.Join(", ", lost.Take(10))}");
         foreach (var counter in counters)
             await counter.AssertAppliedExactlyOnceAsync(cluster.Silos, Cancelled);
-        cluster.IsDone = true;
+        manual.Finish();
 
         async Task ReplaceAsync(string phase, KeyValueSilo[] some, string program)
         {
