@@ -7,7 +7,8 @@ namespace Orleans.Replication.Cluster.Stores;
 internal sealed record RowKind(string Text, string Remedy, bool IsConflict = false)
 {
     public static RowKind Empty { get; } = new(
-        "The old store has nothing for this provider", "Check its address, and the option ServiceId of the move.");
+        "The old store has nothing for this provider",
+        "Check that the silos have the setting of the move, its address, and the ServiceId of the silo or of the move.");
 
     /// <summary>See <see cref="ForgottenClears"/>.</summary>
     public static RowKind Held { get; } = new(

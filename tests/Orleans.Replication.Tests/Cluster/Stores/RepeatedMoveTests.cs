@@ -60,6 +60,18 @@ public sealed class RepeatedMoveTests : StoreMoveSteps
     }
 
     [Fact]
+    public async Task After_an_empty_store_a_corrected_silo_reads_reminders_through()
+    {
+        await using var silos = await StartAsync(MoveRemindersIn);
+        await WaitAsync(silos, RemindersIn, StoreMovePhase.NeedsAttention);
+        await RestartAsync(silos, MoveRemindersIn);
+
+        await Reminders.UpsertRow(Reminder(X));
+
+        Assert.NotNull(await RemindersOf(silos).ReadRow(X.Grain, "r"));
+    }
+
+    [Fact]
     public async Task A_move_with_an_accepted_finding_is_not_complete_before_it_has_read_the_corrected_store()
     {
         await using var silos = await StartAsync(MoveRemindersIn);

@@ -42,7 +42,7 @@ internal sealed class ReminderMoves : IRemovalNotes
         await _inMark.ConfirmAsync(isWrite, cancellationToken).ConfigureAwait(false);
         if (isWrite && _out is not null)
             await _out.BeginAsync(cancellationToken).ConfigureAwait(false);
-        if (_in?.IsCopied ?? _inMark.IsCopied)
+        if (_in is null ? _inMark.IsCopied : !await _in.NeedsOldStoreAsync(cancellationToken).ConfigureAwait(false))
             return;
         if (_in is not null)
             await _in.ReadThroughAsync(read, cancellationToken).ConfigureAwait(false);

@@ -40,6 +40,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     private readonly bool _mayLoad = services.GetRequiredService<IServiceProviderIsService>().IsService(typeof(IReplicationHost));
     private readonly RaftReminderTable _receipts = ReminderMoves.TableOf(services, ReceiptsOf(services));
     private readonly string _receiptService = ReceiptsOf(services);
+    private volatile bool _mayBeCorrected = true;
 
     public override string Store { get; } = MoveMark.StoreOf(options.ServiceId, options.StoreName ?? "");
 
@@ -60,6 +61,20 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         await _records.Route.For(grain).ProposeAsync(command, cancellationToken).ConfigureAwait(false);
     }
 
+    /// <summary>
+    /// True until all is copied. Also true while an empty store waits for its acceptance: this silo may have a corrected address
+    /// or service id, which the mark does not show.
+    /// </summary>
+    public async ValueTask<bool> NeedsOldStoreAsync(CancellationToken cancellationToken)
+    {
+        if (!IsCopied)
+            return true;
+        if (!_mayBeCorrected || !_mayLoad || Mark.IsUnchecked || MoveMark.Out(Routes, DataNames.Reminders).Exists)
+            return false;
+        var progress = await StoreMoveTable.ReadAsync(Routes, Mark.Name, cancellationToken).ConfigureAwait(false);
+        return _mayBeCorrected = progress.Undecided().Any(rows => rows.Kind == RowKind.Empty.Text);
+    }
+
     /// <summary>Copies some reminders now.</summary>
     /// <exception cref="ReplicationException">They are not known to be copied.</exception>
     public async Task ReadThroughAsync(Func<IReminderTable, Task<ReminderTableData>> read, CancellationToken cancellationToken)
@@ -72,7 +87,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
             await Task.Delay(RemoteWait / 100, Time, cancellationToken).ConfigureAwait(false);
         }
 
-        if (!IsCopied)
+        if (await NeedsOldStoreAsync(cancellationToken).ConfigureAwait(false))
             await CopyAsync(await ReadOldAsync(read, cancellationToken).ConfigureAwait(false), new(), new(), cancellationToken)
                 .ConfigureAwait(false);
     }
