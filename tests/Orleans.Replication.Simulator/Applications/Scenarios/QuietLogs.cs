@@ -1,3 +1,5 @@
+using Microsoft.Extensions.DependencyInjection;
+
 namespace Orleans.Replication.Simulator.Applications;
 
 /// <summary>A warning asks the operator to act. So the routine of a healthy cluster must cause none.</summary>
@@ -48,10 +50,11 @@ internal static class QuietLogs
     public static async Task The_voters_wait_for_a_silo_that_stops_a_second_later(Simulation sim)
     {
         var deployment = new Deployment(sim, Settings.Default(sim) with { Silos = 4 });
-        await Task.WhenAll(deployment.Silos.Take(3).Select(silo => silo.StartAsync()));
-        var late = deployment.Silos[^1];
-        await late.StartAsync();
-        var voters = Task.WhenAll(deployment.Silos.Take(3).Select(silo => silo.StopAsync()));
+        await deployment.StartAsync();
+        var roles = await Task.WhenAll(deployment.Silos.Select(silo => silo.CallAsync(
+            services => Task.FromResult(services.GetRequiredService<IReplicationHost>().GetGroup("default").GetStatus().Role))));
+        var late = deployment.Silos[Array.IndexOf(roles, Raft.RaftRole.Learner)];
+        var voters = Task.WhenAll(deployment.Silos.Except([late]).Select(silo => silo.StopAsync()));
         await sim.Delay(Seconds(1));
         sim.Require(deployment.Silos.Count(silo => silo.IsStopping) >= 2, "The last silo has no majority for its last writes.");
         await Task.WhenAll(voters, late.StopAsync());
