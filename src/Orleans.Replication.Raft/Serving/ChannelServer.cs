@@ -69,7 +69,11 @@ internal sealed class ChannelServer(string clusterId, Func<string, GroupReplica?
         for (var count = 0; !isMember(peer); count++)
         {
             if (request?.Open is { } open && findGroup(open.Group) is var replica)
-                await RefuseAsync(Handshake.RefuseNonMember(Handshake.RequireSmall(open), peer, replica), request.Id, IsNormalNonMember(open, peer, replica)).ConfigureAwait(false);
+            {
+                var answer = Handshake.RefuseNonMember(Handshake.RequireSmall(open), peer, replica);
+                await RefuseAsync(answer, request.Id, IsNormalNonMember(open, peer, replica)).ConfigureAwait(false);
+            }
+
             if (count == MaxRefusedRequests || (request = await messages.ReadAsync(ChannelRequest.Parser, deadline.Token).ConfigureAwait(false)) is null)
                 return default;
         }

@@ -38,7 +38,8 @@ internal static class Format1Guard
     /// </summary>
     public static RaftStorageException Refusal(string groupFolder) => new(
         $"'{groupFolder}' has format version 1, which needs a migration. Nothing was changed. Stop all silos, and run "
-        + "'orleans-replication migrate FILE --from DIR DIR DIR' with their data folders. Then restore FILE on each of them. See docs/operate/upgrade-from-0-1.md.");
+        + "'orleans-replication migrate FILE --from DIR DIR DIR' with their data folders. Then restore FILE on each of them. "
+        + "See docs/operate/upgrade-from-0-1.md.");
 
     /// <summary>True if the folder has format 1. If 'members' is unreadable, the log shows it: only format 1 has one here.</summary>
     public static bool IsFormat1(string groupFolder) =>

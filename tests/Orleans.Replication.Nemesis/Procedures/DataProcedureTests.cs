@@ -46,7 +46,8 @@ public sealed class DataProcedureTests : IAsyncLifetime
         await EditAndBringBackAsync();
         await ExportToAnotherClusterAsync();
         await Eventually.PollAsync(
-            async _ => (await Manual.RunAsync("status", ("localhost:4001", Silos[0].Address))).Contains("Last good backup: nemesis-", StringComparison.Ordinal),
+            async _ => (await Manual.RunAsync("status", ("localhost:4001", Silos[0].Address)))
+                .Contains("Last good backup: nemesis-", StringComparison.Ordinal),
             "a scheduled backup",
             Cancelled,
             ShardedSilos.Patience);

@@ -8,7 +8,8 @@ namespace Orleans.Replication.Nemesis.Versions;
 /// <param name="Keys">How many keys the first replica has, sessions and results included.</param>
 /// <param name="Differing">Keys, in hexadecimal, that not every replica has with the same value.</param>
 /// <param name="HashesEqual">
-/// Whether the hashes of changes are equal too. They need not be when a build hashes since another entry than the others (docs/internals/safety.md, rule 14).
+/// Whether the hashes of changes are equal too. They need not be when a build hashes since another entry than the others
+/// (docs/internals/safety.md, rule 14).
 /// </param>
 internal sealed record ReplicaComparison(long Index, int Keys, IReadOnlyList<string> Differing, bool HashesEqual)
 {

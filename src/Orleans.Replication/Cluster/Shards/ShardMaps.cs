@@ -47,7 +47,8 @@ internal static class ShardMaps
         {
             throw new ReplicationConfigurationException(
                 $"Set '{name}' was restored from a backup with {restored.Count} shards, but its map in the group 'default' has {map.Shards.Length}. No {nameof(RaftShardSetOptions.Count)} fits both. "
-                + $"Restore a backup with {map.Shards.Length} shards, or restore 'default' from the same cluster as the set. To undo the restore, see 'Shard sets' in docs/repair/restore.md.");
+                + $"Restore a backup with {map.Shards.Length} shards, or restore 'default' from the same cluster as the set. "
+                + "To undo the restore, see 'Shard sets' in docs/repair/restore.md.");
         }
 
         if (set.Count != restored.Count)

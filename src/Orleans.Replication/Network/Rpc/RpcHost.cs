@@ -139,7 +139,8 @@ internal sealed partial class RpcHost : IDisposable
     /// <summary>Counts an admitted request that failed.</summary>
     public void CountFailure(string service, FailureKind reason) => _former.CountFailure(service, reason);
 
-    [LoggerMessage(Message = "A request of peer {Peer} to service '{Service}' was refused: {Reason} Further refusals for the same reason are only counted.")]
+    [LoggerMessage(Message = "A request of peer {Peer} to service '{Service}' was refused: {Reason} "
+        + "Further refusals for the same reason are only counted.")]
     public partial void LogRefused(LogLevel level, string peer, string service, string reason);
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "A request of peer {Peer} to service '{Service}' failed.")]
