@@ -63,6 +63,7 @@ internal static class Worker
     {
         if (broken.Length > 0)
             Breaks.All.Single(one => one.Name == broken).Apply();
+        DotNextHooks.Install();
         RuntimeHooks.Install();
         var (hasOrleans, seedFolder) = (false, Path.Combine(folder, "seed"));
         while (Console.ReadLine() is { } line)
