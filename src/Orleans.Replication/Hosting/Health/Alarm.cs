@@ -15,6 +15,9 @@ internal sealed record Alarm(string Name, bool IsFailure, string Title, string M
 {
     public const string Starting = "This silo is starting, and has not opened its replicas.";
 
+    /// <summary>Begins the text of a check that could not tell whether its condition holds.</summary>
+    public const string NoResult = "The health check has no result";
+
     private const int MaxTextLength = 2000;
 
     /// <summary>Longer than the two seconds for which a check waits for other silos.</summary>
@@ -89,7 +92,8 @@ internal sealed record Alarm(string Name, bool IsFailure, string Title, string M
         }
         catch (Exception error) when (!cancellationToken.IsCancellationRequested)
         {
-            result = HealthCheckResult.Degraded($"The health check has no result: {error.Message}");
+            result = HealthCheckResult.Degraded(
+                $"{NoResult}: {(limit.IsCancellationRequested ? "it got no answer in time." : error.Message)}");
         }
 
         var text = result.Description ?? "";
@@ -129,6 +133,13 @@ internal sealed record RaisedAlarm(
     /// <param name="name">A silo of a later release may report a name that this one does not know.</param>
     public static RaisedAlarm Of(string name, bool isFailure, string text, params IEnumerable<string> silos)
     {
+        if (text.StartsWith(Alarm.NoResult, StringComparison.Ordinal))
+        {
+            return new(
+                name, isFailure, $"The health check '{name}' has no result", text, [.. silos],
+                "Resolve the other alarms first, then look again.", "docs/repair/alarms.md");
+        }
+
         var alarm = Alarms.All.Where(one => one.Name == name).MaxBy(one => one.IsFailure == isFailure);
         return new(
             name, isFailure, alarm?.Title ?? $"The health check '{name}' reports a problem", text, [.. silos],

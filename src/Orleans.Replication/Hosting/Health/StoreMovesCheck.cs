@@ -19,7 +19,7 @@ internal sealed class StoreMovesCheck(StoreMoves? moves = null) : IHealthCheck
         }
         catch (ReplicationUnavailableException)
         {
-            return HealthCheckResult.Degraded("The progress of the moves cannot be read: the silo is starting, or reaches no leader.");
+            return HealthCheckResult.Degraded($"{Alarm.NoResult}: the silo is starting, or reaches no leader.");
         }
         catch (ReplicationException error)
         {

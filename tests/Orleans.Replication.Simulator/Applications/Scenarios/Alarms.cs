@@ -49,6 +49,22 @@ internal static class Alarms
     }
 
     [Scenario]
+    public static async Task Without_a_majority_status_does_not_call_a_complete_migration_incomplete(Simulation sim)
+    {
+        var settings = Settings.Default(sim) with { Store = StorePhase.MovingIn };
+        var world = new ApplicationWorld(sim, settings, []);
+        await world.StartAsync();
+        await world.Terminal.RequireAsync("stores accept move-in/storage/Default");
+        await world.Terminal.RequireAsync("stores accept move-in/reminders");
+        await world.Terminal.RequireAsync("stores --check");
+        world.Deployment.Silos[1].Machine.Kill();
+        world.Deployment.Silos[2].Machine.Kill();
+        await sim.Delay(Seconds(15));
+        var status = await world.Terminal.RunAsync("status");
+        sim.Require(status.Says("'stores' has no result") && !status.Says("is not complete"), $"{status}");
+    }
+
+    [Scenario]
     public static async Task The_tool_takes_the_name_of_a_silo_that_is_down_and_refuses_an_ambiguous_or_unknown_one(Simulation sim)
     {
         var names = new Queue<string>(["twin", "twin", "shop-2"]);
