@@ -16,7 +16,7 @@ internal readonly record struct EntryId(string Provider, GrainId Grain, string N
     public override string ToString() => Name.Length == 0 ? $"{Grain} in {Provider}" : $"'{Name}' of {Grain} in {Provider}";
 }
 
-/// <summary>A line of an export. docs/operate/your-data.md defines the format.</summary>
+/// <summary>A line of an export. docs/reference/export-format.md defines the format.</summary>
 internal abstract record DataLine
 {
     public const int Format = 1;
