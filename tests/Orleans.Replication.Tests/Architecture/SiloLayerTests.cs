@@ -13,7 +13,7 @@ public sealed class SiloLayerTests
         "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups", "Groups/Collections", "Groups/Messages", "Groups/Access", "Groups/TypeNames",
         "Cluster/Messages", "Cluster/Identity", "Cluster/Sites", "Cluster/Discovery", "Cluster/Shards", "Cluster/Joining",
         "Cluster/Restores", "Cluster/Catalog",
-        "Cluster/Backups", "Cluster/BackupSchedule", "Cluster/Stores", "Cluster/Moves", "Cluster/Administration",
+        "Cluster/Backups", "Cluster/Stores", "Cluster/BackupSchedule", "Cluster/Moves", "Cluster/Administration",
         "Providers", "Data", "Providers/*",
         "Hosting/Health", "Hosting", "Compatibility");
 

@@ -105,7 +105,7 @@ internal sealed partial class BackupScheduler(
 
         // First, because the next backup may need the space.
         await DeleteDiscardedAsync(group, ledger, leads, stopping).ConfigureAwait(false);
-        if (!leads || reader.ReadLedger() is not (var current, { Running: null } idle) || settings.Rules.Due(idle, now) > now)
+        if (!leads || reader.ReadLedger() is not (var current, { Running: null } idle) || reader.Due(idle, now) > now)
             return;
         now = time.GetUtcNow();
         var backup = new ScheduledBackup
@@ -114,6 +114,7 @@ internal sealed partial class BackupScheduler(
             Location = Store.Location,
             Silo = host.PeerId,
             StartedTicks = now.UtcTicks,
+            MovesIn = reader.MovesIn,
         };
         var claimed = new BackupLedger(idle) { Running = backup.Clone(), SinceTicks = idle.SinceTicks > 0 ? idle.SinceTicks : now.UtcTicks };
         if (!await TryWriteAsync(claimed, current, stopping).ConfigureAwait(false))

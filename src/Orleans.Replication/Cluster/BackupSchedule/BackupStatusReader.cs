@@ -1,16 +1,27 @@
 using System.Globalization;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Cluster.Stores;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Cluster.BackupSchedule;
 
 /// <summary>Reads the scheduled backups of the cluster from this silo's replica, without a request: for status, health and metrics.</summary>
-internal sealed class BackupStatusReader(IReplicationHost host, BackupSettings settings, TimeProvider time)
+internal sealed class BackupStatusReader(IReplicationHost host, BackupSettings settings, DataRoutes routes, TimeProvider time)
 {
     private static readonly TimeSpan MaxDeletionTime = TimeSpan.FromDays(2);
 
     private readonly DateTimeOffset _started = time.GetUtcNow();
     private volatile Tuple<long, BackupLedger> _last = new(0, new());
+
+    /// <inheritdoc cref="MoveMark.StampOf"/>
+    public string MovesIn => MoveMark.StampOf(routes.View.Catalog);
+
+    private bool IsMovingIn => MoveMark.UnfinishedIn(routes.View.Catalog).Any();
+
+    /// <summary>Returns the time of the next attempt. After a move in, that is now: the old store is about to go.</summary>
+    public DateTimeOffset Due(BackupLedger ledger, DateTimeOffset now) =>
+        ledger is { Failures: 0, Good: [.., var last] } && PrecedesMoveIn(last) && !IsMovingIn ? now : settings.Rules.Due(ledger, now);
 
     /// <summary>Returns the ledger and its version, or null while the replica is not in service. Do not change the ledger.</summary>
     public (long Version, BackupLedger Ledger)? ReadLedger()
@@ -48,7 +59,7 @@ internal sealed class BackupStatusReader(IReplicationHost host, BackupSettings s
         };
         if (!isScheduled)
             return status;
-        (status.NextTicks, status.IsOverdue) = (settings.Rules.Due(ledger, now).UtcTicks, isOverdue);
+        (status.NextTicks, status.IsOverdue) = (Due(ledger, now).UtcTicks, isOverdue);
         if (isOverdue)
         {
             status.Problems.Add(status.Last is { } last
@@ -56,11 +67,17 @@ internal sealed class BackupStatusReader(IReplicationHost host, BackupSettings s
                 : $"The cluster has had no good backup since {Show((now - age).UtcTicks)}.");
         }
 
-        if (current is not null && host.GetGroup(ReplicationGroups.Default).ClusterVersion < BackupLedgerTable.Since)
+        // A replica without data does not know the version.
+        if (current is not null && host.GetGroup(ReplicationGroups.Default) is { ClusterVersion: < BackupLedgerTable.Since } group
+            && group.GetStatus().AppliedIndex > 0)
             status.Problems.Add($"Scheduled backups start at cluster version {BackupLedgerTable.Since}. Finish the upgrade.");
+        if (status.Last is { HasMovesIn: true } newest && (IsMovingIn || PrecedesMoveIn(newest)))
+            status.Problems.Add("The last good backup needs the old store. Another one follows when all rows are copied.");
         status.Problems.AddRange(ProblemsOf(ledger, now));
         return status;
     }
+
+    private bool PrecedesMoveIn(ScheduledBackup backup) => MovesIn is [_, ..] stamp && backup.MovesIn != stamp;
 
     private static IEnumerable<string> ProblemsOf(BackupLedger ledger, DateTimeOffset now)
     {

@@ -54,14 +54,22 @@ internal sealed class MoveMark(DataRoutes routes, string name)
     public static MoveMark Out(DataRoutes routes, string provider) => new(routes, DataNames.Of(DataNames.MoveOut, provider));
 
     /// <summary>Identifies an old store, without showing its address.</summary>
-    public static string StoreOf(string? serviceId, string address) =>
-        Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{serviceId}\n{address}")), 0, 8);
+    public static string StoreOf(string? serviceId, string address) => Hash($"{serviceId}\n{address}");
 
     public static bool IsCopying(CatalogEntry? entry) => entry?.Places[0] == Copying;
 
     /// <summary>Returns the names of the moves in that have not copied all data.</summary>
     public static IEnumerable<string> UnfinishedIn(CatalogContent catalog) => catalog.Entries
         .Where(entry => DataNames.KindOf(entry.Name) == DataNames.MoveIn && IsCopying(entry)).Select(entry => entry.Name);
+
+    /// <summary>Returns a text that changes when a move in begins, has copied all data, or gets another store.</summary>
+    /// <returns>Empty without a move in.</returns>
+    public static string StampOf(CatalogContent catalog)
+    {
+        var moves = catalog.Entries.Where(entry => DataNames.KindOf(entry.Name) == DataNames.MoveIn)
+            .Select(entry => $"{entry.Name} {entry.Places[0]} {entry.Store} {entry.Serializers.FirstOrDefault()}");
+        return string.Join('\n', moves.Order(StringComparer.Ordinal)) is [_, ..] all ? Hash(all) : "";
+    }
 
     /// <summary>True if the cluster has all rows of this store.</summary>
     public bool HasCopied(string store, string? keyFormat) => Entry is { } entry && entry.Places[0] == Copied && Has(entry, store, keyFormat);
@@ -111,6 +119,8 @@ internal sealed class MoveMark(DataRoutes routes, string name)
     /// <summary>Begins the move again, with another store or key format.</summary>
     public Task ReopenAsync(string store, string? keyFormat, CancellationToken cancellationToken) =>
         SetAsync(entry => !Has(entry, store, keyFormat), Copying, store, keyFormat, cancellationToken);
+
+    private static string Hash(string text) => Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(text)), 0, 8);
 
     private static bool Has(CatalogEntry entry, string store, string? keyFormat) =>
         entry.Store == store && entry.Serializers.FirstOrDefault() == keyFormat;

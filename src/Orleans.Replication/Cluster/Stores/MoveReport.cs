@@ -107,7 +107,8 @@ internal static class MoveReport
     private static string Completion(MoveMark mark, StoreProgress progress, bool isLast) => mark.IsMoveIn
         ? $"All {progress.Rows} rows are here"
             + (mark.IsUnchecked && (!progress.IsReviewed || progress.Undecided().Any()) ? "."
-                : isLast ? ", and the old store can go. Remove the setting of the move first. Only grain storage and reminders "
+                : isLast ? ", and the old store can go. First take a backup, because earlier ones need the old store, and "
+                    + "remove the setting of the move. Only grain storage and reminders "
                     + "have moved: keep the store if other providers or programs use it."
                 : ". Keep the old store until all moves are complete.")
             + (progress.Waiting > 0 ? $" {progress.Waiting} rows are kept under their old key until a grain reads them." : "")

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
 
 namespace Orleans.Replication.Simulator.Applications;
 
@@ -92,6 +93,40 @@ internal static class Stores
 
         Task<int> ListAsync(GrainType type) =>
             world.Deployment.CallAsync(services => services.GetRequiredService<IStateListing>().ListAsync(type).CountAsync().AsTask());
+    }
+
+    [Scenario]
+    public static async Task After_a_migration_the_schedule_takes_a_backup_that_needs_no_old_store(Simulation sim)
+    {
+        var settings = Settings.Default(sim) with { Silos = 1, Store = StorePhase.Before };
+        var world = new ApplicationWorld(sim, settings, []);
+        var (terminal, folder) = (world.Terminal, Directory.CreateDirectory(sim.PathOf("backups")).FullName);
+        await world.StartAsync();
+        var row = new Row(world.Deployment, world.Findings, Kind.Named("stored"), "x");
+        sim.Require(await row.AddAsync(), $"{row} was not written.");
+
+        // The row without a class keeps the migration open.
+        await PutAsync(world, GrainId.Create("gone", "x"), "gone");
+        await world.Deployment.RestartAsync(settings with
+        {
+            Store = StorePhase.MovingIn,
+            More = silo => silo.Configure<RaftReplicationOptions>(options => options.Backups.Folder = folder),
+        });
+        await sim.Delay(Seconds(10));
+        var during = await terminal.RequireAsync("status");
+        await terminal.RequireAsync("stores accept move-in/reminders");
+        await sim.Delay(Seconds(10));
+        await terminal.RequireAsync("stores accept move-in/storage/Default");
+        await terminal.RequireAsync("stores --check");
+        await sim.Delay(Seconds(30));
+        var (after, files) = (await terminal.RequireAsync("status"), Directory.GetFiles(folder, "*.backup"));
+        sim.Require(files.Length == 2, $"The schedule has taken {files.Length} backups.");
+        sim.Require(during.Says("needs the old store") && !after.Says("needs the old store"), $"{during} {after}");
+
+        settings.OldStore.Erase();
+        await world.Deployment.ReplaceAllAsync(
+            settings with { Store = StorePhase.Here, RestoreFrom = files.Max(StringComparer.Ordinal) });
+        await row.CheckAsync();
     }
 
     [Scenario]
