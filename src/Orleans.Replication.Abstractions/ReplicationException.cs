@@ -190,10 +190,19 @@ public sealed class UnreadableRecordException : ReplicationException
     /// <param name="etag">See <see cref="ETag"/>.</param>
     /// <param name="innerException">The reason.</param>
     public UnreadableRecordException(string record, string? etag, Exception innerException)
-        : base($"Cannot read {record}: {innerException?.Message} The record was not changed. Run a version of the application that can read it, or clear it.", innerException) =>
+        : base(
+            $"Cannot read {record}: {Describe(innerException)} The record was not changed. Run a version of the application "
+                + "that can read it. Clear it only if you do not need its data.",
+            innerException) =>
         ETag = etag;
 
     /// <summary>The record's etag, which is needed to clear the record; null if it has none.</summary>
     [Id(0)]
     public string? ETag { get; private set; }
+
+    /// <summary>A serializer often names the remedy only in its inner exception.</summary>
+    private static string? Describe(Exception? error) =>
+        error?.InnerException is { } cause && !error.Message.Contains(cause.Message, StringComparison.Ordinal)
+            ? $"{error.Message} {cause.Message}"
+            : error?.Message;
 }

@@ -61,6 +61,17 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
     }
 
     [Fact]
+    public async Task The_error_for_a_class_that_Orleans_does_not_allow_names_the_missing_attribute()
+    {
+        // Orleans allows the classes of this project without the attribute.
+        var unmarked = new Microsoft.Extensions.Hosting.ConsoleLifetimeOptions();
+
+        var error = await Assert.ThrowsAsync<UnreadableRecordException>(() => WriteAndReadAsync(unmarked));
+
+        Assert.Contains("[GenerateSerializer]", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public Task A_class_with_other_properties_is_not_read_as_the_declared_one() => Assert.ThrowsAsync<UnreadableRecordException>(
         () => WriteAndReadAsync(new Jar { Label = "jam" }, (Here + "Jar", "Other.Bottle"), ("Label", "Volume")));
 
