@@ -48,7 +48,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }}: A silo is not ready."
-          description: "Follow the message. Without a leader, check that a majority of the silos runs, and that they reach each other. See docs/repair/alarms.md#a-silo-is-live-but-not-ready"
+          description: "Follow the message. Without a leader, check that a majority of the silos runs, and that they reach each other. If most disks are lost for good, see docs/repair/lost-majority.md. See docs/repair/alarms.md#a-silo-is-live-but-not-ready"
 
       - alert: ReplicationDiskNearlyFull
         expr: orleans_replication_raft_disk_alarm > 0

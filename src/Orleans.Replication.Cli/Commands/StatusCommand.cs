@@ -21,6 +21,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
         List<RaisedAlarm> alarms =
         [
             .. problems.Select(problem => RaisedAlarm.Of(problem.Check, problem.IsFailure, problem.Text, reply.PeerId)),
+            .. reply.SilentVoters.Select(
+                voter => RaisedAlarm.Of("silent", false, $"This silo has no connection with voter {voter}.", voter)),
             .. ShardsCheck.AlarmsOf(shards),
             .. streamAlarms.Select(text => RaisedAlarm.Of("streams", false, text)),
             .. reply.RelayedPeers.Select(peer => RaisedAlarm.Of("relay", false, $"Peer {peer} is connected only through a relay.", reply.PeerId)),
@@ -77,7 +79,10 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
     private static IEnumerable<string> Describe(
         StatusReply reply, List<RaisedAlarm> alarms, IReadOnlyList<ShardStatus> shards, string? shardsError)
     {
-        yield return VersionText.Describe(reply.Version);
+        var isEmpty = reply.Groups.Any(group => group is { Name: ReplicationGroups.Default, AppliedIndex: 0, Fault: "" });
+        yield return isEmpty
+            ? "This silo has no data yet. Ask another one for the cluster version and the backups."
+            : VersionText.Describe(reply.Version);
         if (shardsError is not null)
             yield return $"The states of the shards are unknown: {shardsError}";
         if (shards.Count > 0)
@@ -86,7 +91,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
             yield return $"Shards with the state '{ShardStates.Moving}': {string.Join(", ", moving)}.";
 
         // A check reports only its worst problems, and the first releases report no checks.
-        foreach (var text in BackupScheduleText.Describe(reply.Backups).Concat(reply.IdentityAlarms).Concat(reply.CatalogProblems).Where(IsNew))
+        var backups = BackupScheduleText.Describe(isEmpty ? null : reply.Backups);
+        foreach (var text in backups.Concat(reply.IdentityAlarms).Concat(reply.CatalogProblems).Where(IsNew))
             yield return text;
         foreach (var group in reply.Groups)
         {

@@ -162,7 +162,8 @@ internal sealed partial class ReplicationHost(
     }
 
     private Running Started() => _running ?? throw new ReplicationUnavailableException(
-        "The silo that received the call is still starting, so nothing was written. Retry when it has started.");
+        "The silo that received the call is still starting, so nothing was written. Retry when it has started."
+        + (_network?.WaitsFor is { } reason ? $" {reason}" : ""));
 
     private async Task StartAsync(CancellationToken cancellationToken)
     {

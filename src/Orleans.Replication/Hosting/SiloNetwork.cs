@@ -39,6 +39,9 @@ internal sealed class SiloNetwork(
     private RpcHost? _rpc;
     private ITimer? _following;
 
+    /// <summary>Why the start waits for other silos; null if it does not.</summary>
+    public string? WaitsFor => discovery.WaitsFor;
+
     /// <summary>
     /// Starts the transport, finds the founders of the cluster, and restores a backup with them. Does not wait for peers
     /// otherwise. Call <see cref="DisposeAsync"/> afterwards, also after a failure.
@@ -67,6 +70,7 @@ internal sealed class SiloNetwork(
         {
             discovery.Objection = doubts.Objection;
             peers = ClusterPeers.Parse(await discovery.FindFoundersAsync(cancellationToken).ConfigureAwait(false));
+            discovery.WaitsFor = null;
             joins = !peers.Addresses.ContainsKey(self);
         }
 

@@ -221,6 +221,12 @@ internal sealed partial class AdminService(
             CatalogProblems = { catalog?.Problems ?? [] },
             IdentityAlarms = { incarnations?.Alarms ?? [] },
             RelayedPeers = { (transport as Libp2pTransport)?.RelayedPeers ?? [] },
+            SilentVoters =
+            {
+                statuses.Where(status => status.Role != RaftRole.Removed).SelectMany(status => status.Members)
+                    .Where(member => member.Role == RaftMemberRole.Voter).Select(member => member.Id).Distinct()
+                    .Where(voter => voter != host.PeerId && transport?.IsConnected(voter) == false),
+            },
         };
     }
 

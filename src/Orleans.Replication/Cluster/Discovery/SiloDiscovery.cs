@@ -95,6 +95,9 @@ internal sealed partial class SiloDiscovery(
     /// <summary>The reason why this silo may only join a cluster that exists; null if it may also found one.</summary>
     public string? Objection { get; set; }
 
+    /// <summary>Why <see cref="FindFoundersAsync"/> has last waited.</summary>
+    public string? WaitsFor { get; set; }
+
     /// <summary>The agreement that founds a group, after <see cref="FindFoundersAsync"/>; null if its voters must agree on one.</summary>
     public Genesis? GenesisOf(string group) => NewDisk.GenesisOf(_own?.Disks ?? [], group);
 
@@ -150,7 +153,7 @@ internal sealed partial class SiloDiscovery(
                 {
                     (reason, loggedAt) = (step.Reason, time.GetTimestamp());
                     var level = WaitLevel.After(time.GetElapsedTime(began));
-                    LogWaiting(level, reason);
+                    ReportWaiting(level, reason);
                 }
 
                 await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false);
@@ -276,7 +279,7 @@ internal sealed partial class SiloDiscovery(
                 var level = WaitLevel.After(time.GetElapsedTime(began));
                 var reason = $"This silo has no address of the founder {unknown.PeerId}, and waits for it. If that silo is gone, "
                     + $"copy '{file}' from another silo of the cluster.";
-                LogWaiting(level, reason);
+                ReportWaiting(level, reason);
             }
 
             await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false);
@@ -298,7 +301,7 @@ internal sealed partial class SiloDiscovery(
             loggedAt = time.GetTimestamp();
             var level = WaitLevel.After(time.GetElapsedTime(began));
             var reason = $"This silo looks for a silo of its cluster, to join it. {AbsentSilos.Describe(silent)}.";
-            LogWaiting(level, reason);
+            ReportWaiting(level, reason);
         }
     }
 
@@ -470,6 +473,12 @@ internal sealed partial class SiloDiscovery(
 
     private static FounderOffer Read(string peer, Offer offer) =>
         new(peer, ListOf(offer.Founders), offer.Founders?.IsSettled == true) { Disk = offer.Disk };
+
+    private void ReportWaiting(LogLevel level, string reason)
+    {
+        WaitsFor = reason;
+        LogWaiting(level, reason);
+    }
 
     [LoggerMessage(Message = "{Reason}")]
     private partial void LogWaiting(LogLevel level, string reason);

@@ -77,7 +77,8 @@ internal static class Alarms
         {
             When = "a replica is out of service, waits for its peers, knows no leader, has more than 1,000 entries to apply, "
                 + "or is new while a lost silo is not replaced",
-            Remedy = "Follow the message. Without a leader, check that a majority of the silos runs, and that they reach each other.",
+            Remedy = "Follow the message. Without a leader, check that a majority of the silos runs, and that they reach "
+                + "each other. If most disks are lost for good, see docs/repair/lost-majority.md.",
             Check = WithReplicas<ReplicasReadyCheck>,
         },
         new("ready", Warns, "A disk is nearly full", "repair/alarms.md#the-disk-is-nearly-full")
@@ -238,7 +239,8 @@ internal static class Alarms
         },
         new("silent", Fails, "A silo does not answer", "repair/alarms.md#a-silo-vanished")
         {
-            When = "the dashboard gets no answer. In Prometheus, alert on `up == 0` for your job",
+            When = "the dashboard gets no answer, or `status` finds a voter without a connection. In Prometheus, alert "
+                + "on `up == 0` for your job",
             Remedy = "Start the silo, or check its machine and network. It catches up by itself. Stop no other silo meanwhile.",
         },
         new("relay", Warns, "Silos use a relay", "operate/networks.md#silos-behind-a-nat")

@@ -65,6 +65,51 @@ internal static class Alarms
     }
 
     [Scenario]
+    public static async Task Status_names_a_voter_that_is_down_until_it_is_back(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim), []);
+        await world.StartAsync();
+        var silo = world.Deployment.Silos[1];
+        silo.Machine.Kill();
+        await sim.Delay(Seconds(15));
+        var status = await world.Terminal.RequireAsync("status");
+        sim.Require(status.Says($"no connection with voter {silo.PeerId}"), $"{status}");
+        sim.Spawn(silo.StartAsync);
+        await world.Deployment.WaitForAsync(world.Deployment.Nodes);
+        status = await world.Terminal.RequireAsync("status");
+        sim.Require(!status.Says("What to do"), $"An alarm has stayed: {status}");
+    }
+
+    [Scenario]
+    public static async Task Status_says_what_a_founder_waits_for(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim), []);
+        sim.Spawn(world.Deployment.Silos[0].StartAsync);
+        await sim.Delay(Seconds(20));
+        var status = await world.Terminal.RunAsync("status");
+        sim.Require(status.Says("3 silos are needed to found the cluster"), $"{status}");
+    }
+
+    [Scenario]
+    public static async Task Status_of_a_silo_without_data_denies_no_backup_and_leads_to_the_recovery(Simulation sim)
+    {
+        var settings = Settings.Default(sim) with
+        {
+            More = silo => silo.Configure<RaftReplicationOptions>(options => options.Backups.Folder = sim.PathOf("backups")),
+        };
+        var world = new ApplicationWorld(sim, settings, []);
+        await world.StartAsync();
+        var silos = world.Deployment.Silos;
+        silos[1].Wipe();
+        silos[2].Wipe();
+        sim.Spawn(silos[1].StartAsync);
+        await sim.Delay(Seconds(20));
+        var status = await world.Terminal.RequireAsync($"status --at {world.Deployment.Seeds.ElementAt(1)}");
+        string[] untrue = ["no good backup", "raise-version", "Finish the upgrade"];
+        sim.Require(!untrue.Any(status.Says) && status.Says("lost-majority.md"), $"{status}");
+    }
+
+    [Scenario]
     public static async Task The_tool_takes_the_name_of_a_silo_that_is_down_and_refuses_an_ambiguous_or_unknown_one(Simulation sim)
     {
         var names = new Queue<string>(["twin", "twin", "shop-2"]);
