@@ -51,7 +51,11 @@ public sealed class SampleTests
     {
         // Empty lines before the code give its errors the line numbers of the page.
         var samples = page.CodeBlocks("csharp").Select(block => CSharpSyntaxTree.ParseText(new string('\n', block.Line - 1) + block.Code)).ToLookup(IsProgram);
-        var usings = CSharpSyntaxTree.ParseText(ImplicitUsings);
+
+        // A test project does not import what a web project does.
+        var isForTests = page.Path == "docs/build/testing-grains.md";
+        var usings = CSharpSyntaxTree.ParseText(string.Join(
+            ';', ImplicitUsings.Split(';').Where(line => !isForTests || !line.Contains("Microsoft.", StringComparison.Ordinal))));
         foreach (var program in samples[true])
             yield return CSharpCompilation.Create("Samples", [usings, program, .. samples[false]], references, Options(OutputKind.ConsoleApplication));
         if (samples[false].Any())
