@@ -72,9 +72,42 @@ internal sealed class VoteRequests(PeerMember voter, ICandidate candidate, RaftG
         if (request.Vote is not null)
             _lateVotes = asking.IsCompleted || round.Decided.IsCompleted ? 0 : _lateVotes + 1;
         round.Count(response?.Result == 1);
+        if (request.Vote is not null && !IsFinal(response, term))
+            response = await AskAgainAsync(round, term, request, asking, token).ConfigureAwait(false) ?? response;
         token.ThrowIfCancellationRequested();
         return response ?? throw new MemberUnavailableException(voter, "The election has ended without an answer of this member.", null!);
     }
+
+    /// <summary>
+    /// Goes on asking a voter that was absent or bound by a promise, while the round waits for others. That wait can be long,
+    /// and this member refuses other candidates meanwhile.
+    /// </summary>
+    /// <returns>Null if the round has ended without a final answer.</returns>
+    private async Task<RaftResponse?> AskAgainAsync(
+        VoteRound round, long term, RaftRequest request, Task<RaftResponse?> asking, CancellationToken token)
+    {
+        while (!round.Decided.IsCompleted && !token.IsCancellationRequested)
+        {
+            if (asking.IsCompleted)
+            {
+                var response = await asking.ConfigureAwait(false);
+                if (response?.Result == 1)
+                    round.GrantLate();
+                if (IsFinal(response, term))
+                    return response;
+                var limit = voter.Contact.Measure(pace => pace.BackOff(options.AppendTimeout + pace.DiskAllowance));
+                asking = TryAskAsync(term, request, limit);
+            }
+
+            await round.Decided.WaitAsync(options.MinElectionTimeout, clock, token)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
+        }
+
+        return null;
+    }
+
+    /// <summary>A voter that has refused in this term is not asked again, because each request would restart its election timer.</summary>
+    private static bool IsFinal(RaftResponse? response, long term) => response?.Result == 1 || response?.Term >= term;
 
     /// <returns>Null without an answer. Ends at its time limit, or when the channel is closed.</returns>
     private async Task<RaftResponse?> TryAskAsync(long term, RaftRequest request, TimeSpan timeout)

@@ -116,4 +116,14 @@ internal sealed class VoteRound(int voters)
                 _decided.TrySetResult();
         }
     }
+
+    /// <summary>Counts the vote of a voter that was counted as refusing.</summary>
+    public void GrantLate()
+    {
+        lock (_gate)
+        {
+            _refused--;
+            Count(isGranted: true);
+        }
+    }
 }

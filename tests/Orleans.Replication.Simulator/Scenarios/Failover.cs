@@ -53,6 +53,27 @@ internal static class Failover
         await cluster.RequireWriteAsync([distant], Seconds(10));
     }
 
+    /// <summary>After a long flush of its own, the candidate waits for more than a minute. Meanwhile, it refuses all others.</summary>
+    [Scenario]
+    public static async Task A_candidate_that_waits_for_a_hanging_disk_gets_the_vote_of_a_member_that_returns(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var (absent, candidate, hanging) = (cluster.Leader, cluster.Followers[0], cluster.Followers[1]);
+
+        // This member misses an entry, so it cannot be elected.
+        hanging.Machine.Kill();
+        await cluster.RequireWriteAsync([candidate], Seconds(5));
+        absent.Machine.Kill();
+        await sim.Delay(Seconds(2));
+        candidate.Machine.Disk.Fault = DiskFault.Hangs;
+        await hanging.StartAsync();
+        await sim.Delay(Seconds(25));
+        (hanging.Machine.Disk.Fault, candidate.Machine.Disk.Fault) = (DiskFault.Hangs, DiskFault.None);
+        await sim.Delay(Seconds(2));
+        await absent.StartAsync();
+        await cluster.RequireWriteAsync([candidate, absent], Seconds(10));
+    }
+
     [Scenario]
     public static async Task A_disk_error_in_an_election_closes_a_replica_only_until_the_disk_works(Simulation sim)
     {
