@@ -1,6 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Metadata;
 using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Data;
 using Orleans.Replication.Providers;
 using Orleans.Runtime;
@@ -9,7 +9,7 @@ namespace Orleans.Replication.Hosting;
 
 /// <inheritdoc cref="IDeclaredStates"/>
 internal sealed class DeclaredStates(
-    GrainClassMap classes, IEnumerable<ProviderClaim> providers, IServiceProviderIsKeyedService registered)
+    GrainClasses classes, IEnumerable<ProviderClaim> providers, IServiceProviderIsKeyedService registered)
     : IDeclaredStates
 {
     private readonly GrainClaims _claims = new(providers.Select(provider => provider.Name).ToHashSet(), registered);
@@ -26,18 +26,5 @@ internal sealed class DeclaredStates(
     public Type? FindDeclaration(GrainType grainType, string place, string stateName) =>
         FindClass(grainType) is { } found ? _claims.FindDeclaration(found, place, stateName) : null;
 
-    private Type? FindClass(GrainType grainType) => FindClass(classes, grainType) is { ContainsGenericParameters: false } found ? found : null;
-
-    public static Type? FindClass(GrainClassMap classes, GrainType grainType)
-    {
-        try
-        {
-            return classes.TryGetGrainClass(grainType, out var found) ? found : null;
-        }
-        catch (Exception error) when (error is not OutOfMemoryException)
-        {
-            // The arguments of a generic grain type are malformed, or no longer exist.
-            return null;
-        }
-    }
+    private Type? FindClass(GrainType grainType) => classes.Find(grainType) is { ContainsGenericParameters: false } found ? found : null;
 }

@@ -9,6 +9,7 @@ using Orleans.EventSourcing.LogStorage;
 using Orleans.EventSourcing.StateStorage;
 using Orleans.Metadata;
 using Orleans.Providers;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers;
@@ -36,7 +37,7 @@ internal sealed class StateDeclarations(IServiceProvider services) : IStateDecla
 
     public IReadOnlyList<StateMapping> Own => field ??=
     [
-        .. services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes.SelectMany(Of).Select(one => one.State),
+        .. services.GetRequiredService<GrainClasses>().All.SelectMany(Of).Select(one => one.State),
     ];
 
     public IReadOnlyList<StateMapping> All
@@ -58,6 +59,7 @@ internal sealed class StateDeclarations(IServiceProvider services) : IStateDecla
         services.GetRequiredService<IServiceProviderIsKeyedService>());
 
     public static void AddTo(IServiceCollection services) => services
+        .AddSingleton<GrainClasses>()
         .AddSingleton<StateDeclarations>()
         .AddSingleton<IStateDeclarations>(provider => provider.GetRequiredService<StateDeclarations>())
         .AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<StateDeclarations>());
@@ -89,7 +91,7 @@ internal sealed class StateDeclarations(IServiceProvider services) : IStateDecla
 
     private static bool Is(string kind, Type declared) => RecordLayout.Of(kind)!.TypeIn(declared) is not null;
 
-    private Type? ClassOf(GrainType type) => DeclaredStates.FindClass(services.GetRequiredService<GrainClassMap>(), type);
+    private Type? ClassOf(GrainType type) => services.GetRequiredService<GrainClasses>().Find(type);
 
     private string? StorageOf(string? name) => Claims.Find<IGrainStorage>(DataNames.Storage, name);
 

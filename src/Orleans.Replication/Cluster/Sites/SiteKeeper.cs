@@ -32,7 +32,11 @@ internal sealed partial class SiteKeeper(
         services.AddSingleton<SiteKeeper>();
         services.AddSingleton<SiteAlarms>();
         services.AddSingleton<StandbyRole>();
-        services.AddSingleton<IPostConfigureOptions<GrainTypeOptions>, StandbyRole.WithoutGrains>();
+        services.AddOptions<GrainTypeOptions>().PostConfigure<IOptions<RaftReplicationOptions>, GrainClasses>((types, own, classes) =>
+        {
+            if (own.Value.Standby)
+                classes.Hide(types);
+        });
     }
 
     /// <summary>Runs until the token is cancelled.</summary>

@@ -5,7 +5,6 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Storage;
-using Orleans.Runtime;
 
 namespace Orleans.Replication.Cluster.Sites;
 
@@ -55,14 +54,4 @@ internal sealed partial class StandbyRole(
     [LoggerMessage(Level = LogLevel.Warning, Message =
         "The cluster was recovered from this silo, so it is no longer a standby. It votes and runs grains. Remove its setting Standby.")]
     private partial void LogRecovered();
-
-    /// <summary>Leaves only the runtime's own classes in the manifest of a standby, so that no silo places a grain there.</summary>
-    internal sealed class WithoutGrains(IOptions<RaftReplicationOptions> replication) : IPostConfigureOptions<GrainTypeOptions>
-    {
-        public void PostConfigure(string? name, GrainTypeOptions options)
-        {
-            if (replication.Value.Standby)
-                options.Classes.RemoveWhere(type => type.Assembly != typeof(Silo).Assembly && !type.IsAssignableTo(typeof(SystemTarget)));
-        }
-    }
 }

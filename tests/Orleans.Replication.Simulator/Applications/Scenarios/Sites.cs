@@ -40,6 +40,21 @@ internal static class Sites
     }
 
     [Scenario]
+    public static async Task A_standby_shows_and_checks_values_although_it_runs_no_grain(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 4, HasStandby = true }, []);
+        await world.StartAsync();
+        var (at, file) = ($"--at {world.Deployment.Seeds.Last()}", world.Terminal.NewFile());
+        var row = new Row(world.Deployment, world.Findings, Kind.Named("replicated"), "x");
+        sim.Require(await row.AddAsync(), $"{row} was not written.");
+        var got = await world.Terminal.RequireAsync($"state get {row} {at}");
+        sim.Require(got.Says("\"value\""), $"{got}");
+        await File.WriteAllTextAsync(file, """{"provider":"storage/Default","grain":"stored/x","name":"stored","value":{"Al":[1]}}""");
+        var put = await world.Terminal.RunAsync($"state put {file} --etag none {at}");
+        sim.Require(!put.IsDone && put.Says("--unchecked"), $"{put}");
+    }
+
+    [Scenario]
     public static async Task A_learner_becomes_a_standby_only_at_version_4_and_a_voter_never(Simulation sim)
     {
         var world = await StartAsync(sim, settings => settings with { Version = 3 });

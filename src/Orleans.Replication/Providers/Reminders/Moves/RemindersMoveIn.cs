@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Metadata;
+using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
@@ -98,7 +99,7 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     public async Task<RowCensus> RehearseAsync(CancellationToken cancellationToken)
     {
         var types = Services.GetRequiredService<GrainTypeResolver>();
-        var classes = Services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes.ToLookup(types.GetGrainType);
+        var classes = Services.GetRequiredService<GrainClasses>().All.ToLookup(types.GetGrainType);
         var census = new RowCensus();
         foreach (var (begin, end) in Enumerable.Range(0, OtherReminderTable.Slices).Select(OtherReminderTable.RangeOf))
         {
