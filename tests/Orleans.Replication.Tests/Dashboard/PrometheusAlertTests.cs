@@ -9,17 +9,21 @@ namespace Orleans.Replication.Tests.Dashboard;
 
 /// <summary>docs/alerts.yml in a real Prometheus. Only the times for which a condition must hold are shortened.</summary>
 [Trait("Takes", "longest")]
+[Collection(nameof(PrometheusAlertTests))]
+[CollectionDefinition(nameof(PrometheusAlertTests), DisableParallelization = true)] // A flush also waits for a processor.
 public sealed partial class PrometheusAlertTests
 {
-    /// <summary>A preloaded library. A flush takes 150 ms while the file in SLOW_FILE exists.</summary>
+    /// <summary>
+    /// A preloaded library. A flush takes 150 ms while the file in SLOW_FILE exists, and otherwise no time. The real disk may
+    /// be slow too, beside other tests.
+    /// </summary>
     private const string Library = """
         #define _GNU_SOURCE
         #include <stdlib.h>
-        #include <sys/syscall.h>
         #include <unistd.h>
         static void slow(void) { if (access(getenv("SLOW_FILE"), F_OK) == 0) usleep(150000); }
-        int fsync(int file) { slow(); return syscall(SYS_fsync, file); }
-        int fdatasync(int file) { slow(); return syscall(SYS_fdatasync, file); }
+        int fsync(int file) { slow(); return 0; }
+        int fdatasync(int file) { slow(); return 0; }
         """;
 
     [Fact]
@@ -49,7 +53,7 @@ public sealed partial class PrometheusAlertTests
             await silos.UntilAsync($"Prometheus has {metric}", async () => await WriteAsync() && (await QueryAsync(metric)).Length > 0);
         await silos.UntilAsync("the rules have had their time", async () =>
             await WriteAsync() && (await QueryAsync("count_over_time(up[5m]) > 25")).Length == 3);
-        Assert.Empty(await QueryAsync("count_over_time(ALERTS{alertstate='firing'}[5m])"));
+        Assert.Empty(await QueryAsync("count_over_time(ALERTS{alertstate='firing'}[5m])", "alertname"));
         Assert.DoesNotContain("\"health\":\"err\"", await silos.TryGetAsync($"{address}/api/v1/rules"), StringComparison.Ordinal);
 
         await File.WriteAllTextAsync($"{root}/slow1", "");
@@ -62,9 +66,9 @@ public sealed partial class PrometheusAlertTests
 
         Task<string[]> FiringAsync(string alert) => QueryAsync($"ALERTS{{alertstate='firing', alertname='Replication{alert}'}}");
 
-        async Task<string[]> QueryAsync(string query) =>
+        async Task<string[]> QueryAsync(string query, string label = "instance") =>
             await silos.TryGetAsync($"{address}/api/v1/query?query={Uri.EscapeDataString(query)}") is { } answer
-                ? [.. JsonNode.Parse(answer)!["data"]!["result"]!.AsArray().Select(series => $"{series!["metric"]!["instance"]}")]
+                ? [.. JsonNode.Parse(answer)!["data"]!["result"]!.AsArray().Select(series => $"{series!["metric"]![label]}")]
                 : [];
 
         async Task<bool> WriteAsync()
