@@ -10,7 +10,7 @@ internal sealed class WorkerProcess(string shim, Break? broken = null) : IDispos
     /// <summary>Each seed leaves some memory behind. A larger worker is replaced, so that a run can have any length.</summary>
     private const long MaxMemoryBytes = 3L << 30;
 
-    /// <summary>In real time. A seed takes seconds, and a hundred times as long at a low priority on a busy machine.</summary>
+    /// <summary>A worker hangs if it has not run at all for this time, or has used this much processor time for one job.</summary>
     private static readonly TimeSpan JobTimeout = TimeSpan.FromMinutes(20);
 
     /// <summary>The data folders are in memory where the system offers that. They need some hundred MB at most.</summary>
@@ -48,7 +48,7 @@ internal sealed class WorkerProcess(string shim, Break? broken = null) : IDispos
         try
         {
             await process.StandardInput.WriteLineAsync(JsonSerializer.Serialize(job));
-            if (await process.StandardOutput.ReadLineAsync().WaitAsync(JobTimeout) is { } line)
+            if (await ReadAnswerAsync(process) is { } line)
                 return JsonSerializer.Deserialize<Outcome>(line)!;
             return Lose("The simulator's process has ended.");
         }
@@ -76,6 +76,31 @@ internal sealed class WorkerProcess(string shim, Break? broken = null) : IDispos
         process.WaitForExit();
         process.Dispose();
         Directory.Delete(_folder, recursive: true);
+    }
+
+    /// <remarks>Real time alone is no limit: at a low priority on a busy machine, a seed of seconds can take half an hour.</remarks>
+    private static async Task<string?> ReadAnswerAsync(Process process)
+    {
+        var (reading, began) = (process.StandardOutput.ReadLineAsync(), UsedTime());
+        for (var before = began; ; before = UsedTime())
+        {
+            try
+            {
+                return await reading.WaitAsync(JobTimeout);
+            }
+            catch (TimeoutException) when (UsedTime() is var used && used > before && used - began < JobTimeout)
+            {
+                // It still works.
+            }
+        }
+
+        // Only the main thread simulates. The others also run while it is blocked.
+        TimeSpan UsedTime()
+        {
+            // See proc(5): the times in user and in kernel mode, in hundredths of a second.
+            var fields = File.ReadAllText($"/proc/{process.Id}/task/{process.Id}/stat").Split(") ")[^1].Split(' ');
+            return Ms(10 * fields[11..13].Sum(long.Parse));
+        }
     }
 
     private Process Start()
