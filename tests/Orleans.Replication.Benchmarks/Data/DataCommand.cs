@@ -59,6 +59,9 @@ internal sealed class DataCommand : Command
         {
             var grain = line.AsSpan(line.IndexOf("\"grain\"", StringComparison.Ordinal));
             var value = line.AsSpan(line.IndexOf("\"value\":{", StringComparison.Ordinal));
+
+            // In an export, other fields follow the value.
+            value = value[..value.IndexOf('}')];
             return (sum.Count + 1, sum.Hash + HashCode.Combine(string.GetHashCode(grain[..grain.IndexOf(',')]), string.GetHashCode(value)));
         });
 
