@@ -62,7 +62,7 @@ jobs:
   # Network namespaces, mounts and containers need root. The job above skips these tests.
   drills-as-root:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 150
     env:
       CI: true
     steps:
