@@ -10,6 +10,7 @@ internal sealed class CutCheck(SiloCluster cluster)
 
     /// <summary>Each acknowledged write, with what had been seen of every group when it began.</summary>
     private readonly List<(string Group, long Number, Dictionary<string, long> Before)> _writes = [];
+    private int _checks;
 
     private Simulation Sim => cluster.Sim;
 
@@ -34,13 +35,15 @@ internal sealed class CutCheck(SiloCluster cluster)
     /// <param name="seenBefore"><see cref="Seen"/> when the backup began.</param>
     public async Task CheckAsync(byte[] backup, Dictionary<string, long> seenBefore)
     {
-        var path = Sim.PathOf("backup");
+        // Two backups can be checked at the same time.
+        var path = Sim.PathOf($"backup-{++_checks}");
         await File.WriteAllBytesAsync(path, backup);
         var archive = await BackupArchive.OpenAsync(path, CancellationToken.None);
         Sim.Require(archive.Groups.ToHashSet().SetEquals(cluster.Histories.Keys), $"The backup has {string.Join(", ", archive.Groups)}.");
         var heads = new Dictionary<string, long>();
         foreach (var group in archive.Groups)
             heads[group] = await ReadHeadAsync(archive, group);
+        File.Delete(path);
 
         RequireAll(seenBefore, "the backup");
         foreach (var (group, number, before) in _writes.Where(write => write.Number <= heads[write.Group]))
@@ -57,7 +60,7 @@ internal sealed class CutCheck(SiloCluster cluster)
     /// <summary>Requires that a group in the backup is intact, and is a prefix of its history.</summary>
     private async Task<long> ReadHeadAsync(BackupArchive archive, string group)
     {
-        var folder = Directory.CreateDirectory(Sim.PathOf("unpacked")).FullName;
+        var folder = Directory.CreateDirectory($"{archive.FilePath}-unpacked").FullName;
         var found = (await archive.UnpackAsync(group, folder, CancellationToken.None)).Verification;
         if (!found.IsWhole)
             Sim.Fail(OneCut, $"{group} is damaged: {string.Join(' ', found.Problems)}");
