@@ -13,14 +13,18 @@ namespace Orleans.Replication.Raft.Membership;
 /// The peers that this member communicates with, each with a channel for requests. These are the members in this member's log. The peers in the options are used only until the
 /// log contains this member, because some of them may have been removed since. If a peer reports a newer configuration, its members are added.
 /// </summary>
-internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, GroupChannels channels) : IAsyncDisposable
+internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, GroupChannels channels, TimeProvider time)
+    : IAsyncDisposable
 {
+    /// <summary>The time limit for a status can grow this far, also with a short vote timeout.</summary>
+    private static readonly TimeSpan LimitForFarPeers = TimeSpan.FromSeconds(3);
+
     private readonly ConcurrentDictionary<string, (RaftPeer Peer, GroupChannel Channel)> _channels = new();
     private readonly Lock _gate = new();
     private readonly ConcurrentBag<Task> _closing = [];
 
-    /// <summary>For each peer: how often its time limit for a status is doubled.</summary>
-    private readonly ConcurrentDictionary<string, int> _doublings = new();
+    /// <summary>For each peer: the time limit for its next status.</summary>
+    private readonly ConcurrentDictionary<string, TimeSpan> _limits = new();
     private readonly ConcurrentDictionary<string, bool> _former = new();
     private GroupConfiguration? _logged;
     private LoggedConfiguration? _told;
@@ -52,16 +56,19 @@ internal sealed class GroupPeers(string localId, IReadOnlyList<RaftPeer> named, 
     /// <summary>True if a peer that this member does not know as a member may ask for votes, and lead (SAFETY 13).</summary>
     public bool Trusts(string id) => id != localId && (named.Any(peer => peer.Id == id) || IsTrusted?.Invoke(id) == true);
 
-    /// <summary>Asks a peer for its status. The time limit doubles after each failure, and shrinks again with the answers.</summary>
+    /// <summary>
+    /// Asks a peer for its status. The time limit doubles after a failure. An answer halves it, but not below twice the
+    /// time that the answer took: founding and joining need the answers of several peers in the same round.
+    /// </summary>
     /// <exception cref="PeerUnavailableException">There was no answer.</exception>
     public async Task<GroupResponse> AskAsync(GroupChannel peer, Status status, RaftOptions options, CancellationToken cancellationToken)
     {
-        const int MaxDoublings = 4;
-        var doublings = _doublings.GetValueOrDefault(peer.PeerId);
-        _doublings[peer.PeerId] = Math.Min(doublings + 1, MaxDoublings);
-        var response = await peer.CallAsync(new GroupRequest { Status = status }, options.VoteTimeout * (1 << doublings), cancellationToken)
-            .ConfigureAwait(false);
-        _doublings[peer.PeerId] = Math.Max(doublings - 1, 0);
+        var longest = Math.Max(16 * options.VoteTimeout.Ticks, LimitForFarPeers.Ticks);
+        var limit = new TimeSpan(Math.Clamp(_limits.GetValueOrDefault(peer.PeerId).Ticks, options.VoteTimeout.Ticks, longest));
+        _limits[peer.PeerId] = 2 * limit;
+        var began = time.GetTimestamp();
+        var response = await peer.CallAsync(new() { Status = status }, limit, cancellationToken).ConfigureAwait(false);
+        _limits[peer.PeerId] = new TimeSpan(Math.Max(limit.Ticks / 2, 2 * time.GetElapsedTime(began).Ticks));
         return response;
     }
 

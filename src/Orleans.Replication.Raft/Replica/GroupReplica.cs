@@ -77,7 +77,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         var retention = new LogRetention(options, Snapshots, Disk);
         var leaseClock = LeaseClock.Of(time);
         var channels = new GroupChannels(connections, DescribeChannel, () => versions.Current);
-        Peers = new GroupPeers(node.Local.Id, options.Voters, channels) { IsTrusted = node.IsTrusted };
+        Peers = new GroupPeers(node.Local.Id, options.Voters, channels, time) { IsTrusted = node.IsTrusted };
         Engine = new DotNextEngine(new(options, node.Local.Id, DescribeLog(machine, retention), Health)
         {
             IsAdmitted = folder.IsAdmitted,

@@ -16,6 +16,27 @@ internal static class SlowWorlds
     public static Task A_leader_is_elected_with_round_trips_of_300_ms(Simulation sim) => LoseLeaderAsync(sim, Ms(1), Ms(300), Seconds(20));
 
     [Scenario]
+    public static Task Voters_at_different_distances_found_a_group(Simulation sim) =>
+        FoundFarApartAsync(sim, new(sim, new()));
+
+    [Scenario]
+    public static Task Far_voters_found_a_group_with_a_short_vote_timeout(Simulation sim) =>
+        FoundFarApartAsync(sim, new(sim, new() { Configure = options => options.VoteTimeout = Ms(10) }));
+
+    [Scenario]
+    public static async Task A_voter_with_an_empty_disk_joins_voters_at_different_distances(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        await cluster.RequireWriteAsync([cluster.Leader], Seconds(10));
+        var empty = cluster["A"];
+        empty.Machine.Kill();
+        empty.Wipe();
+        MoveFirstAway(sim, cluster);
+        await empty.StartAsync();
+        await cluster.RequireWriteAsync([empty], Seconds(30));
+    }
+
+    [Scenario]
     public static async Task A_large_write_crosses_a_slow_link_once(Simulation sim)
     {
         const int Bytes = 7_000_000;
@@ -158,6 +179,21 @@ internal static class SlowWorlds
 
         sim.Require(await sim.UntilAsync(Seconds(5), () => hanging is not null), "No leader has flushed outside its log.");
         await cluster.RequireWriteAsync([.. cluster.Members.Where(member => member != hanging)], Seconds(10));
+    }
+
+    private static async Task FoundFarApartAsync(Simulation sim, Cluster cluster)
+    {
+        MoveFirstAway(sim, cluster);
+        await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
+        await cluster.RequireWriteAsync([cluster["A"]], Seconds(30));
+    }
+
+    /// <summary>A needs both answers in one round, and each needs another time limit.</summary>
+    private static void MoveFirstAway(Simulation sim, Cluster cluster)
+    {
+        var (a, b, c) = (cluster["A"].Machine, cluster["B"].Machine, cluster["C"].Machine);
+        sim.Network[a, b].RoundTrip = sim.Network[b, a].RoundTrip = Ms(250);
+        sim.Network[a, c].RoundTrip = sim.Network[c, a].RoundTrip = Ms(450);
     }
 
     private static async Task LoseLeaderAsync(Simulation sim, TimeSpan flush, TimeSpan roundTrip, TimeSpan limit)
