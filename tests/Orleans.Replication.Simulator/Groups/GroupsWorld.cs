@@ -43,6 +43,7 @@ internal sealed class GroupsWorld
         _cluster = new Cluster(sim, layout);
         _conditions = Conditions.Draw(sim);
         _faults = new Faults(sim, _cluster.Members);
+        _faults.HeldLoop.Beginning += (_, group) => WriteInRows(group);
         _operator = new Operator(_cluster, upgrades);
         (_callsPerEvent, _largeWrites) = (sim.Pick(2, 8, 25), sim.Pick(0, 0, 0, 0, 0, 0, 1, 2));
         _burstChance = sim.Pick(0, 0, 0.01);
@@ -102,6 +103,7 @@ internal sealed class GroupsWorld
     private async Task DisturbAsync()
     {
         _sim.Scheduler.Lateness = _conditions.Lateness;
+        _sim.Delays.Began += CallDuring;
 
         // Each series has its own mix. Without healing, a member misses all that happens in the series.
         if (_sim.Chance(0.6) && Quorums.Possible(_cluster.Groups[AnyGroup].Invariants) is [var members, ..])
@@ -117,18 +119,44 @@ internal sealed class GroupsWorld
         {
             var pause = pace * _sim.Between(0.01, 2);
             for (var i = 0; i < _callsPerEvent; i++)
-                _sim.Scheduler.After(pause * 1.2 * _sim.Dice.NextDouble(), _sim.Scheduler.Outside, Call);
+                _sim.Scheduler.After(pause * 1.2 * _sim.Dice.NextDouble(), _sim.Scheduler.Outside, () => Call(Any));
             await _sim.Delay(pause);
             _sim.Pick(mix)();
             _operator.CheckVersions();
         }
 
         _sim.Scheduler.Lateness = 0;
+        _sim.Delays.Began -= CallDuring;
+
+        // With few calls, the next ones would come too late to meet a held loop.
+        if (_sim.Chance(0.5))
+            await _faults.HeldLoop.RunAsync();
     }
 
-    private void Call()
+    /// <summary>A late thread does harm only if another one acts meanwhile. So some calls go to its member.</summary>
+    private void CallDuring(SimProcess process, TimeSpan delay)
     {
-        if (Any is not { IsUp: true } member)
+        if (_sim.Chance(0.3))
+            _sim.Scheduler.After(delay * _sim.Dice.NextDouble(), _sim.Scheduler.Outside, () => Call(_cluster[process.Machine!.Id]));
+    }
+
+    /// <summary>Some callers write again as soon as they have their answer.</summary>
+    private void WriteInRows(string group)
+    {
+        var member = Any;
+        for (var callers = 0; callers < 4; callers++)
+        {
+            _sim.Spawn(async () =>
+            {
+                for (var left = 8; left > 0 && member.IsUp && await member.Client(group).WriteAsync(); left--)
+                    await _sim.Delay(Ms(_sim.Between(0.01, 1)));
+            });
+        }
+    }
+
+    private void Call(Member member)
+    {
+        if (!member.IsUp)
             return;
         var client = member.Client(AnyGroup);
         var bytes = _sim.Chance(0.1) ? (int)_sim.Between(100, 20_000) : 0;

@@ -64,6 +64,8 @@ internal static class Worker
         if (broken.Length > 0)
             Breaks.All.Single(one => one.Name == broken).Apply();
         DotNextHooks.Install();
+        AwaitHooks.Install();
+        Leaders.Install();
         RuntimeHooks.Install();
         var (hasOrleans, seedFolder) = (false, Path.Combine(folder, "seed"));
         while (Console.ReadLine() is { } line)
@@ -96,9 +98,13 @@ internal static class Worker
             LogLevel = job.Log ?? LogLevel.Information,
             Echo = job.Log is null ? null : Console.Error.WriteLine,
         };
+        var isDelayed = main.Method.GetCustomAttribute<WorldAttribute>() is { Share: > 0 };
+        if (isDelayed)
+            sim.Delays.Draw();
         sim.Run(main);
         Directory.Delete(folder, recursive: true);
-        var world = sim.Description.Length == 0 ? name : $"{name} ({sim.Description})";
+        var description = isDelayed ? $"{sim.Description}, {sim.Delays}".TrimStart(',', ' ') : sim.Description;
+        var world = description.Length == 0 ? name : $"{name} ({description})";
         return new(job, world, sim.Now.TotalSeconds, sim.Scheduler.Steps, $"{sim.Scheduler.Trace:x16}", sim.Counts, sim.Violation);
     }
 }

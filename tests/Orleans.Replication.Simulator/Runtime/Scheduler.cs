@@ -41,6 +41,9 @@ internal sealed class Scheduler
     /// <summary>The chance that a work item is up to a second late, as if its thread had lost the processor.</summary>
     public double Lateness { get; set; }
 
+    /// <summary>Receives each queued work item. True means that the function has scheduled it for later.</summary>
+    public Func<object, bool> Postpones { get; set; } = _ => false;
+
     public SimProcess Start(Clock clock, Machine? machine)
     {
         RuntimeHooks.Enter(clock.Monotonic(_now), clock.Wall(_now), null);
@@ -141,7 +144,7 @@ internal sealed class Scheduler
                 Unblock(blocked, process, item);
             else if (Lateness > 0 && process != Outside && _dice.NextDouble() < Lateness)
                 After(Ms(Math.Pow(1000, _dice.NextDouble())), process, item);
-            else
+            else if (!Postpones(item))
                 _ready.Add(new(process, item));
         }
     }

@@ -36,7 +36,7 @@ internal sealed class Faults
 
     public Faults(Simulation sim, IReadOnlyList<IHost> hosts)
     {
-        (_sim, _hosts) = (sim, hosts);
+        (_sim, _hosts, HeldLoop) = (sim, hosts, new(sim));
         (string, Action<IHost>)[] outages =
         [
             ("kill", host => host.Machine.Kill()),
@@ -55,6 +55,7 @@ internal sealed class Faults
             ("power loss everywhere", _ => LosePowerEverywhere()),
             ("power loss in a flush", Doom),
             ("short pause", host => PauseShortly(host.Machine.Process)),
+            ("held loop", _ => sim.Spawn(HeldLoop.RunAsync)),
             ("stall", host => Stall(sim.Network.LinksOf(host.Machine).ToList())),
             ("cut", host => Break(LinksBetween(host.Machine, sim.Pick(hosts).Machine), LinkFault.Cut)),
             ("one-way cut", host => Break(OneDirectionOf(host.Machine), LinkFault.Cut)),
@@ -68,6 +69,8 @@ internal sealed class Faults
         foreach (var machine in sim.Machines)
             machine.Disk.Flushing += () => OnFlushing(machine);
     }
+
+    public HeldLoop HeldLoop { get; }
 
     public double MaxClockJumpSeconds { get; init; } = 1000;
 
@@ -96,6 +99,7 @@ internal sealed class Faults
     {
         _sim.Note($"healed: {string.Join(' ', hosts.Select(host => host.Machine))}");
         _healings++;
+        HeldLoop.End();
         foreach (var host in hosts)
         {
             var machine = host.Machine;
@@ -125,6 +129,8 @@ internal sealed class Faults
     {
         _sim.Note($"{kind.Name}: {host.Machine}");
         _sim.Count("faults");
+        if (host.Machine.Process is { } process)
+            _sim.Delays.Renew(process);
         kind.Inject(host);
     }
 
