@@ -106,12 +106,13 @@ public sealed partial class RaftGroup
     {
         var replica = _replica;
         var members = replica?.Engine.Configuration.Configuration ?? GroupConfiguration.Of(_options.Voters);
+        var (term, leader, role) = replica?.Engine.View ?? new(Term: 0, Leader: null, RaftRole.Stopped);
         return new RaftGroupStatus
         {
             Name = Name,
-            Role = replica?.Engine.Role ?? RaftRole.Stopped,
-            Term = replica?.Engine.Term ?? 0,
-            Leader = replica?.Engine.Leader,
+            Role = role,
+            Term = term,
+            Leader = leader,
             CommitIndex = replica?.Engine.CommitIndex ?? 0,
             AppliedIndex = replica?.Engine.AppliedIndex ?? 0,
             Members = members.Members,
@@ -244,10 +245,11 @@ public sealed partial class RaftGroup
     {
         ArgumentNullException.ThrowIfNull(read);
         var replica = Serving;
-        if (replica.Engine.TryGetLeaseIndex(out var index) && replica.Engine.AppliedIndex >= index)
+        if (replica.Engine.Leadership is { } leadership && replica.Engine.TryGetLeaseIndex(leadership, out var index)
+            && replica.Engine.AppliedIndex >= index)
         {
             var result = read(argument);
-            if (replica.Engine.HoldsLease)
+            if (replica.Engine.HoldsLease && !leadership.HasEnded)
                 return new ValueTask<TResult>(result);
         }
 
@@ -301,7 +303,8 @@ public sealed partial class RaftGroup
         {
             if (replica.Engine.Leader == LocalId)
             {
-                await replica.Engine.TransferLeadershipAsync(to, cancellationToken).ConfigureAwait(false);
+                var leadership = replica.Engine.Leadership ?? throw new NotLeaderException();
+                await replica.Engine.TransferLeadershipAsync(leadership, to, cancellationToken).ConfigureAwait(false);
                 return;
             }
 
@@ -357,11 +360,11 @@ public sealed partial class RaftGroup
     /// <summary>If this member is the leader, it steps down, so that the others do not have to wait for an election timeout. Never throws.</summary>
     internal async Task ResignAsync(CancellationToken cancellationToken)
     {
-        if (_replica is not { Engine.Role: RaftRole.Leader } replica || replica.Engine.Configuration.Configuration.Voters.Count == 1)
+        if (_replica is not { Engine.Leadership: { } leadership } replica || replica.Engine.Configuration.Configuration.Voters.Count == 1)
             return;
         try
         {
-            await replica.Engine.TransferLeadershipAsync(null, cancellationToken).ConfigureAwait(false);
+            await replica.Engine.TransferLeadershipAsync(leadership, null, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception)
         {

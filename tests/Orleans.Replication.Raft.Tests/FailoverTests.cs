@@ -79,8 +79,9 @@ public sealed class FailoverTests
         var leader = cluster.Leader;
         await leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         var engine = (DotNextEngine)leader.Group.Replica!.Engine;
+        var leadership = engine.Leadership!;
         await engine.Context.Log.UpdateTermAsync(engine.Term + 1, resetLastVote: true);
-        Assert.Throws<NotLeaderException>(() => engine.Append(new byte[10]));
+        Assert.Throws<NotLeaderException>(() => engine.Append(leadership, new byte[10]));
     }
 
     [Fact]

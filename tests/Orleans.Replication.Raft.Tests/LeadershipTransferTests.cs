@@ -57,8 +57,9 @@ public sealed class LeadershipTransferTests
         var (leader, successor) = (cluster.Leader, cluster.Followers.First());
         await Eventually.TrueAsync("the successor to answer", () => Engine(leader).HasHeardFrom(successor.Id));
         cluster.Network.Mute(successor.Id, "raft"); // Its election would end the leader's term.
-        using var entry = new DelayedEntry(() => Engine(leader).TransferLeadershipAsync(successor.Id, CancellationToken.None));
-        await Assert.ThrowsAsync<NotLeaderException>(() => Task.Run(() => Engine(leader).Append(entry.Memory)));
+        var leadership = Engine(leader).Leadership!;
+        using var entry = new DelayedEntry(() => Engine(leader).TransferLeadershipAsync(leadership, successor.Id, CancellationToken.None));
+        await Assert.ThrowsAsync<NotLeaderException>(() => Task.Run(() => Engine(leader).Append(leadership, entry.Memory)));
         Assert.False(leader.IsLeader);
     }
 
@@ -121,7 +122,8 @@ public sealed class LeadershipTransferTests
 
         // The old leader gets no answer from its successor, and remains the leader.
         cluster.Network.MuteTo(leader.Id, successor.Id);
-        await Assert.ThrowsAsync<GroupUnavailableException>(() => Engine(leader).TransferLeadershipAsync(successor.Id, CancellationToken.None));
+        await Assert.ThrowsAsync<GroupUnavailableException>(
+            () => Engine(leader).TransferLeadershipAsync(Engine(leader).Leadership!, successor.Id, CancellationToken.None));
         cluster.Network.Silence(leader.Id, cluster.Ids);
         var term = Engine(leader).Term;
         foreach (var voter in cluster.Members.Where(member => member != leader))

@@ -204,11 +204,13 @@ public sealed class QuiescenceTests
         await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
         await AddManyGroupsAsync(cluster);
         var leader = await BecomeQuiescentAsync(cluster);
+        var engine = (DotNextEngine)leader.Group.Replica!.Engine;
+        var leadership = engine.Leadership!;
         disks[leader].Hang();
         try
         {
             var writing = cluster.Followers.First().Group.ProposeAsync(KeyValueTable.Put("key", "value"));
-            await Eventually.TrueAsync("the write to hang", () => !((DotNextEngine)leader.Group.Replica!.Engine).Rounds.MayLead);
+            await Eventually.TrueAsync("the write to hang", () => !engine.Rounds.MayLead(leadership));
             Assert.False(IsQuiescent(leader));
             await writing;
         }

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Time.Testing;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Tests.Cluster;
 using Orleans.Replication.Raft.Tests.DotNextFaults;
 using Orleans.Replication.Raft.Tests.Members;
@@ -71,13 +72,13 @@ public sealed class SharedHeartbeatsTests : IAsyncDisposable
         await using var peer = new ScriptedVoter(_network, "peer", _ => new() { Result = 1, PromiseTicks = 1 });
         var lease = new LeaderLease(new() { Voters = [], Tables = [] }, "me", LeaseClock.Of(TimeProvider.System));
         var voters = Leases.LeaderLeaseTests.Voters("me", "peer");
-        lease.Begin(term: 1);
+        var leadership = new Leadership(term: 1, firstIndex: 1);
         _heartbeats.Add(Member("group", TimeSpan.FromMilliseconds(600), lease.Add("peer")));
-        await Eventually.TrueAsync("a confirmation", () => lease.SinceConfirmed(1, voters) is not null);
+        await Eventually.TrueAsync("a confirmation", () => lease.SinceConfirmed(leadership, voters) is not null);
         peer.Become(_ => new() { RefusedGroups = { "group" } });
         var refusing = TimeSpan.FromSeconds(1);
         await Task.Delay(refusing * 1.1);
-        Assert.True(lease.SinceConfirmed(1, voters) >= refusing);
+        Assert.True(lease.SinceConfirmed(leadership, voters) >= refusing);
     }
 
     [Fact]

@@ -39,6 +39,7 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
         Rounds = new LeaderRounds(Context, _members, _candidacy, _following);
         _leading = new Leading(Context, _members, Rounds);
         _transfer = new LeadershipTransfer(Context, _members);
+        Context.Cluster.Elected += leadership => Context.Start("leadership", token => _leading.RunAsync(leadership, token));
         setup.Snapshots.Used = _log.ForgetBeforeSnapshot;
         setup.Health.Failed += _candidacy.StandAside;
     }
@@ -67,7 +68,9 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public string? Leader => Context.Cluster.LeaderId;
 
-    public CancellationToken Leadership => Context.Leadership;
+    public TermView View => Context.View;
+
+    public Leadership? Leadership => Context.Leadership;
 
     public long LastIndex => _log.LastEntryIndex;
 
@@ -81,12 +84,11 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public bool IsAdmitted => Context.Participation.MayVote;
 
-    public bool HoldsLease => _leading.HoldsLease;
+    public bool HoldsLease => Leadership is { } leadership && Context.Lease.IsHeld(leadership, Context.Members);
 
     public long LeaseTime => Context.Setup.LeaseClock.GetTimestamp();
 
-    public TimeSpan? Staleness =>
-        Term is var term && IsReadyToLead ? _leading.StalenessIn(term) : _following.Staleness;
+    public TimeSpan? Staleness => Leadership is { } leadership ? _leading.StalenessOf(leadership) : _following.Staleness;
 
     public TimeSpan RequestTimeout => _members.RequestTimeout;
 
@@ -115,8 +117,6 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
         }
     }
 
-    private bool IsReadyToLead => Context.Cluster.IsReadyToLead;
-
     public async Task StartAsync(CancellationToken cancellationToken)
     {
         await _log.InitializeAsync(cancellationToken).ConfigureAwait(false);
@@ -128,7 +128,6 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
             Context.Cluster.BeginFollowing();
         else
             await _candidacy.UpdateModeAsync(cancellationToken).ConfigureAwait(false);
-        _ = Context.Start("leadership", _leading.WatchAsync);
     }
 
     public Task StopAsync(CancellationToken cancellationToken) => Context.StopAsync(cancellationToken);
@@ -214,7 +213,7 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public void OnCommandsLost() => _following.OnCommandsLost();
 
-    public bool TryOffer(EntryId entry, string member) => _leading.TryOffer(entry, member);
+    public bool TryOffer(Leadership leadership, long index, string member) => _leading.TryOffer(leadership, index, member);
 
     public long Learn(GroupResponse answer)
     {
@@ -226,7 +225,7 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public ValueTask WaitForApplyAsync(long index, CancellationToken cancellationToken) => _log.WaitForApplyAsync(index, cancellationToken);
 
-    public EntryId Append(ReadOnlyMemory<byte> entry) => _leading.Append(entry.Span);
+    public EntryId Append(Leadership leadership, ReadOnlyMemory<byte> entry) => _leading.Append(leadership, entry.Span);
 
     public void ProbeDisk() => _log.ProbeDisk();
 
@@ -234,50 +233,50 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public void SendCommitIndex() => _leading.SendCommitIndex();
 
-    public ValueTask<long> GetReadIndexAsync(CancellationToken cancellationToken) => _leading.GetReadIndexAsync(cancellationToken);
+    public ValueTask<long> GetReadIndexAsync(Leadership leadership, CancellationToken cancellationToken) =>
+        _leading.GetReadIndexAsync(leadership, cancellationToken);
 
-    public bool TryGetReadIndex(string asker, long askerTerm, out long index) => _leading.TryGetReadIndex(asker, askerTerm, out index);
+    public bool TryGetReadIndex(Leadership leadership, string asker, long askerTerm, out long index) =>
+        _leading.TryGetReadIndex(leadership, asker, askerTerm, out index);
 
-    public bool TryGetLeaseIndex(out long index) => _leading.TryGetLeaseIndex(out index);
+    public bool TryGetLeaseIndex(Leadership leadership, out long index) => _leading.TryGetLeaseIndex(leadership, out index);
 
     public bool IsWithinLease(long since) =>
         LeaseRule.Covers(new(Context.Setup.LeaseClock.GetElapsedTime(since), Context.Options.MinElectionTimeout), Context.Options);
 
-    public Task<long> ChangeConfigurationAsync(GroupConfiguration next, LoggedConfiguration instead, CancellationToken cancellationToken) =>
-        _leading.ChangeConfigurationAsync(next, instead, cancellationToken);
+    public Task<long> ChangeConfigurationAsync(
+        Leadership leadership, GroupConfiguration next, LoggedConfiguration instead, CancellationToken cancellationToken) =>
+        _leading.ChangeConfigurationAsync(leadership, next, instead, cancellationToken);
 
-    public Task TransferLeadershipAsync(string? to, CancellationToken cancellationToken) => _transfer.RunAsync(to, cancellationToken);
+    public Task TransferLeadershipAsync(Leadership leadership, string? to, CancellationToken cancellationToken) =>
+        _transfer.RunAsync(leadership, to, cancellationToken);
 
-    public string? FindSuccessor() => _transfer.FindSuccessor();
+    public string? FindSuccessor(Leadership leadership) => _transfer.FindSuccessor(leadership);
 
     public DateTimeOffset?[] ReadClocks() => _members.ReadClocks();
 
     public bool HasHeardFrom(string id) => _members.HasHeardFrom(id);
 
-    public TimeSpan SilenceOf(string id) => !IsReadyToLead || HasHeardFrom(id) ? default : Context.Silence.Of(Term, id);
+    public TimeSpan SilenceOf(string id) =>
+        Leadership is not { } leadership || HasHeardFrom(id) ? default : Context.Silence.Of(leadership.Term, id);
 
     public long? MatchIndexOf(string id) =>
-        IsReadyToLead && id != Context.LocalId ? _members.Find(id)?.Progress.FlushedIndexIn(Term) : null;
+        Leadership is { } leadership && id != Context.LocalId ? _members.Find(id)?.Progress.FlushedIndexIn(leadership.Term) : null;
 
-    public long? LagOf(string id) =>
-        IsReadyToLead && _members.FindLearner(id) is { } link ? LastIndex - link.Learner.Progress.FlushedIndexIn(link.Term) : null;
+    public long? LagOf(string id) => Leadership is { } leadership && _members.FindLearner(id) is { } link
+        ? LastIndex - link.Learner.Progress.FlushedIndexIn(leadership.Term)
+        : null;
 
-    public bool IsCaughtUp(string id) => IsReadyToLead && _members.FindLearner(id)?.Learner is { } learner
+    public bool IsCaughtUp(string id) => Leadership is not null && _members.FindLearner(id)?.Learner is { } learner
         && learner.Progress.Delay <= Context.Options.MaxElectionTimeout + learner.Contact.Measure(pace => pace.DiskAllowance);
 
-    void ILogOwner.OnBallot(long term)
-    {
-        Context.Lease.OnBallot(term);
-        Context.Promise.RefuseBefore(term);
-    }
+    void ILogOwner.OnBallot(long term) => Context.Promise.RefuseBefore(term);
 
     void ILogOwner.OnCandidate() => _candidacy.OnCandidate();
 
     bool ILogOwner.IsElected(long term, GroupConfiguration configuration) => _candidacy.IsElected(term, configuration);
 
-    void ILogOwner.OnLeading(long term) => Context.Lease.Begin(term);
-
-    void ILogOwner.Commit() => Rounds.Commit();
+    void ILogOwner.Commit(Leadership leadership) => Rounds.Commit(leadership);
 
     long ILogOwner.FlushedIndexOf(string voter, long term) =>
         voter == Context.LocalId ? long.MaxValue : _members.FindVoter(voter)?.Progress.FlushedIndexIn(term) ?? 0;

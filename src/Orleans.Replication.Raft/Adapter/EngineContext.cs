@@ -57,7 +57,7 @@ internal sealed class EngineContext : IAsyncDisposable
         Quiescence = new Quiescence(Options, setup.LeaseClock, setup.Heartbeats.OnChanged);
         StartsAsVoter = setup.IsAdmitted && Members.IsVoter(LocalId);
         Cluster = new DotNextCluster(new ClusterTiming(Options, standby: !StartsAsVoter), Log, Elections, Health, setup.DetailLogger);
-        Cluster.LeaderChanged += (_, _) => OnLeadershipChanged();
+        Cluster.LeaderReplaced += OnLeadershipChanged;
     }
 
     /// <inheritdoc cref="IConsensusEngine.LeadershipChanged"/>
@@ -94,6 +94,7 @@ internal sealed class EngineContext : IAsyncDisposable
 
     public VotePromise Promise => Setup.Promise;
 
+    /// <summary>The current term. Leader code must not read it, and uses that of its <see cref="Raft.Log.Leadership"/> (SAFETY 27).</summary>
     public long Term => Log.Term;
 
     /// <summary>The last configuration in the log.</summary>
@@ -106,23 +107,20 @@ internal sealed class EngineContext : IAsyncDisposable
     public bool IsLeader => Cluster.LeaderId == LocalId;
 
     /// <inheritdoc cref="IConsensusEngine.Leadership"/>
-    public CancellationToken Leadership => Cluster.IsReadyToLead ? Cluster.LeadershipToken : new CancellationToken(canceled: true);
+    public Leadership? Leadership => Cluster.Leadership;
 
-    public RaftRole Role
+    /// <inheritdoc cref="IConsensusEngine.View"/>
+    public TermView View
     {
         get
         {
-            if (Health.Fault is not null || Stopping.IsCancellationRequested)
-                return RaftRole.Stopped;
-            if (Participation.MayVote && (IsRemoved || (Log.Configuration.Index > 0 && Members.Find(LocalId) is null)))
-                return RaftRole.Removed;
-            if (!Participation.MayVote || !Members.IsVoter(LocalId))
-                return RaftRole.Learner;
-            if (!IsLeader)
-                return RaftRole.Follower;
-            return Cluster.IsReadyToLead ? RaftRole.Leader : RaftRole.Candidate;
+            var term = Term;
+            var leader = Cluster.LeaderIn(term);
+            return new(term, leader, RoleIn(term, leader));
         }
     }
+
+    public RaftRole Role => View.Role;
 
     /// <summary>True if this member may vote for a candidate (<see cref="VoteRule.MayVote"/>).</summary>
     public bool MayVoteFor(string candidate) =>
@@ -191,5 +189,18 @@ internal sealed class EngineContext : IAsyncDisposable
         await Cluster.DisposeAsync().ConfigureAwait(false);
         await Log.DisposeAsync().ConfigureAwait(false);
         _stopping.Dispose();
+    }
+
+    private RaftRole RoleIn(long term, string? leader)
+    {
+        if (Health.Fault is not null || Stopping.IsCancellationRequested)
+            return RaftRole.Stopped;
+        if (Participation.MayVote && (IsRemoved || (Log.Configuration.Index > 0 && Members.Find(LocalId) is null)))
+            return RaftRole.Removed;
+        if (!Participation.MayVote || !Members.IsVoter(LocalId))
+            return RaftRole.Learner;
+        if (leader != LocalId)
+            return RaftRole.Follower;
+        return Leadership?.Term == term ? RaftRole.Leader : RaftRole.Candidate;
     }
 }

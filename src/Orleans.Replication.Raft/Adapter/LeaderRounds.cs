@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Rules;
 using Orleans.Replication.Raft.Runtime;
@@ -14,7 +15,7 @@ internal interface ILeader
     bool IsGroupLow { get; }
 
     /// <summary>False if the leader's disk or link is too bad (<see cref="GiveWayRule"/>). Then it sends no heartbeats.</summary>
-    bool MayLead { get; }
+    bool MayLead(Leadership leadership);
 
     /// <inheritdoc cref="OfferedEntries.ReadIndex"/>
     long ReadIndexIn(long term);
@@ -23,7 +24,7 @@ internal interface ILeader
     Heartbeat? NextSharedHeartbeat();
 
     /// <summary>If the group does not need its own heartbeats, waits until it does.</summary>
-    ValueTask QuiesceAsync(CancellationToken cancellationToken);
+    ValueTask QuiesceAsync(Leadership leadership, CancellationToken cancellationToken);
 
     /// <inheritdoc cref="Quiescence.Wake()"/>
     void Wake();
@@ -34,8 +35,8 @@ internal interface ILeader
     /// <summary>Adds the time of the group, and what the leader has measured, to a heartbeat.</summary>
     void Describe(Append heartbeat);
 
-    /// <inheritdoc cref="Log.ILogOwner.Commit"/>
-    void Commit();
+    /// <inheritdoc cref="ILogOwner.Commit"/>
+    void Commit(Leadership leadership);
 
     /// <summary>Called when a member has reported a higher term. The leader steps down.</summary>
     void OnHigherTerm(string member, long term);
@@ -58,32 +59,29 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
     private readonly SharedHeartbeats _shared = engine.Setup.Heartbeats;
     private Task _beating = Task.CompletedTask;
 
-    public bool IsGroupLow => engine.Cluster.IsReadyToLead ? LacksMajorityWithRoom() : following.IsToldLow;
+    public bool IsGroupLow => engine.Leadership is not null ? LacksMajorityWithRoom() : following.IsToldLow;
 
     /// <inheritdoc cref="IConsensusEngine.HasLowVoter"/>
     public bool HasLowVoter =>
-        engine.Cluster.IsReadyToLead && (engine.Setup.Disk.IsLow || members.Voters.Any(member => member.Contact.Disk.IsLow));
+        engine.Leadership is not null && (engine.Setup.Disk.IsLow || members.Voters.Any(member => member.Contact.Disk.IsLow));
 
-    public bool MayLead
+    public bool MayLead(Leadership leadership)
     {
-        get
-        {
-            var (term, writing, voters) = (engine.Term, engine.Log.WriteTime, engine.Members.Voters.Count);
-            var tolerance = engine.Options.MaxElectionTimeout;
-            engine.Log.ProbeDiskIfStuck(tolerance);
-            if (writing < tolerance && !Array.Exists(members.Others, member => member.IsStalled(term, TimeSpan.Zero)))
-                return true;
-            var answering = members.OtherVoters.Where(member => members.HasHeardFrom(member.Peer.Id))
-                .Select(member => member.Describe(term)).ToList();
-            var isDisk = GiveWayRule.IsDiskTooSlow(writing, tolerance, voters, answering);
-            if (!isDisk && !GiveWayRule.IsStalled(voters, answering))
-                return true;
-            var reason = isDisk ? "its disk is far slower than theirs" : "only its heartbeats reach them, not its entries";
-            if (engine.Elections.GiveWay())
-                LogGivingWay(engine.Setup.Logger, engine.Options.Name, reason);
-            engine.Cluster.DrawElectionTimeout();
-            return false;
-        }
+        var (term, writing, voters) = (leadership.Term, engine.Log.WriteTime, engine.Members.Voters.Count);
+        var tolerance = engine.Options.MaxElectionTimeout;
+        engine.Log.ProbeDiskIfStuck(tolerance);
+        if (writing < tolerance && !Array.Exists(members.Others, member => member.IsStalled(term, TimeSpan.Zero)))
+            return true;
+        var answering = members.OtherVoters.Where(member => members.HasHeardFrom(member.Peer.Id))
+            .Select(member => member.Describe(term)).ToList();
+        var isDisk = GiveWayRule.IsDiskTooSlow(writing, tolerance, voters, answering);
+        if (!isDisk && !GiveWayRule.IsStalled(voters, answering))
+            return true;
+        var reason = isDisk ? "its disk is far slower than theirs" : "only its heartbeats reach them, not its entries";
+        if (engine.Elections.GiveWay())
+            LogGivingWay(engine.Setup.Logger, engine.Options.Name, reason);
+        engine.Cluster.DrawElectionTimeout();
+        return false;
     }
 
     /// <summary>Sends heartbeats to the voters now.</summary>
@@ -99,8 +97,8 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
     /// </summary>
     public void UpdateInterval()
     {
-        if (engine.Leadership is { IsCancellationRequested: false } leadership && _beating.IsCompleted)
-            _beating = engine.Start("heartbeats", _ => BeatAsync(leadership));
+        if (engine.Leadership is { } leadership && _beating.IsCompleted)
+            _beating = engine.Start("heartbeats", _ => BeatAsync(leadership.Ended));
     }
 
     public Heartbeat? NextSharedHeartbeat()
@@ -111,7 +109,7 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
         // An idle group needs no further check. After a write, a member may be behind, or a disk may be full or hang.
         var last = engine.Log.LastEntryIndex;
         var isSettled = last == period.SettledIndex;
-        if (!engine.Cluster.IsReadyToLead || engine.Term != period.Term || (!isSettled && !IsInOrder()))
+        if (engine.Leadership is not { } leadership || leadership.Term != period.Term || (!isSettled && !IsInOrder(leadership)))
         {
             Wake();
             return null;
@@ -127,9 +125,9 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
         return new Heartbeat { Group = engine.Options.Name, Term = period.Term, CommitIndex = ReadIndexIn(period.Term) };
     }
 
-    public async ValueTask QuiesceAsync(CancellationToken cancellationToken)
+    public async ValueTask QuiesceAsync(Leadership leadership, CancellationToken cancellationToken)
     {
-        if (_quiescence.TryBegin(engine.Term, IsInOrder, out var isNew) is not { } period)
+        if (_quiescence.TryBegin(leadership.Term, () => IsInOrder(leadership), out var isNew) is not { } period)
             return;
         if (isNew)
         {
@@ -161,9 +159,9 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
         engine.Silence.Report(heartbeat, engine.Members, members.HasHeardFrom);
     }
 
-    public void Commit()
+    public void Commit(Leadership leadership)
     {
-        var committing = engine.Log.CommitAsync(engine.Term);
+        var committing = engine.Log.CommitAsync(leadership);
         if (!committing.IsCompletedSuccessfully)
             _ = ReportAsync(committing);
     }
@@ -187,10 +185,11 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
     /// True if the log reaches every member. Only the group's own heartbeats repeat a message that has failed. They also report
     /// when a full disk has space again, and make a leader step down if its disk hangs.
     /// </summary>
-    private bool IsInOrder()
+    private bool IsInOrder(Leadership leadership)
     {
-        var (term, timeout) = (engine.Term, engine.Options.MinElectionTimeout);
-        return engine.Cluster.IsReadyToLead && MayLead && members.Engaged == engine.Log.Configuration && !HasLowVoter && !IsGroupLow
+        var (term, timeout) = (leadership.Term, engine.Options.MinElectionTimeout);
+        return engine.Leadership == leadership && MayLead(leadership) && members.Engaged == engine.Log.Configuration
+            && !HasLowVoter && !IsGroupLow
             && members.Others.All(member => member.Contact.HasAnsweredWithin(timeout) && member.Progress.IsFlowing(term)
                 && member.Contact.Measure(pace => pace.RoundTrip) < timeout / 2);
     }

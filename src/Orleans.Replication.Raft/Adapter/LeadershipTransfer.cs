@@ -1,6 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
 using DotNext.Net.Cluster;
 using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Runtime;
 using NotLeaderException = Orleans.Replication.Raft.Model.NotLeaderException;
 
@@ -34,24 +35,22 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
     }
 
     /// <inheritdoc cref="IConsensusEngine.TransferLeadershipAsync"/>
-    public async Task RunAsync(string? to, CancellationToken cancellationToken)
+    public async Task RunAsync(Leadership leadership, string? to, CancellationToken cancellationToken)
     {
         await _turn.WaitAsync(cancellationToken).ConfigureAwait(false);
         try
         {
-            var term = engine.Term;
-            if (!engine.Cluster.IsReadyToLead)
-                throw new NotLeaderException();
+            leadership.ThrowIfEnded();
             if (to == engine.LocalId)
                 return;
-            var successor = await PrepareAsync(term, to, cancellationToken).ConfigureAwait(false);
-            if (!await engine.Cluster.StepDownAsync(cancellationToken).ConfigureAwait(false))
-                throw new NotLeaderException();
+            var successor = await PrepareAsync(leadership, to, cancellationToken).ConfigureAwait(false);
+            cancellationToken.ThrowIfCancellationRequested();
+            await engine.Cluster.StepDownAsync(leadership, cancellationToken).ConfigureAwait(false);
             _phase = Phase.SteppedDown;
 
             // Do not cancel this with the caller. The voters would wait for a successor that does not know that it can start.
             if (successor is not null)
-                await TryHoldElectionAsync(successor, term, successor.Peer.Id, engine.Stopping).ConfigureAwait(false);
+                await TryHoldElectionAsync(successor, leadership, successor.Peer.Id, engine.Stopping).ConfigureAwait(false);
         }
         finally
         {
@@ -63,9 +62,9 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
     }
 
     /// <inheritdoc cref="IConsensusEngine.FindSuccessor"/>
-    public string? FindSuccessor() => engine.Members.Voters
+    public string? FindSuccessor(Leadership leadership) => engine.Members.Voters
         .Where(voter => voter.Id != engine.LocalId && members.HasHeardFrom(voter.Id))
-        .MaxBy(voter => (members.FindVoter(voter.Id)?.Progress.FlushedIndexIn(engine.Term) ?? 0, Random.Shared.Next()))?.Id;
+        .MaxBy(voter => (members.FindVoter(voter.Id)?.Progress.FlushedIndexIn(leadership.Term) ?? 0, Random.Shared.Next()))?.Id;
 
     private static GroupUnavailableException Unreachable(string member) =>
         new($"Member '{member}' cannot be reached, or does not follow this leader.");
@@ -73,9 +72,9 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
     /// <returns>
     /// The successor. Null if the caller has not chosen one, and no voter can take over at once. Then any voter can win the next election.
     /// </returns>
-    private async Task<PeerMember?> PrepareAsync(long term, string? to, CancellationToken cancellationToken)
+    private async Task<PeerMember?> PrepareAsync(Leadership leadership, string? to, CancellationToken cancellationToken)
     {
-        if ((to ?? FindSuccessor()) is not { } id)
+        if ((to ?? FindSuccessor(leadership)) is not { } id)
             return null;
         try
         {
@@ -83,8 +82,8 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
                 throw new ArgumentException($"'{id}' is not a voter of group '{engine.Options.Name}'.", nameof(to));
             if (!members.HasHeardFrom(id))
                 throw Unreachable(id);
-            await CatchUpAsync(successor, term, cancellationToken).ConfigureAwait(false);
-            await ReserveAsync(successor, term, cancellationToken).ConfigureAwait(false);
+            await CatchUpAsync(successor, leadership, cancellationToken).ConfigureAwait(false);
+            await ReserveAsync(successor, leadership, cancellationToken).ConfigureAwait(false);
             return successor;
         }
         catch (Exception e) when (to is null && e is GroupUnavailableException or ArgumentException)
@@ -97,14 +96,15 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
     /// Waits a short time until the successor has the whole log. Under load, every voter is slightly behind. So when the successor has
     /// all committed entries, this leader stops accepting writes. Other voters would not vote for a successor that lacks an entry.
     /// </summary>
-    private async Task CatchUpAsync(PeerMember successor, long term, CancellationToken cancellationToken)
+    private async Task CatchUpAsync(PeerMember successor, Leadership leadership, CancellationToken cancellationToken)
     {
         Advance(Phase.Idle, Phase.CatchingUp);
         var patience = engine.Options.MinElectionTimeout + successor.Contact.Measure(pace => pace.DiskAllowance);
         for (var left = patience; ; left -= CatchUpInterval)
         {
-            var flushed = successor.Progress.FlushedIndexIn(term);
-            if (flushed >= engine.Log.LastCommittedEntryIndex && flushed >= engine.Log.PauseAppends(term))
+            leadership.ThrowIfEnded();
+            var flushed = successor.Progress.FlushedIndexIn(leadership.Term);
+            if (flushed >= engine.Log.LastCommittedEntryIndex && flushed >= engine.Log.PauseAppends(leadership))
                 return;
             if (left <= TimeSpan.Zero)
             {
@@ -117,32 +117,35 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
         }
     }
 
-    private async Task ReserveAsync(PeerMember successor, long term, CancellationToken cancellationToken)
+    private async Task ReserveAsync(PeerMember successor, Leadership leadership, CancellationToken cancellationToken)
     {
         Advance(Phase.CatchingUp, Phase.Reserving);
 
         // In this term, the lease does not start again, even if the transfer fails (SAFETY S9).
-        engine.Lease.GiveUp(term);
+        engine.Lease.GiveUp(leadership);
 
         // Ask the successor first. If it cannot be reached, the other voters must not wait for it.
         var id = successor.Peer.Id;
-        if (!await TryHoldElectionAsync(successor, term, id, cancellationToken).ConfigureAwait(false))
+        if (!await TryHoldElectionAsync(successor, leadership, id, cancellationToken).ConfigureAwait(false))
             throw Unreachable(id);
-        engine.Promise.Reserve(term, id);
+        leadership.ThrowIfEnded();
+        engine.Promise.Reserve(leadership.Term, id);
 
         // Do not wait for members that do not answer. They keep their promises, and cannot disturb the election.
         await Task.WhenAll(members.OtherVoters
             .Where(member => member != successor && member.IsHeardWithin(engine.Options.MinElectionTimeout))
-            .Select(member => TryHoldElectionAsync(member, term, id, cancellationToken))).ConfigureAwait(false);
+            .Select(member => TryHoldElectionAsync(member, leadership, id, cancellationToken))).ConfigureAwait(false);
     }
 
     /// <returns>False if the member cannot be reached, or does not follow this leader.</returns>
-    private async Task<bool> TryHoldElectionAsync(PeerMember member, long term, string successor, CancellationToken cancellationToken)
+    private async Task<bool> TryHoldElectionAsync(
+        PeerMember member, Leadership leadership, string successor, CancellationToken cancellationToken)
     {
-        Invariant.Holds(!engine.Lease.IsPossible(term), "A leader gives up its lease before it ends the promise of a voter.");
+        Invariant.Holds(!engine.Lease.IsPossible(leadership), "A leader gives up its lease before it ends the promise of a voter.");
         try
         {
-            return await member.HoldElectionAsync(term, successor, _phase == Phase.SteppedDown, cancellationToken).ConfigureAwait(false);
+            return await member.HoldElectionAsync(leadership, successor, _phase == Phase.SteppedDown, cancellationToken)
+                .ConfigureAwait(false);
         }
         catch (MemberUnavailableException)
         {

@@ -1,9 +1,10 @@
 using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.Log;
 
 namespace Orleans.Replication.Raft.Adapter;
 
 /// <summary>
-/// Sends the log to one learner, while this member is the leader in one term. The engine does not know the learner, because a
+/// Sends the log to one learner, during one leadership. The engine does not know the learner, because a
 /// learner does not count for a majority. So this class also sends the heartbeats.
 /// </summary>
 internal sealed class LearnerLink : IAsyncDisposable
@@ -12,19 +13,18 @@ internal sealed class LearnerLink : IAsyncDisposable
     private readonly Task _running;
 
     /// <param name="learner">The learner, with its own channels. They are closed with this object.</param>
-    /// <param name="leadership">Ends the heartbeats.</param>
-    public LearnerLink(PeerMember learner, long term, Loops loops, CancellationToken leadership)
+    /// <param name="cancellationToken">Ends the heartbeats before the leadership ends.</param>
+    public LearnerLink(PeerMember learner, Leadership leadership, Loops loops, CancellationToken cancellationToken)
     {
         Learner = learner;
-        Term = term;
-        _stopping = CancellationTokenSource.CreateLinkedTokenSource(leadership);
+        Leadership = leadership;
+        _stopping = CancellationTokenSource.CreateLinkedTokenSource(leadership.Ended, cancellationToken);
         _running = loops.Run($"heartbeats to {learner.Peer.Id}", token => RunAsync(loops.Time, token), _stopping.Token);
     }
 
     public PeerMember Learner { get; }
 
-    /// <summary>The term of the leader.</summary>
-    public long Term { get; }
+    public Leadership Leadership { get; }
 
     public async ValueTask DisposeAsync()
     {
@@ -37,7 +37,7 @@ internal sealed class LearnerLink : IAsyncDisposable
     private async Task RunAsync(TimeProvider time, CancellationToken cancellationToken)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        Learner.Log.Begin(Term);
+        Learner.Log.Begin(Leadership);
         while (!cancellationToken.IsCancellationRequested)
         {
             await Task.Delay(Learner.MinElectionTimeout * ClusterTiming.HeartbeatPart, time, cancellationToken)

@@ -15,10 +15,10 @@ namespace Orleans.Replication.Raft.Adapter;
 /// </summary>
 internal sealed class LogSender(PeerMember member, PeerProgress progress, GroupLog log, SnapshotTransfers snapshots, ILeader leader)
 {
-    /// <summary>Starts to send the log, if this is a new term.</summary>
-    public void Begin(long term)
+    /// <summary>Starts to send the log, if this is a new leadership.</summary>
+    public void Begin(Leadership leadership)
     {
-        if (progress.TryBegin(term))
+        if (progress.TryBegin(leadership))
             Send(SendReason.Entries, isRetry: true);
     }
 
@@ -86,18 +86,18 @@ internal sealed class LogSender(PeerMember member, PeerProgress progress, GroupL
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     private async ValueTask SendAsync(NextMessage message)
     {
-        var (reason, term, next, toldCommit, isProbe, _) = message;
+        var (reason, leadership, next, toldCommit, isProbe, _) = message;
 
         // This code may run on the thread that receives the messages of all groups. It must not wait for the disk.
         if (!log.IsInMemory(next))
             await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
 
-        // The log returns nothing if this member does not lead in this term any more.
-        if (log.ReadAsLeader(term, next) is not { } read)
+        // The log returns nothing if the leadership has ended.
+        if (log.ReadAsLeader(leadership, next) is not { } read)
             return;
         if (read.Entries is not { } entries)
         {
-            SendSnapshot(term, read.Previous.Index);
+            SendSnapshot(leadership, read.Previous.Index);
             return;
         }
 
@@ -137,26 +137,27 @@ internal sealed class LogSender(PeerMember member, PeerProgress progress, GroupL
     private async ValueTask ExchangeAsync(
         NextMessage message, (EntryId Previous, long Committed) read, IReadOnlyList<ReceivedEntry> entries)
     {
-        var (reason, term, _, _, isProbe, isBehind) = message;
+        var (reason, leadership, _, _, isProbe, isBehind) = message;
+        var turn = isBehind ? Turn.Behind : Turn.Alone;
         var response = await member.AppendAsync(
-            term, read.Previous, entries, read.Committed, reason == SendReason.Heartbeat, isProbe, isBehind ? Turn.Behind : Turn.Alone)
+            leadership, read.Previous, entries, read.Committed, reason == SendReason.Heartbeat, isProbe, turn)
             .ConfigureAwait(false);
         if (isProbe)
             progress.SetProbing(false);
-        if (response.Term > term)
+        if (response.Term > leadership.Term)
         {
             leader.OnHigherTerm(member.Peer.Id, response.Term);
         }
         else if (response.Result == 0)
         {
             // The previous entry is missing there, or differs. Try again with earlier entries (Raft §5.3).
-            progress.TakeBack(term, Math.Clamp(response.LastIndex, 0, Math.Max(read.Previous.Index - 1, 0)));
+            progress.TakeBack(leadership.Term, Math.Clamp(response.LastIndex, 0, Math.Max(read.Previous.Index - 1, 0)));
             Send(SendReason.Heartbeat);
         }
         else
         {
             var last = read.Previous.Index + entries.Count;
-            Acknowledge(term, last, read.Committed);
+            Acknowledge(leadership, last, read.Committed);
             snapshots.OnAcknowledged(last, read.Committed);
             if (last < log.LastEntryIndex)
                 Send(SendReason.Entries);
@@ -164,15 +165,15 @@ internal sealed class LogSender(PeerMember member, PeerProgress progress, GroupL
     }
 
     /// <summary>Starts or continues the transfer of a snapshot. Does not wait, because snapshots have their own connection.</summary>
-    private void SendSnapshot(long term, long minIndex) => snapshots.Ensure(term, minIndex, index =>
+    private void SendSnapshot(Leadership leadership, long minIndex) => snapshots.Ensure(leadership, minIndex, index =>
     {
-        Acknowledge(term, index, toldCommit: 0);
+        Acknowledge(leadership, index, toldCommit: 0);
         SendHeartbeat();
     });
 
-    private void Acknowledge(long term, long index, long toldCommit)
+    private void Acknowledge(Leadership leadership, long index, long toldCommit)
     {
-        if (progress.Acknowledge(term, index, toldCommit))
-            leader.Commit();
+        if (progress.Acknowledge(leadership.Term, index, toldCommit))
+            leader.Commit(leadership);
     }
 }

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics.CodeAnalysis;
 using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Snapshots;
@@ -137,15 +138,15 @@ internal sealed class MemberSet(EngineContext engine, Func<(ICandidate Candidate
     /// Sends the log to a removed member until it has received its removal, so that it learns of it at once. If the member cannot be
     /// reached, it will ask later (<see cref="Membership.Roster"/>).
     /// </summary>
-    public async Task SendRemovalAsync(RaftPeer peer, EntryId removal, CancellationToken leadership)
+    public async Task SendRemovalAsync(Leadership leadership, RaftPeer peer, long removalIndex)
     {
-        using var enough = CancellationTokenSource.CreateLinkedTokenSource(leadership, engine.Stopping);
+        using var enough = CancellationTokenSource.CreateLinkedTokenSource(leadership.Ended, engine.Stopping);
         enough.CancelAfter(RequestTimeout);
-        await using var link = LinkTo(peer, removal.Term, enough.Token);
+        await using var link = LinkTo(peer, leadership, enough.Token);
         while (!enough.IsCancellationRequested && engine.Members.Find(peer.Id) is null)
         {
             // Send one more heartbeat after the member has the entry, so that it also learns that the entry is committed.
-            var hadIt = link.Learner.Progress.FlushedIndexIn(removal.Term) >= removal.Index;
+            var hadIt = link.Learner.Progress.FlushedIndexIn(leadership.Term) >= removalIndex;
             await Task.Delay(engine.Options.MinElectionTimeout * ClusterTiming.HeartbeatPart, engine.Setup.Time, enough.Token)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (hadIt)
@@ -180,22 +181,22 @@ internal sealed class MemberSet(EngineContext engine, Func<(ICandidate Candidate
             await member.CloseAsync().ConfigureAwait(false);
     }
 
-    /// <summary>Keeps a link to each learner while this member is the leader. Each term gets new links.</summary>
+    /// <summary>Keeps a link to each learner while this member is the leader. Each leadership gets new links.</summary>
     private async Task UpdateLearnersAsync(GroupConfiguration configuration)
     {
-        var (leadership, term) = (engine.Leadership, engine.Term);
-        var wanted = configuration.Members.Where(member => member.Role == RaftMemberRole.Learner && !leadership.IsCancellationRequested)
+        var leadership = engine.Leadership;
+        var wanted = configuration.Members.Where(member => member.Role == RaftMemberRole.Learner && leadership is not null)
             .ToDictionary(member => member.Id, member => new RaftPeer(member.Id, member.EndPoint));
         foreach (var (id, link) in _learners)
         {
-            if (wanted.TryGetValue(id, out var peer) && link.Learner.Peer == peer && link.Term == term)
+            if (wanted.TryGetValue(id, out var peer) && link.Learner.Peer == peer && link.Leadership == leadership)
                 continue;
             _learners.TryRemove(id, out _);
             await link.DisposeAsync().ConfigureAwait(false);
         }
 
         foreach (var peer in wanted.Values.Where(peer => !_learners.ContainsKey(peer.Id)))
-            _learners[peer.Id] = LinkTo(peer, term, leadership);
+            _learners[peer.Id] = LinkTo(peer, leadership!, CancellationToken.None);
     }
 
     private PeerMember CreateVoter(RaftPeer peer)
@@ -206,11 +207,11 @@ internal sealed class MemberSet(EngineContext engine, Func<(ICandidate Candidate
         return Create(peer, new(Open(peer, Purpose.Election), Open(peer, Purpose.Replication), transfers), engine.Lease.Add(peer.Id));
     }
 
-    private LearnerLink LinkTo(RaftPeer peer, long term, CancellationToken leadership)
+    private LearnerLink LinkTo(RaftPeer peer, Leadership leadership, CancellationToken cancellationToken)
     {
         var channel = Open(peer, Purpose.Learner);
         var learner = Create(peer, new(channel, channel, TransfersTo(peer, Open(peer, Purpose.LearnerSnapshot))), lease: null);
-        return new LearnerLink(learner, term, engine.Health.Loops, leadership);
+        return new LearnerLink(learner, leadership, engine.Health.Loops, cancellationToken);
     }
 
     private PeerMember Create(RaftPeer peer, PeerChannels channels, LeaderLease.Voter? lease)

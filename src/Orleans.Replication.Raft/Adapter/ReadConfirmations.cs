@@ -1,3 +1,4 @@
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Raft.Adapter;
@@ -10,20 +11,20 @@ internal sealed class ReadConfirmations(EngineContext engine, MemberSet members)
 {
     private static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(20);
 
-    /// <summary>Completes when a majority has accepted a message of this term that was sent after the call.</summary>
-    /// <exception cref="NotLeaderException">This member does not lead in this term any more.</exception>
-    public async ValueTask ConfirmAsync(long term, CancellationToken cancellationToken)
+    /// <summary>Completes when a majority has accepted a message of this leadership that was sent after the call.</summary>
+    /// <exception cref="NotLeaderException">The leadership has ended.</exception>
+    public async ValueTask ConfirmAsync(Leadership leadership, CancellationToken cancellationToken)
     {
-        var called = engine.Setup.LeaseClock.GetTimestamp();
+        var sentBefore = engine.Lease.Sent;
         engine.Quiescence.BeginWaiting();
         try
         {
-            var isAsked = await TryAskNearestAsync(term, cancellationToken).ConfigureAwait(false);
+            var isAsked = await TryAskNearestAsync(leadership, cancellationToken).ConfigureAwait(false);
 
             // SAFETY S18: the wait for a round may end too early. So check that a majority has answered (Raft §8).
-            for (; engine.Term == term; isAsked = true)
+            for (; !leadership.HasEnded; isAsked = true)
             {
-                if (isAsked && engine.Lease.IsConfirmedSince(term, called, engine.Members))
+                if (isAsked && engine.Lease.IsConfirmedAfter(leadership, sentBefore, engine.Members))
                     return;
                 await engine.Cluster.ForceReplicationAsync(cancellationToken).ConfigureAwait(false);
             }
@@ -40,12 +41,12 @@ internal sealed class ReadConfirmations(EngineContext engine, MemberSet members)
         }
     }
 
-    private async ValueTask<bool> TryAskNearestAsync(long term, CancellationToken cancellationToken)
+    private async ValueTask<bool> TryAskNearestAsync(Leadership leadership, CancellationToken cancellationToken)
     {
         var nearest = members.FindNearestMajority();
         if (nearest.Length == 0)
             return false;
-        var answers = Array.ConvertAll(nearest, voter => voter.ConfirmAsync(term));
+        var answers = Array.ConvertAll(nearest, voter => voter.ConfirmAsync(leadership));
         await Task.WhenAll(answers).WaitAsync((2 * nearest[^1].Overlap.RoundTrip) + Patience, engine.Setup.Time, cancellationToken)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellationToken.ThrowIfCancellationRequested();

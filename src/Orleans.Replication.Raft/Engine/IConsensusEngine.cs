@@ -1,9 +1,13 @@
 using System.Diagnostics.CodeAnalysis;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Snapshots;
 
 namespace Orleans.Replication.Raft.Engine;
+
+/// <summary>A term, with its leader and this replica's role in it. The three always belong together.</summary>
+internal readonly record struct TermView(long Term, string? Leader, RaftRole Role);
 
 /// <summary>
 /// The consensus algorithm, as the group uses it. It decides on the order of log entries, and passes committed entries to the
@@ -14,8 +18,11 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>This replica's role.</summary>
     RaftRole Role { get; }
 
-    /// <summary>The current term, as stored on disk.</summary>
+    /// <summary>The current term, as stored on disk. Leader code uses that of its <see cref="Leadership"/> instead.</summary>
     long Term { get; }
+
+    /// <summary>The current term, leader and role, for a report. Read one by one, they could belong to different terms.</summary>
+    TermView View { get; }
 
     /// <summary>The id of the current leader, which may be this member; null if there is none.</summary>
     string? Leader { get; }
@@ -41,12 +48,15 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>Stops taking part in the group.</summary>
     Task StopAsync(CancellationToken cancellationToken);
 
-    /// <summary>Cancelled when this member stops leading. Already cancelled if it is not the leader, or not ready to lead yet.</summary>
-    CancellationToken Leadership { get; }
+    /// <summary>
+    /// Null unless this member is the leader, and has committed an entry of its own term (SAFETY 6). Take it before the
+    /// first check, and act with the same object (SAFETY 27).
+    /// </summary>
+    Leadership? Leadership { get; }
 
     /// <summary>Appends an entry to the leader's log. The entry may or may not be committed later.</summary>
-    /// <exception cref="NotLeaderException">This member is not the leader. Nothing was written.</exception>
-    EntryId Append(ReadOnlyMemory<byte> entry);
+    /// <exception cref="NotLeaderException">The leadership has ended. Nothing was written.</exception>
+    EntryId Append(Leadership leadership, ReadOnlyMemory<byte> entry);
 
     /// <summary>Returns a task that completes when an entry is on this member's disk.</summary>
     Task FlushOf(long index);
@@ -64,7 +74,7 @@ internal interface IConsensusEngine : IAsyncDisposable
     void SendCommitIndex();
 
     /// <summary>On the leader: true if a member may commit this entry as soon as it has flushed it too (SAFETY 26).</summary>
-    bool TryOffer(EntryId entry, string member);
+    bool TryOffer(Leadership leadership, long index, string member);
 
     /// <summary>
     /// Takes the entries that a leader's answer reports as committed, or offers. They are committed after their flush.
@@ -76,12 +86,12 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// On the leader: returns the last committed or offered entry at the start of the call. First, a quorum must
     /// confirm that this member is still the leader (SAFETY 6).
     /// </summary>
-    /// <exception cref="NotLeaderException">This member is not the leader.</exception>
-    ValueTask<long> GetReadIndexAsync(CancellationToken cancellationToken);
+    /// <exception cref="NotLeaderException">The leadership has ended.</exception>
+    ValueTask<long> GetReadIndexAsync(Leadership leadership, CancellationToken cancellationToken);
 
     /// <summary>Like <see cref="GetReadIndexAsync"/>, if the request of a member is enough to confirm the leader.</summary>
     /// <seealso cref="Rules.ReadRule"/>
-    bool TryGetReadIndex(string asker, long askerTerm, out long index);
+    bool TryGetReadIndex(Leadership leadership, string asker, long askerTerm, out long index);
 
     /// <summary>On the leader: the last entry that a peer has acknowledged to have on disk. Null if this member is not the leader, or does not know the peer.</summary>
     long? MatchIndexOf(string id);
@@ -93,7 +103,7 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// On a leader with a lease: returns the last committed or offered entry. It is current at some moment during the call.
     /// The lease is checked after reading it. Returns false if there is no lease.
     /// </summary>
-    bool TryGetLeaseIndex(out long index);
+    bool TryGetLeaseIndex(Leadership leadership, out long index);
 
     /// <inheritdoc cref="RaftGroup.GetStaleness"/>
     TimeSpan? Staleness { get; }
@@ -115,8 +125,8 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <exception cref="GroupUnavailableException">
     /// <paramref name="to"/> cannot be reached, or does not have the whole log. This member remains the leader, but may have no lease until the next term.
     /// </exception>
-    /// <exception cref="NotLeaderException">This member is not the leader.</exception>
-    Task TransferLeadershipAsync(string? to, CancellationToken cancellationToken);
+    /// <exception cref="NotLeaderException">The leadership has ended.</exception>
+    Task TransferLeadershipAsync(Leadership leadership, string? to, CancellationToken cancellationToken);
 
     /// <summary>
     /// For a member that started with an empty disk: allows it to follow leaders of this term and later terms. Call this when a majority of the other members agrees on a leader
@@ -173,7 +183,8 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <exception cref="NotLeaderException">This member is not the leader, or would not be a voter any more. Nothing was changed.</exception>
     /// <exception cref="MembershipChangeException">Another change is pending. Nothing was changed.</exception>
     /// <exception cref="OperationCanceledException">The caller cancelled, or this member is not the leader any more. The change may or may not be committed.</exception>
-    Task<long> ChangeConfigurationAsync(GroupConfiguration next, LoggedConfiguration instead, CancellationToken cancellationToken);
+    Task<long> ChangeConfigurationAsync(
+        Leadership leadership, GroupConfiguration next, LoggedConfiguration instead, CancellationToken cancellationToken);
 
     /// <summary>On the leader: the number of log entries that a learner is behind. Null if this member is not the leader, or the other member is not a learner.</summary>
     long? LagOf(string id);
@@ -206,7 +217,7 @@ internal interface IConsensusEngine : IAsyncDisposable
     bool HasLowVoter { get; }
 
     /// <summary>On the leader: the reachable voter with the most log entries, or one of them at random, so that many groups get different leaders. Null if no voter can be reached.</summary>
-    string? FindSuccessor();
+    string? FindSuccessor(Leadership leadership);
 
     /// <summary>Called when a peer reports a committed configuration without this member. This member then stops taking part, until its log contains a later configuration.</summary>
     Task LearnRemovalAsync(long configurationIndex, CancellationToken cancellationToken);

@@ -1,16 +1,18 @@
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Rules;
-using Orleans.Replication.Raft.Runtime;
 
 namespace Orleans.Replication.Raft.Engine;
 
+/// <summary>A message of a leader, just before it is sent.</summary>
+/// <param name="Number">Rises with each message. A clock cannot order them, because it may stand still between two readings.</param>
+/// <param name="SentAt">The clock for leases. The voter's promise may start at any time after it (SAFETY S9).</param>
+internal readonly record struct SentMessage(long Number, long SentAt);
+
 /// <summary>
-/// Owns a leader's lease: the term, the answers of the voters, and whether the leader may still rely on them (SAFETY S9).
-/// <code>
-/// Following --Begin--> Leading --GiveUp--> GivenUp        a ballot of a later term: from any phase to Following
-/// </code>
-/// Everything that ends a lease early changes the phase before it has an effect on another member: this member's own vote
-/// (<see cref="OnBallot"/>), and a transfer of leadership (<see cref="GiveUp"/>). So one check under one lock decides.
+/// Owns the answers of the voters, and decides whether a leader may rely on them (SAFETY 6, S9). Two things end a lease
+/// early: the end of its <see cref="Leadership"/>, and a transfer (<see cref="GiveUp"/>). Both happen before they have
+/// an effect on another member.
 /// </summary>
 /// <param name="clock">The clock for leases.</param>
 internal sealed class LeaderLease(RaftGroupOptions options, string localId, TimeProvider clock)
@@ -18,55 +20,25 @@ internal sealed class LeaderLease(RaftGroupOptions options, string localId, Time
     private readonly Lock _gate = new();
     private readonly Dictionary<string, Voter> _voters = [];
 
-    /// <summary>The highest term that this member has begun to write or to lead. Never decreases.</summary>
-    private long _term;
-    private Phase _phase;
+    /// <summary>No lease is held in this term, or in an earlier one.</summary>
+    private long _givenUpTerm = -1;
+    private long _sent;
 
-    private enum Phase
-    {
-        Following,
-        Leading,
-        GivenUp,
-    }
+    /// <summary>The number of the last message so far.</summary>
+    public long Sent => Volatile.Read(ref _sent);
 
-    /// <summary>Called before a term or a vote is written.</summary>
-    public void OnBallot(long term)
+    /// <summary>Ends the lease for the rest of a leadership.</summary>
+    public void GiveUp(Leadership leadership)
     {
         lock (_gate)
-        {
-            if (term > _term)
-                (_term, _phase) = (term, Phase.Following);
-        }
+            _givenUpTerm = Math.Max(_givenUpTerm, leadership.Term);
     }
 
-    /// <summary>Called when this member starts a term as the leader. It has no lease until a majority answers.</summary>
-    public void Begin(long term)
+    /// <summary>True if answers of the voters can still give a leadership a lease.</summary>
+    public bool IsPossible(Leadership leadership)
     {
         lock (_gate)
-        {
-            OnBallot(term);
-            if (term < _term)
-                return;
-            Invariant.Holds(_phase != Phase.GivenUp, "A lease that was given up does not start again in its term.");
-            _phase = Phase.Leading;
-        }
-    }
-
-    /// <summary>Ends the lease for the rest of a term.</summary>
-    public void GiveUp(long term)
-    {
-        lock (_gate)
-        {
-            if (term == _term && _phase == Phase.Leading)
-                _phase = Phase.GivenUp;
-        }
-    }
-
-    /// <summary>True if answers of the voters can still give this member a lease in a term.</summary>
-    public bool IsPossible(long term)
-    {
-        lock (_gate)
-            return term == _term && _phase == Phase.Leading;
+            return leadership.Term > _givenUpTerm && !leadership.HasEnded;
     }
 
     /// <summary>Starts to count the answers of a voter. Earlier answers of the same member do not count any more.</summary>
@@ -82,36 +54,36 @@ internal sealed class LeaderLease(RaftGroupOptions options, string localId, Time
             _voters.Remove(id);
     }
 
-    /// <summary>True if this member leads in this term, and no other member can lead now.</summary>
-    public bool IsHeld(long term, GroupConfiguration configuration)
+    /// <summary>True if the leadership lasts, and no other member can lead now.</summary>
+    public bool IsHeld(Leadership leadership, GroupConfiguration configuration)
     {
         Span<Confirmation> answers = stackalloc Confirmation[configuration.Voters.Count];
         lock (_gate)
         {
-            Collect(term, configuration, answers);
-            return IsPossible(term) && LeaseRule.IsHeld(answers, options);
+            Collect(leadership.Term, configuration, answers);
+            return IsPossible(leadership) && LeaseRule.IsHeld(answers, options);
         }
     }
 
     /// <inheritdoc cref="LeaseRule.SinceConfirmed"/>
-    public TimeSpan? SinceConfirmed(long term, GroupConfiguration configuration)
+    public TimeSpan? SinceConfirmed(Leadership leadership, GroupConfiguration configuration)
     {
         var answers = new Confirmation[configuration.Voters.Count];
         lock (_gate)
-            Collect(term, configuration, answers);
+            Collect(leadership.Term, configuration, answers);
         return LeaseRule.SinceConfirmed(answers);
     }
 
     /// <summary>
-    /// True if a majority has accepted a message that the leader of this term sent after the given time, by the clock for leases.
+    /// True if a majority has accepted a message of a leadership with a higher number than <paramref name="sent"/>.
     /// Shared heartbeats do not count.
     /// </summary>
-    public bool IsConfirmedSince(long term, long time, GroupConfiguration configuration)
+    public bool IsConfirmedAfter(Leadership leadership, long sent, GroupConfiguration configuration)
     {
         lock (_gate)
         {
             return ConfigurationRule.IsMajority(
-                configuration, id => id == localId || _voters.GetValueOrDefault(id)?.LastSentAt(term) >= time);
+                configuration, id => id == localId || _voters.GetValueOrDefault(id)?.LastIn(leadership.Term)?.Number > sent);
         }
     }
 
@@ -129,19 +101,22 @@ internal sealed class LeaderLease(RaftGroupOptions options, string localId, Time
     /// <summary>The answers of one voter. The lock of the lease guards them.</summary>
     internal sealed class Voter(LeaderLease lease)
     {
-        private (long Term, long SentAt, TimeSpan Promise) _own = (-1, 0, default);
+        private (long Term, SentMessage Message, TimeSpan Promise) _own = (-1, default, default);
         private (long Term, HeartbeatSeries? Series, TimeSpan Promise) _shared;
+
+        /// <summary>Numbers a message to the voter. Call this before it is sent.</summary>
+        public SentMessage BeginSending(long now) => new(Interlocked.Increment(ref lease._sent), now);
 
         /// <summary>Called when the voter has accepted a message of the group.</summary>
         /// <param name="term">The term in the message.</param>
-        /// <param name="sentAt">The clock for leases, read before the message was sent.</param>
+        /// <param name="message">The result of <see cref="BeginSending"/>.</param>
         /// <param name="promise">The promise in the answer.</param>
-        public void Confirm(long term, long sentAt, TimeSpan promise)
+        public void Confirm(long term, SentMessage message, TimeSpan promise)
         {
             lock (lease._gate)
             {
-                if (IsCurrent(term) && (_own.Term != term || sentAt > _own.SentAt))
-                    _own = (term, sentAt, promise);
+                if (term > _own.Term || (term == _own.Term && message.Number > _own.Message.Number))
+                    _own = (term, message, promise);
             }
         }
 
@@ -150,24 +125,18 @@ internal sealed class LeaderLease(RaftGroupOptions options, string localId, Time
         {
             lock (lease._gate)
             {
-                if (IsCurrent(term))
+                if (term >= _shared.Term)
                     _shared = (term, series, promise);
             }
         }
 
-        public long? LastSentAt(long term) => _own.Term == term ? _own.SentAt : null;
+        public SentMessage? LastIn(long term) => _own.Term == term ? _own.Message : null;
 
         public (long SentAt, TimeSpan Promise)? Newest(long term)
         {
-            if (_shared is { Series.Last: var last } && _shared.Term == term && !(LastSentAt(term) > last))
+            if (_shared is { Series.Last: var last } && _shared.Term == term && !(LastIn(term)?.SentAt > last))
                 return (last, _shared.Promise);
-            return _own.Term == term ? (_own.SentAt, _own.Promise) : null;
-        }
-
-        private bool IsCurrent(long term)
-        {
-            Invariant.Holds(term <= lease._term, "A leader sends messages only in a term that it has written.");
-            return term == lease._term;
+            return _own.Term == term ? (_own.Message.SentAt, _own.Promise) : null;
         }
     }
 }

@@ -1,3 +1,4 @@
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Runtime;
 
 namespace Orleans.Replication.Raft.Engine;
@@ -13,13 +14,13 @@ internal enum SendReason
 
 /// <summary>What a leader sends next to one member.</summary>
 /// <param name="Reason">Why it sends.</param>
-/// <param name="Term">The leader's term.</param>
+/// <param name="Leadership">The sender. It may have ended.</param>
 /// <param name="Next">The first entry to send.</param>
 /// <param name="ToldCommit">The commit index that the member knows.</param>
 /// <param name="IsProbe">True if the message and its answer must be larger than a packet.</param>
 /// <param name="IsBehind">True if earlier messages are under way.</param>
 internal readonly record struct NextMessage(
-    SendReason Reason, long Term, long Next, long ToldCommit, bool IsProbe, bool IsBehind = false);
+    SendReason Reason, Leadership Leadership, long Next, long ToldCommit, bool IsProbe, bool IsBehind = false);
 
 /// <summary>
 /// Owns what a leader knows about one member's log, and decides what to send next. The sender waits for each answer,
@@ -36,8 +37,8 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
 
     private readonly Lock _gate = new();
 
-    /// <summary>The leader's term. The indexes are valid only in it, because another leader may have cut the member's log.</summary>
-    private long _term;
+    /// <summary>The indexes are valid only in its term, because another leader may have cut the member's log.</summary>
+    private Leadership? _leadership;
 
     /// <summary>The next entry to send (nextIndex in Raft §5.3). Always above <see cref="_flushed"/>.</summary>
     private long _next = 1;
@@ -86,21 +87,21 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
     public long FlushedIndexIn(long term)
     {
         lock (_gate)
-            return _term == term ? _flushed : 0;
+            return _leadership?.Term == term ? _flushed : 0;
     }
 
     /// <summary>True if the member has the whole log, and knows that all of it is committed.</summary>
     public bool HasEverything(long term)
     {
         lock (_gate)
-            return _term == term && _phase != Phase.Failed && Math.Min(_flushed, _toldCommit) >= lastIndex();
+            return _leadership?.Term == term && _phase != Phase.Failed && Math.Min(_flushed, _toldCommit) >= lastIndex();
     }
 
     /// <summary>True if the member has the whole log, or receives entries. False after a failure, and while it needs a snapshot.</summary>
     public bool IsFlowing(long term)
     {
         lock (_gate)
-            return _term == term && !_ahead.HasFailed
+            return _leadership?.Term == term && !_ahead.HasFailed
                 && (_phase == Phase.Sending || (_phase == Phase.Idle && (_ahead.Count > 0 || _flushed >= lastIndex())));
     }
 
@@ -108,19 +109,19 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
     public bool IsStalled(long term, TimeSpan atLeast)
     {
         lock (_gate)
-            return _term == term && _failures.Count > 1 && time.GetElapsedTime(_failures.Since) >= atLeast;
+            return _leadership?.Term == term && _failures.Count > 1 && time.GetElapsedTime(_failures.Since) >= atLeast;
     }
 
-    /// <summary>Forgets what was known in earlier terms. Returns false if the term is not new.</summary>
-    public bool TryBegin(long term)
+    /// <summary>Forgets what was known in earlier terms. Returns false if the leadership is not new.</summary>
+    public bool TryBegin(Leadership leadership)
     {
         lock (_gate)
         {
-            if (term <= _term)
+            if (leadership.Term <= _leadership?.Term)
                 return false;
 
             // Most members only lack the last entry, with which the leader has started its term.
-            (_term, _toldCommit, _round, _upToDateAt, _failures) = (term, 0, default, null, default);
+            (_leadership, _toldCommit, _round, _upToDateAt, _failures) = (leadership, 0, default, null, default);
             _isMatching = false;
             Move(flushed: 0, next: Math.Max(lastIndex(), 1));
             return true;
@@ -157,10 +158,10 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
                 return false;
             }
 
-            if (_ahead.Count == 0 || _isMatching)
+            if (_leadership is not null && (_ahead.Count == 0 || _isMatching))
             {
                 var (next, told) = (Math.Max(_next, _ahead.Last + 1), Math.Max(_toldCommit, _ahead.Commit));
-                (message, _reason) = (new(_reason, _term, next, told, _isProbing, _ahead.Count > 0), SendReason.None);
+                (message, _reason) = (new(_reason, _leadership, next, told, _isProbing, _ahead.Count > 0), SendReason.None);
             }
 
             if (message.Reason == SendReason.None)
@@ -231,7 +232,7 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
     {
         lock (_gate)
         {
-            if (_term != term)
+            if (_leadership?.Term != term)
                 return false;
             var before = _flushed;
             _isMatching |= _ahead.Count == 0;
@@ -248,7 +249,7 @@ internal sealed class PeerProgress(Func<long> lastIndex, TimeProvider time)
     {
         lock (_gate)
         {
-            if (_term != term)
+            if (_leadership?.Term != term)
                 return;
             (_failures, _isMatching) = (default, false);
             Move(Math.Min(_flushed, index), Math.Min(_next, index + 1));

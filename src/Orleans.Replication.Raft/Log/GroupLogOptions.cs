@@ -11,11 +11,8 @@ internal interface ILogOwner
     /// <summary>Called before a term or a vote is written.</summary>
     void OnBallot(long term);
 
-    /// <summary>Called under the lock of the log, when this member starts a term as the leader.</summary>
-    void OnLeading(long term);
-
     /// <summary>On the leader: commits the entries that a majority has on disk.</summary>
-    void Commit();
+    void Commit(Leadership leadership);
 
     /// <summary>On the leader: returns the last entry that a voter has acknowledged in a term. For this member itself, returns any higher number. Must not wait.</summary>
     long FlushedIndexOf(string voter, long term);

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
 
@@ -30,9 +31,10 @@ internal sealed partial class Autopilot(
             while (true)
             {
                 await Task.Delay(options.MaxElectionTimeout, time, cancellationToken).ConfigureAwait(false);
-                if (Look() is not { } step)
+                var leadership = engine.Leadership;
+                if (Look(leadership) is not { } step)
                     _refused.Clear();
-                else if (!await TryAsync(step, cancellationToken).ConfigureAwait(false))
+                else if (!await TryAsync(leadership, step, cancellationToken).ConfigureAwait(false))
                     _refused.Add(step.Id);
             }
         }
@@ -42,13 +44,13 @@ internal sealed partial class Autopilot(
         }
     }
 
-    private MembershipStep? Look()
+    private MembershipStep? Look(Leadership? leadership)
     {
         waiting.Remove(engine.CommittedConfiguration.Configuration);
         var configuration = engine.Configuration;
         if (configuration.Configuration.Find(node.Local.Id) is null)
             return null;
-        if (engine.Leadership.IsCancellationRequested)
+        if (leadership is null)
             return MembershipPolicy.Admit(Describe(configuration.Configuration));
         return configuration.Index > engine.CommitIndex ? null : MembershipPolicy.Decide(Describe(configuration.Configuration));
     }
@@ -80,7 +82,7 @@ internal sealed partial class Autopilot(
     private bool IsReady(string learner) => engine.IsCaughtUp(learner) && !_refused.Contains(learner);
 
     /// <returns>False if the change was refused, or if its result is unknown.</returns>
-    private async Task<bool> TryAsync(MembershipStep step, CancellationToken cancellationToken)
+    private async Task<bool> TryAsync(Leadership? leadership, MembershipStep step, CancellationToken cancellationToken)
     {
         var change = new ChangeMember { Change = step.Change, Id = step.Id };
         try
@@ -94,7 +96,7 @@ internal sealed partial class Autopilot(
             }
             else
             {
-                await leader.ChangeAsync(change, cancellationToken).ConfigureAwait(false);
+                await leader.ChangeAsync(leadership ?? throw new NotLeaderException(), change, cancellationToken).ConfigureAwait(false);
             }
 
             LogChanged(options.Name, step.Change, step.Id);

@@ -1,4 +1,5 @@
 using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Rules;
@@ -21,27 +22,31 @@ internal sealed class LeaderMembership(
     /// </exception>
     /// <exception cref="MembershipChangeException">Nothing was changed.</exception>
     /// <exception cref="OperationCanceledException">The change may or may not have been made.</exception>
-    public async Task ChangeAsync(ChangeMember change, CancellationToken cancellationToken)
+    public async Task ChangeAsync(Leadership leadership, ChangeMember change, CancellationToken cancellationToken)
     {
         if (Interlocked.Exchange(ref _isChanging, 1) == 1)
             throw Pending();
         try
         {
-            if (engine.Leadership.IsCancellationRequested)
-                throw new NotLeaderException();
+            leadership.ThrowIfEnded();
             var logged = engine.Configuration;
             if (logged.Index > engine.CommitIndex)
                 throw Pending();
             if (await DecideAsync(change, logged.Configuration, cancellationToken).ConfigureAwait(false) is not { } next)
+            {
+                // "Done already" is the result of a read. A successor may have changed the members.
+                await engine.GetReadIndexAsync(leadership, cancellationToken).ConfigureAwait(false);
                 return;
+            }
+
             await RequireMajorityAsync(next, logged.Configuration, cancellationToken).ConfigureAwait(false);
             if (!next.IsVoter(localId))
             {
-                await StepDownAsync(cancellationToken).ConfigureAwait(false);
+                await StepDownAsync(leadership, cancellationToken).ConfigureAwait(false);
                 throw new NotLeaderException();
             }
 
-            await engine.ChangeConfigurationAsync(next, logged, cancellationToken).ConfigureAwait(false);
+            await engine.ChangeConfigurationAsync(leadership, next, logged, cancellationToken).ConfigureAwait(false);
         }
         finally
         {
@@ -146,13 +151,13 @@ internal sealed class LeaderMembership(
         voter == localId || (peers.TryGetValue(voter, out var channel) && await TryAskAsync(channel, cancellationToken).ConfigureAwait(false) is not null);
 
     /// <summary>A successor may be slow for a moment. So this retries, and leaves the next leader time for the change.</summary>
-    private async ValueTask StepDownAsync(CancellationToken cancellationToken)
+    private async ValueTask StepDownAsync(Leadership leadership, CancellationToken cancellationToken)
     {
-        for (var began = time.GetTimestamp(); !engine.Leadership.IsCancellationRequested;)
+        for (var began = time.GetTimestamp(); !leadership.HasEnded;)
         {
             try
             {
-                await TransferAsync(cancellationToken).ConfigureAwait(false);
+                await TransferAsync(leadership, cancellationToken).ConfigureAwait(false);
                 return;
             }
             catch (MembershipChangeException) when (time.GetElapsedTime(began) + TransferDelay < options.ProposalTimeout / 3)
@@ -162,13 +167,13 @@ internal sealed class LeaderMembership(
         }
     }
 
-    private async ValueTask TransferAsync(CancellationToken cancellationToken)
+    private async ValueTask TransferAsync(Leadership leadership, CancellationToken cancellationToken)
     {
-        if (engine.FindSuccessor() is not { } successor)
+        if (engine.FindSuccessor(leadership) is not { } successor)
             throw new MembershipChangeException(MembershipChangeRefusal.NoMajority, $"The leader of group '{options.Name}' cannot reach any voter that could replace it as the leader.");
         try
         {
-            await engine.TransferLeadershipAsync(successor, cancellationToken).ConfigureAwait(false);
+            await engine.TransferLeadershipAsync(leadership, successor, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (e is GroupUnavailableException or ArgumentException)
         {
@@ -246,7 +251,7 @@ internal sealed class MembershipRequests(
             return false;
         if (known == localId)
         {
-            await leader.ChangeAsync(change, cancellationToken).ConfigureAwait(false);
+            await leader.ChangeAsync(engine.Leadership ?? throw new NotLeaderException(), change, cancellationToken).ConfigureAwait(false);
             return true;
         }
 

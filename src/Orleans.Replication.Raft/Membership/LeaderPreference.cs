@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Wire;
 
@@ -31,10 +32,12 @@ internal sealed partial class LeaderPreference(
         while (true)
         {
             await Task.Delay(options.LeaderPriorityCheckInterval, time, cancellationToken).ConfigureAwait(false);
-            var before = _better;
-            _better = engine.Leadership.IsCancellationRequested || priority() == HighestPriority ? null : await FindBetterAsync(cancellationToken).ConfigureAwait(false);
+            var (before, leadership) = (_better, engine.Leadership);
+            _better = leadership is null || priority() == HighestPriority
+                ? null
+                : await FindBetterAsync(cancellationToken).ConfigureAwait(false);
             if (_better is not null && _better == before)
-                await HandOverAsync(_better, cancellationToken).ConfigureAwait(false);
+                await HandOverAsync(leadership!, _better, cancellationToken).ConfigureAwait(false);
         }
     }
 
@@ -68,12 +71,12 @@ internal sealed partial class LeaderPreference(
         }
     }
 
-    private async Task HandOverAsync(string to, CancellationToken cancellationToken)
+    private async Task HandOverAsync(Leadership leadership, string to, CancellationToken cancellationToken)
     {
         _better = null;
         try
         {
-            await engine.TransferLeadershipAsync(to, cancellationToken).ConfigureAwait(false);
+            await engine.TransferLeadershipAsync(leadership, to, cancellationToken).ConfigureAwait(false);
             LogHandedOver(options.Name, to);
         }
         catch (Exception error) when (!cancellationToken.IsCancellationRequested)

@@ -1,4 +1,5 @@
 using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
 
@@ -112,10 +113,14 @@ internal sealed class ForwardedProposals
             all.Settle(1);
         }
 
-        public void Offer(EntryId entry, IConsensusEngine engine)
+        public void Offer(Leadership leadership, EntryId entry, IConsensusEngine engine)
         {
-            if (_isEnded || (all._offer != entry && !engine.TryOffer(entry, all._sender)) || Interlocked.Exchange(ref _isEnded, true))
+            if (_isEnded || (all._offer != entry && !engine.TryOffer(leadership, entry.Index, all._sender))
+                || Interlocked.Exchange(ref _isEnded, true))
+            {
                 return;
+            }
+
             all._offer = entry;
             all.Settle(1);
         }

@@ -107,7 +107,7 @@ internal sealed class ProposalRouter(
                 await QueuedWork.RunFirstAsync().ConfigureAwait(false);
 
             var (leader, present) = tenure.Read();
-            if (leader == localId && !engine.Leadership.IsCancellationRequested)
+            if (leader == localId && engine.Leadership is not null)
             {
                 EnqueueLocally();
             }

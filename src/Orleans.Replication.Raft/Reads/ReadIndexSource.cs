@@ -176,7 +176,13 @@ internal sealed class ReadIndexSource(
         if (engine.Leader is not { } leader)
             return null;
         if (leader == localId)
-            return byLease && engine.TryGetLeaseIndex(out var index) ? index : await engine.GetReadIndexAsync(cancellationToken).ConfigureAwait(false);
+        {
+            var leadership = engine.Leadership ?? throw new NotLeaderException();
+            return byLease && engine.TryGetLeaseIndex(leadership, out var index)
+                ? index
+                : await engine.GetReadIndexAsync(leadership, cancellationToken).ConfigureAwait(false);
+        }
+
         if (!peers.TryGetValue(leader, out var channel))
             return null;
         var request = new GroupRequest { ReadIndex = new ReadIndex { ByLease = byLease, Term = engine.IsAdmitted ? engine.Term : 0 } };

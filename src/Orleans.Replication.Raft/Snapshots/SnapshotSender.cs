@@ -1,6 +1,7 @@
 using System.IO.Hashing;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Wire;
 
@@ -171,16 +172,18 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
     /// <summary>
     /// Starts a transfer, if none is running. Call this again and again while the member needs a snapshot: after a failure, this starts the next attempt.
     /// </summary>
-    /// <param name="term">The leader's term.</param>
+    /// <param name="leadership">The sender. The transfer ends with it.</param>
     /// <param name="minIndex">The log starts after this index. If the current transfer has an older snapshot, a newer one is sent instead.</param>
     /// <param name="installed">Called with the index of the member's new snapshot, from which the log can continue.</param>
-    public void Ensure(long term, long minIndex, Action<long> installed)
+    public void Ensure(Leadership leadership, long minIndex, Action<long> installed)
     {
         lock (_gate)
         {
+            if (leadership.HasEnded)
+                return;
             if (_transfer is { } current)
             {
-                if (current.Term != term || current.Snapshot.Index < minIndex)
+                if (current.Leadership != leadership || current.Snapshot.Index < minIndex)
                     current.Cancel();
                 if (!current.IsOver)
                     return;
@@ -188,7 +191,7 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
                     Release();
             }
 
-            if (time.GetTimestamp() >= _retryAt && (_transfer ??= Begin(term, minIndex)) is { } transfer)
+            if (time.GetTimestamp() >= _retryAt && (_transfer ??= Begin(leadership, minIndex)) is { } transfer)
             {
                 transfer.IsOver = false;
                 transfer.Sending = SendAsync(transfer, installed);
@@ -248,12 +251,12 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
             await channel.DisposeAsync().ConfigureAwait(false);
     }
 
-    private Transfer? Begin(long term, long minIndex)
+    private Transfer? Begin(Leadership leadership, long minIndex)
     {
         if (snapshots.Lease(minIndex) is not { } leased)
             return null;
         Claim(leased.Index);
-        return new Transfer(term, leased);
+        return new Transfer(leadership, leased);
     }
 
     private void Claim(long index)
@@ -296,7 +299,8 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
     private async Task SendAsync(Transfer transfer, Action<long> installed)
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
-        var sender = new SnapshotSender(transfer.Snapshot, transfer.Term, options.SnapshotBytesPerSecond, CallAsync, time);
+        var sender = new SnapshotSender(
+            transfer.Snapshot, transfer.Leadership.Term, options.SnapshotBytesPerSecond, (request, _) => CallAsync(transfer, request), time);
         var isInstalled = false;
         try
         {
@@ -331,10 +335,13 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
             installed(transfer.Snapshot.Index);
     }
 
-    private async Task<RaftResponse> CallAsync(RaftRequest request, CancellationToken cancellationToken)
+    private async Task<RaftResponse> CallAsync(Transfer transfer, RaftRequest request)
     {
+        if (transfer.Leadership.HasEnded)
+            transfer.Cancel();
+        transfer.Cancellation.ThrowIfCancellationRequested();
         var timeout = request.KindCase == RaftRequest.KindOneofCase.SnapshotEnd ? options.SnapshotPartTimeout * InstallTimeoutFactor : options.SnapshotPartTimeout;
-        var response = await channel!.CallAsync(request, timeout, cancellationToken).ConfigureAwait(false);
+        var response = await channel!.CallAsync(request, timeout, transfer.Cancellation).ConfigureAwait(false);
         if (request.SnapshotChunk is not { } chunk)
             return response;
         snapshots.Metrics?.SnapshotSent(peer.Id, chunk.Content.Length);
@@ -348,11 +355,11 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
         return response;
     }
 
-    private sealed class Transfer(long term, CheckpointSnapshot snapshot) : IDisposable
+    private sealed class Transfer(Leadership leadership, CheckpointSnapshot snapshot) : IDisposable
     {
         private readonly CancellationTokenSource _ended = new();
 
-        public long Term => term;
+        public Leadership Leadership => leadership;
 
         public CheckpointSnapshot Snapshot => snapshot;
 

@@ -36,8 +36,8 @@ internal sealed partial class DiskWatch(
             var isLow = disk.IsLow;
             if (isLow || snapshots.Failure is not null)
                 snapshots.OrderIfBehind();
-            if (engine.HasLowVoter && IsWorthwhile())
-                AppendNothing();
+            if (engine.Leadership is { } leadership && engine.HasLowVoter && IsWorthwhile())
+                AppendNothing(leadership);
             Report(isLow);
             await Task.Delay(options.DiskProbeInterval, time, cancellationToken).ConfigureAwait(false);
         }
@@ -58,14 +58,14 @@ internal sealed partial class DiskWatch(
     /// Appends an entry without commands. The log before a snapshot is deleted only when another entry is written, and a new snapshot needs a later entry than the old one. While
     /// writes are refused, there may be no other entry.
     /// </summary>
-    private void AppendNothing()
+    private void AppendNothing(Leadership leadership)
     {
         var (entry, position) = (new ArrayBufferWriter<byte>(), state.Position);
         EntryFormat.WriteHeader(entry, Encoding.UTF8.GetBytes(options.Name), new EntryHeader(position.Time, position.LastCommands));
         EffectFormat.WriteSessions(entry, []);
         try
         {
-            engine.Append(entry.WrittenMemory);
+            engine.Append(leadership, entry.WrittenMemory);
         }
         catch (Exception)
         {

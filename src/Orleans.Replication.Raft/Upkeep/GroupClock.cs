@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Raft.Time;
 
@@ -16,9 +17,9 @@ internal sealed class GroupClock(IConsensusEngine engine, TimeProvider monotonic
 
     /// <summary>Returns the timestamp of the next entry. Not thread-safe.</summary>
     /// <param name="last">The group's time after the previous entry.</param>
-    public DateTimeOffset Next(DateTimeOffset last)
+    public DateTimeOffset Next(Leadership leadership, DateTimeOffset last)
     {
-        var (term, at) = (engine.Term, monotonic.GetTimestamp());
+        var (term, at) = (leadership.Term, monotonic.GetTimestamp());
         TimeSpan? elapsed = _last.Term == term && _last.Time == last ? monotonic.GetElapsedTime(_last.At, at) : null;
         var clocks = engine.ReadClocks();
         var next = GroupTime.Next(last, elapsed, clocks);
@@ -76,7 +77,7 @@ internal sealed partial class ClockWatch(RaftGroupOptions options, IConsensusEng
         var ahead = state.Position.Time - (time.GetUtcNow() - offset);
         if (ahead > MaxOffset)
             return (ClockAlarm.Group, ahead);
-        return !engine.Leadership.IsCancellationRequested && clock.Behind > MaxOffset ? (ClockAlarm.Group, -clock.Behind) : default;
+        return engine.Leadership is not null && clock.Behind > MaxOffset ? (ClockAlarm.Group, -clock.Behind) : default;
     }
 
     private void Report((ClockAlarm Kind, TimeSpan By) found)

@@ -37,7 +37,7 @@ internal sealed partial class GroupSettingsKeeper(
                 {
                     if (settings.Current is { } group)
                         await FollowAsync(group, cancellationToken).ConfigureAwait(false);
-                    else if (!engine.Leadership.IsCancellationRequested)
+                    else if (engine.Leadership is not null)
                         await proposer.ProposeAsync(SettingsTable.Replace(_own, expectedVersion: 0), cancellationToken).ConfigureAwait(false);
                 }
                 catch (Exception e) when (!cancellationToken.IsCancellationRequested)

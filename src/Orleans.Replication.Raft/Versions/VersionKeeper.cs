@@ -47,7 +47,7 @@ internal sealed partial class VersionKeeper(
 
     private bool IsBehind => table.Current < options.NewestVersion;
 
-    private bool Leads => !engine.Leadership.IsCancellationRequested;
+    private bool Leads => engine.Leadership is not null;
 
     /// <summary>Runs until the version is the newest one and the folder is marked, or until the token is cancelled.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)

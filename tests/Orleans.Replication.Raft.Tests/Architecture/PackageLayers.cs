@@ -50,7 +50,8 @@ internal sealed partial class PackageLayers
             from target in dependency.TargetGenericArguments.Select(argument => argument.Type).Append(dependency.Target)
             where target is not GenericParameter
             let targetMember = (dependency as IMemberMemberDependency)?.TargetMember
-            select new Use(type, LayerOf(type, origin)!, target, LayerOf(target, targetMember))];
+            let memberName = target == dependency.Target ? targetMember?.Name : null
+            select new Use(type, LayerOf(type, origin)!, target, LayerOf(target, targetMember), memberName)];
     }
 
     /// <summary>Fails for each violation that is not an exception, and for each exception that is no longer needed.</summary>
@@ -93,6 +94,11 @@ internal sealed partial class PackageLayers
     /// <summary>The types outside of a folder that use a library.</summary>
     public IEnumerable<string> UsersOf(string library, string outside) =>
         _uses.Where(use => use.To.FullName.StartsWith(library + ".", StringComparison.Ordinal) && use.FromLayer != outside)
+            .Select(use => NameOf(use.From)).Distinct().Order();
+
+    /// <summary>The types that call one of these members, each given as "Type.get_Name" or "Type.Name".</summary>
+    public IEnumerable<string> CallersOf(params string[] members) =>
+        _uses.Where(use => members.Contains($"{NameOf(use.To)}.{use.ToMember?.Split('(')[0]}"))
             .Select(use => NameOf(use.From)).Distinct().Order();
 
     /// <summary>The name of the outermost type, without its type parameters.</summary>
@@ -143,5 +149,5 @@ internal sealed partial class PackageLayers
         public HashSet<string> Members { get; } = [.. MemberDeclaration().Matches(Text).Select(member => member.Groups["name"].Value)];
     }
 
-    private sealed record Use(IType From, string FromLayer, IType To, string? ToLayer);
+    private sealed record Use(IType From, string FromLayer, IType To, string? ToLayer, string? ToMember);
 }

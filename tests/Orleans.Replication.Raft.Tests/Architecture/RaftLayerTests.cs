@@ -33,4 +33,21 @@ public sealed class RaftLayerTests
         Layers.UsersOf("DotNext.Net", outside: "Adapter").Union(Layers.UsersOf("DotNext.IO", outside: "Adapter")),
         // DotNext reads and writes the log through its own interfaces, which these types implement.
         "GroupLog", "PersistentState", "ReceivedEntry", "NoEntries", "InstalledSnapshot");
+
+    /// <summary>Leader code takes its term from its leadership (SAFETY 27). A type that acts as the leader must not be listed.</summary>
+    [Fact]
+    public void No_leader_code_reads_the_current_term() => AssertOnly(
+        Layers.CallersOf(
+            "GroupLog.get_Term", "GroupLog.get_WrittenTerm", "EngineContext.get_Term", "DotNextEngine.get_Term",
+            "IConsensusEngine.get_Term", "IPersistentState.get_Term"),
+        // These own the term, and pass it on.
+        "GroupLog", "DotNextCluster", "EngineContext", "DotNextEngine",
+        // These act as a follower, a voter or a candidate.
+        "Following", "Voting", "Candidacy", "VoteRequests", "ProposalRouter", "ReadIndexSource",
+        // These report it.
+        "GroupReplica", "ReplicaGauges");
+
+    [Fact]
+    public void Only_the_log_creates_and_revokes_a_leadership() => AssertOnly(
+        Layers.CallersOf("Leadership..ctor", "Leadership.Revoke"), "GroupLog");
 }

@@ -20,7 +20,9 @@ public sealed class LeaseTests
         Assert.True(read.IsCompletedSuccessfully);
         Assert.Equal("value", await read);
         Assert.Equal("value", await follower.Group.ReadByLeaseAsync(follower, member => member.Read("key")));
-        Assert.False(behindRound.IsCompleted);
+
+        // The leader stops waiting for its nearest voter after 20 ms. No earlier answer may count then.
+        Assert.NotSame(behindRound, await Task.WhenAny(behindRound, Task.Delay(Election)));
 
         cluster.Network.Resume();
         await behindRound;
@@ -123,7 +125,8 @@ public sealed class LeaseTests
         await leader.WaitForAcknowledgementAsync(target);
 
         cluster.Network.MuteTo(leader.Id, target.Id);
-        await Assert.ThrowsAsync<GroupUnavailableException>(() => Engine(leader).TransferLeadershipAsync(target.Id, CancellationToken.None));
+        await Assert.ThrowsAsync<GroupUnavailableException>(
+            () => Engine(leader).TransferLeadershipAsync(Engine(leader).Leadership!, target.Id, CancellationToken.None));
         Assert.True(leader.IsLeader);
         Assert.False(Engine(leader).HoldsLease);
         Assert.Equal("value", await leader.Group.ReadByLeaseAsync(leader, member => member.Read("key")));

@@ -43,8 +43,9 @@ public sealed class ReadFaultsTests
         var leader = cluster.Leader;
         cluster.Network.HangRounds(leader.Id);
         using var cancelled = new CancellationTokenSource();
-        var first = leader.Group.Replica!.Engine.GetReadIndexAsync(cancelled.Token).AsTask();
-        var second = leader.Group.Replica!.Engine.GetReadIndexAsync(CancellationToken.None).AsTask();
+        var leadership = leader.Group.Replica!.Engine.Leadership!;
+        var first = leader.Group.Replica!.Engine.GetReadIndexAsync(leadership, cancelled.Token).AsTask();
+        var second = leader.Group.Replica!.Engine.GetReadIndexAsync(leadership, CancellationToken.None).AsTask();
         await Task.Delay(TimeSpan.FromMilliseconds(100));
         await cancelled.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => first);

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.Time.Testing;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Tests.Cluster;
 
 namespace Orleans.Replication.Raft.Tests.Leases;
@@ -12,6 +13,7 @@ public sealed class LeaderLeaseTests
     private static readonly GroupConfiguration Three = Voters("me", "b", "c");
 
     private readonly FakeTimeProvider _clock = new();
+    private readonly Leadership _leadership = new(Term, firstIndex: 1);
     private readonly LeaderLease _lease;
     private readonly LeaderLease.Voter _voter;
 
@@ -19,10 +21,9 @@ public sealed class LeaderLeaseTests
     {
         _lease = new LeaderLease(Options, "me", _clock);
         _voter = _lease.Add("b");
-        _lease.Begin(Term);
     }
 
-    private bool IsHeld => _lease.IsHeld(Term, Three);
+    private bool IsHeld => _lease.IsHeld(_leadership, Three);
 
     [Fact]
     public void A_lease_needs_a_majority_and_ends_with_its_promises()
@@ -42,35 +43,47 @@ public sealed class LeaderLeaseTests
         _clock.Advance(Options.MinElectionTimeout);
         Assert.True(series.TryExtend(series.Now));
         Assert.True(IsHeld);
-        Assert.False(_lease.IsConfirmedSince(Term, 0, Three));
+        Assert.False(_lease.IsConfirmedAfter(_leadership, 0, Three));
     }
 
     [Fact]
-    public void A_later_ballot_ends_the_lease_before_it_is_on_disk()
+    public void Only_a_later_message_confirms_a_read_also_if_the_clock_stands_still()
+    {
+        var underWay = _voter.BeginSending(_clock.GetTimestamp());
+        var sent = _lease.Sent;
+        _voter.Confirm(Term, underWay, Options.MinElectionTimeout);
+        Assert.False(_lease.IsConfirmedAfter(_leadership, sent, Three));
+
+        Confirm();
+        Assert.True(_lease.IsConfirmedAfter(_leadership, sent, Three));
+    }
+
+    [Fact]
+    public void The_lease_ends_with_its_leadership()
     {
         Confirm();
-        _lease.OnBallot(Term);
         Assert.True(IsHeld);
-        _lease.OnBallot(Term + 1);
+
+        _leadership.Revoke();
         Confirm();
         Assert.False(IsHeld);
     }
 
     [Fact]
-    public void The_only_voter_has_no_lease_in_a_term_that_it_does_not_lead()
+    public void The_only_voter_has_no_lease_after_its_leadership()
     {
-        Assert.True(_lease.IsHeld(Term, Voters("me")));
-        _lease.OnBallot(Term + 1);
-        Assert.False(_lease.IsHeld(Term + 1, Voters("me")));
+        Assert.True(_lease.IsHeld(_leadership, Voters("me")));
+        _leadership.Revoke();
+        Assert.False(_lease.IsHeld(_leadership, Voters("me")));
     }
 
     [Fact]
     public void A_lease_that_was_given_up_does_not_start_again_in_its_term()
     {
-        _lease.GiveUp(Term);
+        _lease.GiveUp(_leadership);
         Confirm();
         Assert.False(IsHeld);
-        Assert.Throws<InvariantException>(() => _lease.Begin(Term));
+        Assert.True(_lease.IsPossible(new(Term + 1, firstIndex: 2)));
     }
 
     [Fact]
@@ -84,5 +97,5 @@ public sealed class LeaderLeaseTests
 
     internal static GroupConfiguration Voters(params string[] ids) => GroupConfiguration.Of([.. ids.Select(TestMember.Peer)]);
 
-    private void Confirm() => _voter.Confirm(Term, _clock.GetTimestamp(), Options.MinElectionTimeout);
+    private void Confirm() => _voter.Confirm(Term, _voter.BeginSending(_clock.GetTimestamp()), Options.MinElectionTimeout);
 }

@@ -18,11 +18,12 @@ public sealed class LeaseAndMembersTests
 
         // The new voter and one of the others receive no message. Two of three voters have confirmed the leader, but two of four are not a majority.
         cluster.Network.HangRounds(joined.Id);
-        var change = Engine(leader).ChangeConfigurationAsync(next, before, TestContext.Current.CancellationToken);
+        var leadership = Engine(leader).Leadership!;
+        var change = Engine(leader).ChangeConfigurationAsync(leadership, next, before, TestContext.Current.CancellationToken);
         await Eventually.TrueAsync("the change to be in the leader's log", () => Engine(leader).Configuration.Configuration.IsVoter(joined.Id));
         Assert.True(leader.IsLeader, "It has lost its leadership: the test has shown nothing.");
         Assert.False(Engine(leader).HoldsLease);
-        Assert.False(Engine(leader).TryGetLeaseIndex(out _));
+        Assert.False(Engine(leader).TryGetLeaseIndex(leadership, out _));
         await Assert.ThrowsAsync<GroupUnavailableException>(() => leader.Group.ReadByLeaseAsync(leader, member => member.Read("key")).AsTask());
         Assert.False(change.IsCompleted, $"The change has ended as {change.Status}, and the member is {leader.Group.Role}.");
 

@@ -17,6 +17,7 @@ internal sealed class TestLog : IAsyncDisposable
     private readonly NodeLog _node;
     private readonly GroupLog _log;
     private readonly Nowhere _state;
+    private readonly Dictionary<long, Leadership> _leaderships = [];
 
     private TestLog(string folder, FaultyDisk disk, NodeLog node, GroupLog log, TestOwner owner, Nowhere state) =>
         (Folder, Disk, _node, _log, Owner, _state) = (folder, disk, node, log, owner, state);
@@ -74,10 +75,11 @@ internal sealed class TestLog : IAsyncDisposable
     public Task CommitAsLeaderAsync(long endIndex)
     {
         Owner.Flushed = endIndex;
-        return _log.CommitAsync(State.Term);
+        return _log.CommitAsync(LeadershipIn(State.Term));
     }
 
-    public long AppendConfiguration(long term, GroupConfiguration configuration) => _log.AppendConfiguration(term, configuration, _log.Configuration);
+    public long AppendConfiguration(long term, GroupConfiguration configuration) =>
+        _log.AppendConfiguration(LeadershipIn(term), configuration, _log.Configuration);
 
     /// <summary>Appends entries like a follower.</summary>
     public async Task AppendAsync(long startIndex, params long[] terms)
@@ -88,14 +90,19 @@ internal sealed class TestLog : IAsyncDisposable
     }
 
     /// <summary>Appends an entry like the leader of a term.</summary>
-    public long AppendAlone(long term) => _log.Append(term, new byte[100]);
+    public long AppendAlone(long term) => _log.Append(LeadershipIn(term), new byte[100]);
 
     /// <summary>Starts a term as the leader.</summary>
     public async Task BeginTermAsync(long term)
     {
         await _log.UpdateTermAsync(term, resetLastVote: true);
         await State.AppendAsync(new EmptyLogEntry { Term = term });
+        _leaderships[term] = _log.Leadership!;
     }
+
+    /// <summary>Returns the leadership of a term, also after its end. For a term that was not led, the log does not know the result.</summary>
+    public Leadership LeadershipIn(long term) =>
+        _log.Leadership is { } current && current.Term == term ? current : _leaderships.GetValueOrDefault(term) ?? new(term, firstIndex: 0);
 
     /// <summary>Commits the entries that a leader has reported as committed, like a follower.</summary>
     public void CommitKnown(long endIndex) => _log.CommitKnown(endIndex);

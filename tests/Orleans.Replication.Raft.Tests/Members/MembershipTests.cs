@@ -365,7 +365,8 @@ public sealed class MembershipTests
         var index = deposed.Group.Replica!.Engine.LastIndex;
         cluster.Network.Hang(deposed.Id);
         var logged = deposed.Group.Replica.Engine.Configuration;
-        var lost = deposed.Group.Replica.Engine.ChangeConfigurationAsync(logged.Configuration.Without(first.Id), logged, CancellationToken.None);
+        var lost = deposed.Group.Replica.Engine.ChangeConfigurationAsync(
+            deposed.Group.Replica.Engine.Leadership!, logged.Configuration.Without(first.Id), logged, CancellationToken.None);
         await Eventually.TrueAsync("the change to be in its log", () => deposed.Group.Replica!.Engine.LastIndex > index);
         Assert.DoesNotContain(first.Id, deposed.Voters());
         Assert.Equal(MembershipChangeRefusal.ChangePending, Assert.IsType<MembershipChangeException>(await Record.ExceptionAsync(() => deposed.Group.DemoteAsync(second.Id))).Reason);
@@ -434,6 +435,7 @@ public sealed class MembershipTests
         var learned = leader.Group.Replica!.Engine.Configuration;
         cluster.Network.MuteTo(leader.Id, promoted.Id);
         await leader.Group.Replica.Engine.ChangeConfigurationAsync(
+            leader.Group.Replica.Engine.Leadership!,
             learned.Configuration.With(learned.Configuration.Find(promoted.Id)! with { Role = RaftMemberRole.Voter }), learned, CancellationToken.None).WaitAsync(Limit);
         Assert.Equal(RaftRole.Learner, promoted.Group.GetStatus().Role);
 

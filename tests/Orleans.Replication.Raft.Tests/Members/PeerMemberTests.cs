@@ -44,7 +44,6 @@ public sealed class PeerMemberTests : IAsyncLifetime
         await _log.BeginTermAsync(Term);
         var transfers = new SnapshotTransfers(_options, _source.Snapshots, ScriptedPeer.Peer, Connect(), NullLogger.Instance, TimeProvider.System);
         _lease = new LeaderLease(_options, "me", _clock);
-        _lease.Begin(Term);
         PeerChannels channels = new(Connect(), Connect(), transfers);
         _member = new PeerMember(ScriptedPeer.Peer, _owner, _owner, _options, _log.Log, channels, _lease.Add(ScriptedPeer.Id), _clock);
     }
@@ -61,13 +60,12 @@ public sealed class PeerMemberTests : IAsyncLifetime
     public async Task An_acknowledgement_counts_only_in_its_term()
     {
         _log.AppendAlone(Term);
-        _member.Log.Begin(Term);
+        _member.Log.Begin(_log.LeadershipIn(Term));
         await FlushedAsync(2);
         Assert.Equal(0, _member.Progress.FlushedIndexIn(Term + 1));
 
         await _log.BeginTermAsync(Term + 1);
-        _lease.Begin(Term + 1);
-        _member.Log.Begin(Term + 1);
+        _member.Log.Begin(_log.LeadershipIn(Term + 1));
         Assert.Equal(0, _member.Progress.FlushedIndexIn(Term));
         await Eventually.TrueAsync("the entry of the new term", () => _member.Progress.FlushedIndexIn(Term + 1) == 3);
     }
@@ -83,7 +81,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
             answer.Wait(TimeSpan.FromSeconds(30));
             return ScriptedVoter.Accept(request);
         });
-        _member.Log.Begin(Term);
+        _member.Log.Begin(_log.LeadershipIn(Term));
         await Eventually.TrueAsync("the first message", () => messages.Count == 1);
         for (var i = 0; i < 10; i++)
         {
@@ -103,7 +101,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
         for (var i = 0; i < 9; i++)
             _log.AppendAlone(Term);
         _peer.Become(request => request.Append.PreviousIndex > 3 ? new RaftResponse { Term = Term, LastIndex = 3 } : ScriptedVoter.Accept(request));
-        _member.Log.Begin(Term);
+        _member.Log.Begin(_log.LeadershipIn(Term));
         await FlushedAsync(10);
     }
 
@@ -111,7 +109,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
     public async Task A_member_that_has_lost_acknowledged_entries_gets_them_again()
     {
         _log.AppendAlone(Term);
-        _member.Log.Begin(Term);
+        _member.Log.Begin(_log.LeadershipIn(Term));
         await FlushedAsync(2);
         var lost = new TaskCompletionSource();
         _peer.Become(request =>
@@ -135,7 +133,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
     [Fact]
     public async Task A_member_that_has_forgotten_the_commit_index_gets_it_again()
     {
-        _member.Log.Begin(Term);
+        _member.Log.Begin(_log.LeadershipIn(Term));
         await FlushedAsync(1);
         await _log.CommitAsLeaderAsync(1);
         var told = 0;
@@ -167,7 +165,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
             Interlocked.Increment(ref messages);
             return new RaftResponse { Refused = "not now" };
         });
-        _member.Log.Begin(Term);
+        _member.Log.Begin(_log.LeadershipIn(Term));
         await Eventually.TrueAsync("the first message", () => Volatile.Read(ref messages) > 0);
         for (var i = 0; i < 10; i++)
         {
@@ -185,13 +183,14 @@ public sealed class PeerMemberTests : IAsyncLifetime
 
     /// <summary>Its log may contain entries of the new leader, which must not be sent in the old term.</summary>
     [Fact]
-    public async Task A_leader_that_has_voted_in_a_later_term_sends_no_entries()
+    public async Task A_leader_that_has_voted_in_a_later_term_sends_nothing()
     {
         await _log.Log.UpdateTermAsync(Term + 1, resetLastVote: true);
-        _member.Log.Begin(Term);
+        _member.Log.Begin(_log.LeadershipIn(Term));
         _member.Log.SendHeartbeat();
-        await BeatAsync(Term);
-        Assert.Equal(1, _peer.Answers);
+        await _member.ConfirmAsync(_log.LeadershipIn(Term));
+        await Assert.ThrowsAsync<MemberUnavailableException>(() => BeatAsync(Term));
+        Assert.Equal(0, _peer.Answers);
     }
 
     [Fact]
@@ -217,7 +216,7 @@ public sealed class PeerMemberTests : IAsyncLifetime
         await BeatAsync(Term);
         Assert.Equal(TimeSpan.FromSeconds(1), SinceConfirmed(Term));
         Assert.Null(SinceConfirmed(Term + 1));
-        _lease.Begin(Term + 1);
+        await _log.BeginTermAsync(Term + 1);
         await BeatAsync(Term + 1);
         Assert.Null(SinceConfirmed(Term));
         Assert.Equal(TimeSpan.FromSeconds(1), SinceConfirmed(Term + 1));
@@ -261,7 +260,8 @@ public sealed class PeerMemberTests : IAsyncLifetime
         await FlushedAsync(_log.State.LastEntryIndex);
     }
 
-    private TimeSpan? SinceConfirmed(long term) => _lease.SinceConfirmed(term, LeaderLeaseTests.Voters("me", ScriptedPeer.Id));
+    private TimeSpan? SinceConfirmed(long term) =>
+        _lease.SinceConfirmed(_log.LeadershipIn(term), LeaderLeaseTests.Voters("me", ScriptedPeer.Id));
 
     private RaftChannel Connect() => new(ScriptedPeer.Channel(_network.Dialler("me", "raft")));
 

@@ -5,7 +5,7 @@ public sealed class PeerProgressTests
 {
     private readonly PeerProgress _progress = new(() => 10, TimeProvider.System);
 
-    public PeerProgressTests() => _progress.TryBegin(term: 1);
+    public PeerProgressTests() => _progress.TryBegin(new(term: 1, firstIndex: 1));
 
     [Fact]
     public void One_caller_sends_and_takes_the_reasons_of_the_others()
@@ -30,7 +30,7 @@ public sealed class PeerProgressTests
     [Fact]
     public void An_answer_of_an_earlier_term_changes_nothing()
     {
-        _progress.TryBegin(term: 2);
+        _progress.TryBegin(new(term: 2, firstIndex: 10));
         Assert.True(_progress.Acknowledge(term: 2, index: 5, toldCommit: 0));
         Assert.False(_progress.Acknowledge(term: 1, index: 10, toldCommit: 0));
         _progress.TakeBack(term: 1, index: 0);

@@ -19,7 +19,7 @@ internal sealed class TestOwner : ILogOwner, ICandidate, ILeader
 
     public Heartbeat? NextSharedHeartbeat() => SharedHeartbeat;
 
-    public ValueTask QuiesceAsync(CancellationToken cancellationToken) => default;
+    public ValueTask QuiesceAsync(Leadership leadership, CancellationToken cancellationToken) => default;
 
     public void ProbeLinks()
     {
@@ -47,10 +47,6 @@ internal sealed class TestOwner : ILogOwner, ICandidate, ILeader
     {
     }
 
-    public void OnLeading(long term)
-    {
-    }
-
     public void OnCandidate()
     {
     }
@@ -67,7 +63,7 @@ internal sealed class TestOwner : ILogOwner, ICandidate, ILeader
     {
     }
 
-    public void Commit()
+    public void Commit(Leadership leadership)
     {
     }
 
@@ -79,6 +75,8 @@ internal sealed class TestOwner : ILogOwner, ICandidate, ILeader
     public void OnCommitted()
     {
     }
+
+    bool ILeader.MayLead(Leadership leadership) => MayLead;
 
     bool ILogOwner.IsElected(long term, GroupConfiguration configuration) => IsElected(term, configuration);
 }

@@ -3,6 +3,7 @@ using System.Reflection;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Tests.Cluster;
 using Orleans.Replication.Raft.Tests.Divergence;
 
@@ -24,7 +25,7 @@ public sealed class AnnouncementTests : IAsyncDisposable
     {
         _queue = new ProposalQueue(
             Options, (IConsensusEngine)(object)_engine, () => new CommandEvaluator(Options, new SettingsTable(), new(Options), _state.State),
-            _ => _time.GetUtcNow(), _common, _time, NullLogger.Instance);
+            (_, _) => _time.GetUtcNow(), _common, _time, NullLogger.Instance);
         _queue.Start(new Loops("the test", NullLogger.Instance, TimeProvider.System));
     }
 
@@ -110,6 +111,7 @@ public sealed class AnnouncementTests : IAsyncDisposable
     [SuppressMessage("Performance", "CA1852", Justification = "The proxy derives from it.")]
     private class Engine : DispatchProxy
     {
+        private readonly Leadership _leadership = new(term: 1, firstIndex: 0);
         private int _rounds;
         private int _appended;
 
@@ -137,7 +139,7 @@ public sealed class AnnouncementTests : IAsyncDisposable
                 case "get_" + nameof(IConsensusEngine.LastIndex):
                     return 0L;
                 case "get_" + nameof(IConsensusEngine.Leadership):
-                    return CancellationToken.None;
+                    return _leadership;
                 default:
                     throw new NotSupportedException(targetMethod.Name);
             }

@@ -1,15 +1,17 @@
+using Microsoft.Extensions.Logging;
+
 namespace Orleans.Replication.Simulator;
 
 /// <summary>Runs seeds with each of the <see cref="Breaks"/>, until one violates a rule that it keeps without the break.</summary>
 internal static class BreakSearch
 {
     /// <returns>True if all breaks were found.</returns>
-    public static async Task<bool> RunAsync(string shim, IReadOnlyList<Break> breaks, int first, int maxSeeds, int workers)
+    public static async Task<bool> RunAsync(string shim, IReadOnlyList<Break> breaks, int first, int maxSeeds, int workers, LogLevel? log)
     {
         List<int> needed = [];
         await Parallel.ForEachAsync(breaks, new ParallelOptions { MaxDegreeOfParallelism = workers }, async (one, _) =>
         {
-            var found = await SearchAsync(shim, one, first, maxSeeds);
+            var found = await SearchAsync(shim, one, first, maxSeeds, log);
             lock (needed)
             {
                 Console.WriteLine(found is null
@@ -24,14 +26,14 @@ internal static class BreakSearch
         return needed.Count == breaks.Count;
     }
 
-    private static async Task<Outcome?> SearchAsync(string shim, Break one, int first, int maxSeeds)
+    private static async Task<Outcome?> SearchAsync(string shim, Break one, int first, int maxSeeds, LogLevel? log)
     {
         using var broken = new WorkerProcess(shim, one);
         using var whole = new WorkerProcess(shim);
         foreach (var job in Enumerable.Range(first, maxSeeds).Select(seed => new Job(seed, one.World)))
         {
             // A worker without a step has not started, for example because the product has no such method any more.
-            var outcome = await broken.RunAsync(job);
+            var outcome = await broken.RunAsync(job with { Log = log });
             if (outcome.Steps == 0)
             {
                 Console.WriteLine($"{one.Name}: seed {job.Seed} did not run. {outcome.Violation?.Text}");

@@ -37,11 +37,12 @@ internal sealed record Break(string Name, Type Type, string Method, string Repla
             AccessTools.DeclaredMethod(Type, Method) ?? AccessTools.DeclaredPropertyGetter(Type, Method)
                 ?? throw new MissingMethodException(Type.Name, Method),
             prefix: new HarmonyMethod(AccessTools.DeclaredMethod(typeof(Breaks), Replacement)
-                ?? AccessTools.DeclaredMethod(typeof(PipelineBreaks), Replacement)));
+                ?? AccessTools.DeclaredMethod(typeof(PipelineBreaks), Replacement)
+                ?? AccessTools.DeclaredMethod(typeof(LeadershipBreaks), Replacement)));
     }
 }
 
-/// <summary>The test of the simulator itself: random seeds must find each of these breaks. Only they patch the product.</summary>
+/// <summary>The test of the simulator itself: random seeds must find each of these breaks. Only they change what the product does.</summary>
 internal static class Breaks
 {
     public static IReadOnlyList<Break> All { get; } =
@@ -57,6 +58,7 @@ internal static class Breaks
         new("a lease outlasts its promises", typeof(LeaseRule), nameof(LeaseRule.LengthOf), nameof(TenSeconds)),
         new("sessions keep no results", typeof(SessionTable), nameof(SessionTable.Record), nameof(Nothing)),
         .. PipelineBreaks.All,
+        .. LeadershipBreaks.All,
         new("an unknown outcome is a refusal", typeof(PendingCommand), nameof(PendingCommand.InDoubt), nameof(Zero)),
         new("watches get no signal", typeof(RecordWatches), nameof(RecordWatches.Signal), nameof(Nothing)),
         new("the version rises without all", typeof(VersionKeeper), "FindObstacles", nameof(NoReports)),

@@ -82,13 +82,13 @@ internal static class PipelineBreaks
 
     private static Break[] OfReads =>
     [
-        new("a leader confirms itself", typeof(LeaderLease), nameof(LeaderLease.IsConfirmedSince), nameof(True)),
+        new("a leader confirms itself", typeof(LeaderLease), nameof(LeaderLease.IsConfirmedAfter), nameof(True)),
         new("a reader joins a sent request", typeof(ReadIndexSource), nameof(ReadIndexSource.WaitAsync), nameof(JoinLastRead))
             { Rule = Rules.Linearizable },
         new("reads miss the offers", typeof(OfferedEntries), nameof(OfferedEntries.TryAdd), nameof(True)),
-        new("leases miss the offers", typeof(Leading), nameof(Leading.TryGetLeaseIndex), nameof(LeaseAtCommit), Unnoticed)
+        new("leases miss the offers", typeof(DotNextEngine), nameof(DotNextEngine.TryGetLeaseIndex), nameof(LeaseAtCommit), Unnoticed)
             { Rule = Rules.Linearizable },
-        new("a new leader reads before its commit", typeof(Leading), nameof(Leading.GetReadIndexAsync), nameof(ReadWhenElected),
+        new("a new leader reads before its commit", typeof(ReadIndexSource), "TryGetIndexAsync", nameof(ReadWhenElected),
             "Offers.The_next_leader_reads_such_a_write") { Rule = Rules.Linearizable },
         new("an offer passes as committed", typeof(ReadIndexSource), nameof(ReadIndexSource.TryWaitForOfferedAsync),
             nameof(Granted), Minority),
@@ -128,10 +128,10 @@ internal static class PipelineBreaks
     }
 
     private static bool KeepEvaluator(
-        ProposalRounds __instance, CommandEvaluator? ____evaluator, ref CancellationToken ____leadership, out ValueTask<bool> __result)
+        ProposalRounds __instance, CommandEvaluator? ____evaluator, ref Leadership? ____leadership, out ValueTask<bool> __result)
     {
         ____leadership = Traverse.Create(__instance).Field<IConsensusEngine>("<engine>P").Value.Leadership;
-        __result = new(!____leadership.IsCancellationRequested);
+        __result = new(____leadership is not null);
         return ____evaluator is null;
     }
 
@@ -146,16 +146,17 @@ internal static class PipelineBreaks
         entry = rebased.WrittenMemory;
     }
 
-    private static bool LeaseAtCommit(Leading __instance, GroupLog ____log, out long index, out bool __result)
+    private static bool LeaseAtCommit(DotNextEngine __instance, out long index, out bool __result)
     {
-        index = ____log.LastCommittedEntryIndex;
+        index = __instance.CommitIndex;
         return Return(__instance.HoldsLease, out __result);
     }
 
-    private static bool ReadWhenElected(Leading __instance, GroupLog ____log, out ValueTask<long> __result)
+    private static bool ReadWhenElected(ReadIndexSource __instance, out ValueTask<long?> __result)
     {
-        __result = new(____log.LastCommittedEntryIndex);
-        return Traverse.Create(__instance).Field<EngineContext>("<engine>P").Value is not { IsLeader: true, Cluster.IsReadyToLead: false };
+        var engine = Traverse.Create(__instance).Field<IConsensusEngine>("<engine>P").Value;
+        __result = new(engine.CommitIndex);
+        return engine.Role != RaftRole.Candidate;
     }
 
     private static bool JoinLastRead(ReadIndexSource __instance, ref ValueTask __result)

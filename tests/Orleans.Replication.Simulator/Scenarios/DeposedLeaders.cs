@@ -99,6 +99,25 @@ internal static class DeposedLeaders
         }
     }
 
+    [Scenario]
+    public static async Task A_leader_that_was_cut_off_confirms_no_removal_of_a_member_that_it_does_not_know(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim, new() { Spares = 1, SharesSecret = true });
+        var (old, added) = (cluster.Leader, cluster["D"]);
+        var others = cluster.Followers.Where(member => member != added).ToList();
+        old.Machine.Process!.Pause();
+        foreach (var link in sim.Network.LinksOf(old.Machine))
+            link.Fault = LinkFault.Cut;
+        await cluster.RequireWriteAsync(others, Seconds(10));
+        await others[0].CallAsync(group => group.AddLearnerAsync(added.Peer));
+
+        var removal = old.CallAsync(group => group.RemoveAsync(added.Id));
+        old.Machine.Process!.Resume();
+
+        await Task.WhenAny(removal);
+        sim.Require(removal.Exception?.InnerException is RaftException, "The removal is confirmed, but D is still a member.");
+    }
+
     private static async Task LeadAsync(Cluster cluster, Member next)
     {
         for (var i = 0; i < 5 && cluster.LeaderOf(cluster.FirstGroup) != next; i++)
@@ -115,7 +134,14 @@ internal static class DeposedLeaders
     private static async Task<IDisposable> ResumeUntilNextTermAsync(Simulation sim, Member leader)
     {
         var hold = sim.Delays.HoldAt(leader.Machine.Process!, (at, _) => at.Method == "RaftCluster.UpdateTermAndStepDownAsync");
-        leader.Machine.Process!.Resume();
+
+        // It first notices the connections that have ended meanwhile. So its next heartbeats reach all members.
+        using (sim.Delays.HoldAt(leader.Machine.Process!, (at, _) => at.Method == "LeaderState.DoHeartbeats"))
+        {
+            leader.Machine.Process!.Resume();
+            await sim.Delay(Ms(20));
+        }
+
         sim.Require(await sim.UntilAsync(Seconds(3), () => hold.IsHolding, Ms(1)), $"{leader} has stored no later term as the leader.");
         return hold;
     }
