@@ -9,6 +9,9 @@ internal sealed class EarlierBuild(string folder)
     /// <summary>The oldest release whose silos run beside those of this build.</summary>
     public const string OfVersion2 = "1f0164e";
 
+    /// <summary>The first release with scheduled backups. An upgrade from it raises the cluster version.</summary>
+    public const string OfVersion3 = "1cef55b";
+
     private const int NoSuchCommit = 3;
 
     private static readonly string Root = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "..", "..", "..", "..", ".."));

@@ -7,7 +7,10 @@ using Orleans.Replication.Nemesis.Workloads;
 
 namespace Orleans.Replication.Nemesis.Versions;
 
-/// <summary>A cluster of the last release, with shards and under load, is upgraded one silo at a time (SAFETY 15).</summary>
+/// <summary>
+/// A cluster of a release, with shards, under load and with scheduled backups, is upgraded one silo at a time (SAFETY 15).
+/// If the release speaks the newest cluster version, the drill has no rise.
+/// </summary>
 [Trait(Procedure.Trait, "operate/upgrades.md#restart-one-silo-after-the-other")]
 [Trait(Procedure.Trait, "operate/upgrades.md#a-new-release-of-orleansreplication")]
 public sealed class ShardUpgradeTests(ITestOutputHelper output)
@@ -21,11 +24,15 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
     [Fact]
     public Task Silos_can_go_back_until_the_version_rises_and_no_write_is_lost() => UpgradeAsync(EarlierBuild.Last);
 
-    [Fact]
+    [Theory]
+    [InlineData(EarlierBuild.OfVersion2)]
+    [InlineData(EarlierBuild.OfVersion3)]
     [Trait("Takes", "longest")]
-    public Task An_upgrade_can_skip_releases() => UpgradeAsync(EarlierBuild.OfVersion2);
+    public async Task An_upgrade_can_skip_releases(string commit) =>
+        Assert.True(await UpgradeAsync(commit), "The cluster had the newest version from its start.");
 
-    private async Task UpgradeAsync(string commit)
+    /// <returns>True if the cluster version has risen.</returns>
+    private async Task<bool> UpgradeAsync(string commit)
     {
         var earlier = await EarlierBuild.GetAsync(commit, Cancelled);
         await using var cluster = new ShardedSilos(Shards)
@@ -34,6 +41,9 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
             HasDefaultTimeouts = true,
             GracePeriod = TimeSpan.FromMinutes(10),
         };
+        var backups = commit.StartsWith(EarlierBuild.OfVersion2, StringComparison.Ordinal)
+            ? null
+            : new ScheduledBackups(cluster);
         await cluster.AddAsync(3, Cancelled);
         await cluster.WaitUntilSettledAsync(Cancelled);
         _pauses.Begin("all earlier");
@@ -46,11 +56,18 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         var silos = cluster.Silos.ToArray();
         var manual = new Manual(cluster);
 
+        await writes.WaitForAsync(100, Cancelled);
+        await BackUpAsync("all earlier");
         await ReplaceAsync("upgrade", silos[..2], ShardedSilos.CurrentBuild);
-        await AssertRiseIsRefusedAsync(cluster, silos[0]);
-        await ReplaceAsync("upgrade", silos[2..], ShardedSilos.CurrentBuild);
+        await BackUpAsync("upgrade of two silos");
         var held = await ReadVersionAsync(cluster, silos[0]);
-        Assert.True(held.Current < held.Speaks, "The version has risen by itself.");
+        var rises = held.Current < held.Speaks;
+        if (rises)
+            await AssertRiseIsRefusedAsync(cluster, silos[0]);
+        await ReplaceAsync("upgrade", silos[2..], ShardedSilos.CurrentBuild);
+        Assert.True(held == await ReadVersionAsync(cluster, silos[0]), "The version has risen by itself.");
+        await BackUpAsync("upgrade");
+        await (backups?.AssertLastIsIntactForAsync(earlier.Tool) ?? Task.CompletedTask);
 
         // Exit code 4 asks for a retry. A backup needs a leader, and an election may run.
         await Eventually.HoldsAsync(
@@ -60,6 +77,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
             Cancelled);
 
         await ReplaceAsync("going back", silos, earlier.Silo);
+        await BackUpAsync("going back");
         foreach (var silo in silos)
         {
             // Only an upgraded silo can answer.
@@ -74,16 +92,22 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
         await Eventually.HoldsAsync(
             async _ => await ReadVersionAsync(cluster, silos[2]) == (held.Speaks, held.Speaks), $"{silos[2]} to apply the rise", Cancelled);
         await writes.WaitForAsync(writes.AcknowledgedCount + 100, Cancelled);
+        await BackUpAsync("second upgrade");
         await stop.CancelAsync();
         await load;
 
-        await AssertEarlierIsRefusedAsync(cluster, silos[2], earlier, held.Speaks);
+        if (rises)
+            await AssertEarlierIsRefusedAsync(cluster, silos[2], earlier, held.Speaks);
         var lost = await writes.FindLostAsync(cluster.Silos, Cancelled);
         await ReportAsync(writes.AcknowledgedCount + counters.Sum(counter => counter.AcknowledgedCount), lost.Count);
         Assert.True(lost.Count == 0, $"{lost.Count} acknowledged writes are lost, among them: {string.Join(", ", lost.Take(10))}");
         foreach (var counter in counters)
             await counter.AssertAppliedExactlyOnceAsync(cluster.Silos, Cancelled);
+        await (backups?.StopAndCheckAsync(Cancelled) ?? Task.CompletedTask);
         manual.Finish();
+        return rises;
+
+        Task BackUpAsync(string phase) => backups?.WaitForNextAsync(phase, writes, Cancelled) ?? Task.CompletedTask;
 
         async Task ReplaceAsync(string phase, KeyValueSilo[] some, string program)
         {

@@ -26,6 +26,9 @@ internal sealed class UniqueWrites
     /// <summary>How many writes were acknowledged so far.</summary>
     public int AcknowledgedCount => _acknowledged.Count;
 
+    /// <summary>The keys of the writes that were acknowledged so far.</summary>
+    public IReadOnlyList<string> AcknowledgedKeys => [.. _acknowledged];
+
     /// <summary>Writes until told to stop, each writer to one of the silos, and to the next when that one fails.</summary>
     /// <param name="interval">The time from one call of a writer to its next; see <see cref="Pace"/>.</param>
     public Task RunAsync(IReadOnlyList<KeyValueSilo> silos, int writers, CancellationToken stop, TimeSpan? interval = null) =>
