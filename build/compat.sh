@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks that programs of each release in build/releases.txt work with the packages of this checkout.
-#   build/compat.sh
+#   build/compat.sh [COMMIT...]      (default: all releases)
 # 1. Microsoft's ApiCompat compares the public API. build/compat/COMMIT.xml lists the accepted differences, each after
 #    a comment with its reason. Any other difference fails, and so does an entry that is no longer needed.
 # 2. The unchanged samples of the release are built against the packages. Bank and Consensus run to their end.
@@ -133,6 +133,10 @@ run_sample() {
 }
 
 commits=($(sed -E '/^(#|$)/d; s/ .*//' build/releases.txt))
+for commit in "$@"; do
+  [[ " ${commits[*]} " == *" $commit "* ]] || { echo "$commit is not a release. These are: ${commits[*]}." >&2; exit 2; }
+done
+[ $# -eq 0 ] || commits=("$@")
 for commit in "${commits[@]}"; do
   git cat-file -e "$commit^{commit}" 2> /dev/null ||
     { echo "This clone does not have the commit $commit. For a shallow clone, run 'git fetch --unshallow'." >&2; exit 3; }
