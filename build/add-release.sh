@@ -4,7 +4,7 @@
 # Builds the commit, and lets that build write the data that tests/Orleans.Replication.Releases.Tests opens from then on.
 # Then marks the public API of the commit as shipped, and raises the package version. Commit the result.
 # FORMAT is the data format of the release. Default: that of the release before it.
-# For a commit that is listed already, only its data is written again. Needs the ports 31001 to 31007, and redis-server.
+# For a commit that is listed already, only its data is written again. Needs the ports 31001 to 31009, and redis-server.
 # The tests need a clock that is later than the one here: a silo declares only older incarnations of itself dead.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."

@@ -8,9 +8,6 @@ namespace Orleans.Replication.Releases.Tests;
 /// <summary>A temporary copy of the data that a release has written. The writer's Program.cs describes the folders.</summary>
 internal sealed class ReleaseData : IDisposable
 {
-    // Each load of a transactional state raises its etag.
-    private const string Fenced = "transactions/undecided";
-
     private static readonly string Archives = Path.Combine(AppContext.BaseDirectory, "Stored");
 
     private readonly string _root;
@@ -85,13 +82,14 @@ internal sealed class ReleaseData : IDisposable
         await WriteOnAsync(silos, expected);
     }
 
-    public void Dispose() => Directory.Delete(_root, recursive: true);
-
-    private async Task<string> AskAsync(Silos silos, params string[] command)
+    /// <summary>Runs a command of the tool against the first silo, and requires its success.</summary>
+    public async Task<string> AskAsync(Silos silos, params string[] command)
     {
         await File.WriteAllTextAsync(this["token"], Silos.AdminToken);
         return await Tool.SucceedAsync([.. command, "--at", silos.Address, "--token-file", this["token"], "--timeout", "2min"]);
     }
+
+    public void Dispose() => Directory.Delete(_root, recursive: true);
 
     private static async Task WriteOnAsync(Silos silos, Dictionary<string, Stored> expected)
     {
@@ -104,7 +102,9 @@ internal sealed class ReleaseData : IDisposable
     }
 
     private static bool IsKept(KeyValuePair<string, Stored> old, Stored found) =>
-        old.Key == Fenced ? found.Value == old.Value.Value && found.Version > old.Value.Version : found == old.Value;
+        old.Key == Records.Fenced
+            ? found.Value == old.Value.Value && found.Version > old.Value.Version
+            : found == old.Value;
 
     private static bool HasGrown(Stored before, Stored after) => after != before && (before.Version == 0 || after.Version > before.Version);
 

@@ -9,7 +9,7 @@ namespace Orleans.Replication.Releases;
 /// <summary>The store that the states of <see cref="AdoptedGrain"/> come from. The tests run without it.</summary>
 internal static class OldRedis
 {
-    private const int Port = 31_007;
+    private const int Port = 31_009;
 
     /// <summary>Writes the states with Orleans' own provider, founds the cluster, and moves them in.</summary>
     public static async Task MoveInAsync(string folder, int format, int[] ports)

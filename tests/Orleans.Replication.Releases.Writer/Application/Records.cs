@@ -33,6 +33,9 @@ internal sealed class Records(Silos silos)
     /// <summary>The start of the names of records that no round changes.</summary>
     public const string Constant = "constant/";
 
+    /// <summary>The name of a transactional state. From format 4, each load raises its etag.</summary>
+    public const string Fenced = "transactions/undecided";
+
     public static readonly DateTime Future = new(2200, 1, 2, 3, 4, 5, DateTimeKind.Utc);
     public static readonly Stored Missing = new("missing");
 
@@ -112,7 +115,7 @@ internal sealed class Records(Silos silos)
         yield return Storage(Constant + "deleted", Silos.Other, GrainId.Create("note", "deleted"), clears: true);
         yield return Note("journal", Grains.GetGrain<IEventsGrain>("events"));
         yield return Note("durable-grain", Grains.GetGrain<IDurableNoteGrain>("durable"));
-        yield return Note("transactions/undecided", Grains.GetGrain<IUndecidedGrain>("undecided"));
+        yield return Note(Fenced, Grains.GetGrain<IUndecidedGrain>("undecided"));
         Item[] others = [LargeState(), Transaction(), JournalProperties(), Own(), Consensus(), Positions(), Directory(), Membership()];
         foreach (var item in others.Concat(Leases()).Concat(Recipes()))
             yield return item;

@@ -13,11 +13,17 @@ using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Releases;
 
-/// <summary>Three silos in this process, with every provider. This code must compile against every release.</summary>
+/// <summary>
+/// Three silos in this process, with every provider. From format 4, they have zones, and a standby can join them.
+/// This code must compile against every release.
+/// </summary>
 internal sealed class Silos : IAsyncDisposable
 {
     public const int Count = 3;
-    public const int PortCount = 2 * Count;
+
+    /// <summary>The index of the standby. The voters come before it.</summary>
+    public const int Standby = Count;
+    public const int PortCount = 2 * (Count + 1);
     public const string Other = "other";
     public const string Set = "orders";
     public const string Moved = "moved";
@@ -28,12 +34,13 @@ internal sealed class Silos : IAsyncDisposable
     public const string AdminToken = "admin-token-of-the-stored-test-data";
 
     private readonly List<IHost> _hosts = [];
+    private readonly string _folder;
     private readonly string[] _addresses;
     private readonly int[] _ports;
 
     private Silos(string folder, int format, int[] ports)
     {
-        (Format, _ports) = (format, ports);
+        (_folder, Format, _ports) = (folder, format, ports);
         _addresses = [.. PeerIdsIn(folder).Select((peer, i) => $"{ListenAddress(i)}/p2p/{peer}")];
     }
 
@@ -51,10 +58,16 @@ internal sealed class Silos : IAsyncDisposable
     /// <summary>The services of the first silo.</summary>
     public IServiceProvider Services => _hosts[0].Services;
 
+    /// <summary>The services of each silo, in the order of their starts.</summary>
+    public IEnumerable<IServiceProvider> ServicesOfAll => _hosts.Select(host => host.Services);
+
     /// <summary>The replicas of all groups on all silos.</summary>
     public IEnumerable<RaftGroup> Replicas => _hosts.SelectMany(host => host.Services.GetRequiredService<IReplicationHost>().Groups);
 
-    /// <summary>Returns the data folders of the silos.</summary>
+    /// <summary>Returns the zone of the silo with this index.</summary>
+    public static string ZoneOf(int index) => $"zone-{(char)('a' + index)}";
+
+    /// <summary>Returns the data folders of the voters.</summary>
     public static string[] FoldersIn(string folder) => [.. Enumerable.Range(1, Count).Select(i => Path.Combine(folder, $"silo-{i}"))];
 
     /// <summary>Returns the peer ids of the silos. Creates missing identities.</summary>
@@ -68,14 +81,14 @@ internal sealed class Silos : IAsyncDisposable
     /// <param name="format">The data format of the release that founded the cluster. It selects the features.</param>
     /// <param name="ports"><see cref="PortCount"/> free ports.</param>
     /// <param name="configure">Adds settings for this run.</param>
-    public static async Task<Silos> StartAsync(string folder, int format, int[] ports, Action<ISiloBuilder>? configure = null)
+    /// <param name="count">The number of voters to start. <see cref="AddAsync"/> starts the others.</param>
+    public static async Task<Silos> StartAsync(
+        string folder, int format, int[] ports, Action<ISiloBuilder>? configure = null, int count = Count)
     {
         var silos = new Silos(folder, format, ports);
         try
         {
-            silos._hosts.AddRange(FoldersIn(folder).Select((data, i) => silos.Build(data, i, configure)));
-            using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(2));
-            await Task.WhenAll(silos._hosts.Select(host => Task.Run(() => host.StartAsync(limit.Token))));
+            await silos.AddAsync(Enumerable.Range(0, count), configure);
             return silos;
         }
         catch
@@ -83,6 +96,16 @@ internal sealed class Silos : IAsyncDisposable
             await silos.DisposeHostsAsync();
             throw;
         }
+    }
+
+    /// <summary>Starts the silos with these indexes together.</summary>
+    public async Task AddAsync(IEnumerable<int> indexes, Action<ISiloBuilder>? configure = null)
+    {
+        var before = _hosts.Count;
+        _hosts.AddRange(indexes.Select(index => Build(
+            index == Standby ? Path.Combine(_folder, "standby") : FoldersIn(_folder)[index], index, configure)));
+        using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(2));
+        await Task.WhenAll(_hosts.Skip(before).Select(host => Task.Run(() => host.StartAsync(limit.Token))));
     }
 
     /// <summary>Stops the silos in good order.</summary>
@@ -110,7 +133,7 @@ internal sealed class Silos : IAsyncDisposable
         {
             silo.Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = ("stored", Service));
             silo.Configure<ClusterMembershipOptions>(membership => membership.DefunctSiloCleanupPeriod = null);
-            silo.ConfigureEndpoints(IPAddress.Loopback, _ports[Count + index], gatewayPort: 0);
+            silo.ConfigureEndpoints(IPAddress.Loopback, _ports[(PortCount / 2) + index], gatewayPort: 0);
             AddProviders(silo);
             configure?.Invoke(silo);
         });
@@ -149,6 +172,12 @@ internal sealed class Silos : IAsyncDisposable
         silo.AddRaftGrainStorage(Adopted).AddRaftStreams(Published);
         silo.Services.Configure<RaftStreamOptions>(Published, options => (options.Queues, options.StateChanges) = (1, false));
         silo.Services.Configure<StreamPullingAgentOptions>(Published, options => options.MaxEventDeliveryTime = TimeSpan.FromHours(1));
+        if (Format < 4)
+            return;
+
+        // The retention must not overtake the stored rewind, however late the tests run.
+        silo.Services.Configure<RaftStreamOptions>(Published, options =>
+            (options.Retention, options.CheckpointInterval) = (TimeSpan.FromDays(30_000), TimeSpan.FromSeconds(1)));
 #endif
     }
 
@@ -173,6 +202,8 @@ internal sealed class Silos : IAsyncDisposable
             settings["LogSegmentBytes"] = (128 << 10).ToString(CultureInfo.InvariantCulture);
         }
 
+        if (Format >= 4)
+            (settings["Zone"], settings["Standby"]) = (ZoneOf(index), $"{index == Standby}");
         return settings;
     }
 }
