@@ -38,9 +38,14 @@ internal static class DeposedLeaders
             await cluster.RequireWriteAsync([member], Seconds(60));
         await LeadAsync(cluster, old);
         await cluster.RequireWriteAsync([old], Seconds(10));
-        await sim.Delay(Ms(500));
+        await sim.Delay(Ms(100));
+
+        // Some heartbeats for C pile up. They later show A that C is near, so that a read asks it.
+        sim.Network[old.Machine, emptied.Machine].Fault = LinkFault.Cut;
+        await sim.Delay(Ms(280));
         var known = old.Status.CommitIndex;
         old.Machine.Process!.Pause();
+        toFar.FindAll(link => link.From == old.Machine || link.To == old.Machine).ForEach(link => link.Fault = LinkFault.Cut);
         await cluster.RequireWriteAsync([next], Seconds(20));
         await LeadAsync(cluster, next);
 
@@ -49,6 +54,7 @@ internal static class DeposedLeaders
         sim.Require(await next.Client().WriteAsync(3 << 20), "The large write has failed.");
         emptied.Wipe();
         sim.Network[next.Machine, emptied.Machine].Megabits = 2;
+        sim.Network[old.Machine, emptied.Machine].Fault = LinkFault.None;
         await emptied.StartAsync();
         sim.Require(await sim.UntilAsync(Seconds(8), () => emptied.Status.AppliedIndex >= known), "C gets no entries.");
         sim.Require(emptied.Status.Role == RaftRole.Learner, "C votes already.");
@@ -56,17 +62,16 @@ internal static class DeposedLeaders
         toFar.ForEach(link => link.Fault = LinkFault.Cut);
         using (await ResumeUntilNextTermAsync(sim, old))
         {
-            for (var i = 0; i < 20; i++, await sim.Delay(Ms(50)))
-                sim.Spawn(() => old.CallAsync(ReadBrieflyAsync));
+            // The result is not checked, so that a stale read does not hide the loss.
+            await sim.Delay(Ms(30));
+            _ = old.CallAsync(group => group.ReadBarrierAsync().AsTask());
+            await sim.Delay(Seconds(1));
         }
 
         sim.Require(await cluster.TryWriteAsync(near, Seconds(15)) is null, "A, C and E write without the large write.");
         toFar.ForEach(link => (link.Fault, link.Megabits) = (LinkFault.None, 1000));
         foreach (var member in cluster.Members)
             await cluster.RequireWriteAsync([member], Seconds(60));
-
-        // The result is not checked, so that a stale read does not hide the loss.
-        static Task ReadBrieflyAsync(RaftGroup group) => Task.WhenAny(group.ReadBarrierAsync().AsTask(), Task.Delay(50));
     }
 
     /// <summary>The successor runs the commands that the loop was about to take. The loop's sessions do not have them.</summary>
@@ -134,14 +139,7 @@ internal static class DeposedLeaders
     private static async Task<IDisposable> ResumeUntilNextTermAsync(Simulation sim, Member leader)
     {
         var hold = sim.Delays.HoldAt(leader.Machine.Process!, (at, _) => at.Method == "RaftCluster.UpdateTermAndStepDownAsync");
-
-        // It first notices the connections that have ended meanwhile. So its next heartbeats reach all members.
-        using (sim.Delays.HoldAt(leader.Machine.Process!, (at, _) => at.Method == "LeaderState.DoHeartbeats"))
-        {
-            leader.Machine.Process!.Resume();
-            await sim.Delay(Ms(20));
-        }
-
+        leader.Machine.Process!.Resume();
         sim.Require(await sim.UntilAsync(Seconds(3), () => hold.IsHolding, Ms(1)), $"{leader} has stored no later term as the leader.");
         return hold;
     }
