@@ -66,16 +66,29 @@ internal sealed class VoteRequests(PeerMember voter, ICandidate candidate, RaftG
     private async Task<RaftResponse> AskAsync(VoteRound round, long term, RaftRequest request, TimeSpan wait, CancellationToken token)
     {
         var asking = TryAskAsync(term, request, voter.Contact.Measure(pace => pace.BackOff(2 * wait)));
-        await ((Task)Task.WhenAny(asking, round.Decided).WaitAsync(wait, clock, token))
+        await ((Task)Task.WhenAny(asking, round.Decided, GiveUpIfContestedAsync(round)).WaitAsync(wait, clock, token))
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
         var response = asking.IsCompleted ? await asking.ConfigureAwait(false) : null;
         if (request.Vote is not null)
             _lateVotes = asking.IsCompleted || round.Decided.IsCompleted ? 0 : _lateVotes + 1;
         round.Count(response?.Result == 1);
+        if (request.Vote is not null && response is { Result: 0 } && IsFinal(response, term))
+            round.Contest();
         if (request.Vote is not null && !IsFinal(response, term))
             response = await AskAgainAsync(round, term, request, asking, token).ConfigureAwait(false) ?? response;
         token.ThrowIfCancellationRequested();
         return response ?? throw new MemberUnavailableException(voter, "The election has ended without an answer of this member.", null!);
+    }
+
+    /// <summary>
+    /// Completes some time after another voter has refused. The usual wait follows past flushes, and can take minutes. After a
+    /// split vote, a hanging disk would then stop two members that could elect one of them in the next term.
+    /// </summary>
+    private async Task GiveUpIfContestedAsync(VoteRound round)
+    {
+        await Task.WhenAny(round.Contested, round.Decided).ConfigureAwait(false);
+        await round.Decided.WaitAsync(options.AppendTimeout * (1 << Math.Min(_lateVotes, 8)), clock)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>
@@ -93,6 +106,8 @@ internal sealed class VoteRequests(PeerMember voter, ICandidate candidate, RaftG
                 var response = await asking.ConfigureAwait(false);
                 if (response?.Result == 1)
                     round.GrantLate();
+                else if (IsFinal(response, term))
+                    round.Contest();
                 if (IsFinal(response, term))
                     return response;
                 var limit = voter.Contact.Measure(pace => pace.BackOff(options.AppendTimeout + pace.DiskAllowance));

@@ -101,11 +101,17 @@ internal sealed class ElectionPace(RaftGroupOptions options)
 internal sealed class VoteRound(int voters)
 {
     private readonly TaskCompletionSource _decided = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _contested = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Lock _gate = new();
     private int _granted;
     private int _refused;
 
     public Task Decided => _decided.Task;
+
+    /// <summary>Completes when a voter has refused for the whole term. It may vote for this member in the next one.</summary>
+    public Task Contested => _contested.Task;
+
+    public void Contest() => _contested.TrySetResult();
 
     public void Count(bool isGranted)
     {

@@ -74,6 +74,32 @@ internal static class Failover
         await cluster.RequireWriteAsync([candidate, absent], Seconds(10));
     }
 
+    /// <summary>Both have voted for themselves, and only the third voter could decide. The next term would have a leader.</summary>
+    [Scenario]
+    public static async Task A_candidate_that_was_refused_does_not_wait_long_for_a_hanging_disk(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var (third, candidates) = (cluster.Leader, cluster.Followers);
+        await sim.Delay(Seconds(3));
+        third.Machine.Kill();
+        foreach (var candidate in candidates)
+            candidate.Machine.Disk.Fault = DiskFault.Hangs;
+        sim.Network[candidates[0].Machine, candidates[1].Machine].Fault = LinkFault.Cut;
+        sim.Network[candidates[1].Machine, candidates[0].Machine].Fault = LinkFault.Cut;
+        await third.StartAsync();
+        foreach (var link in sim.Network.LinksOf(third.Machine))
+            link.RoundTrip = Ms(1);
+        await sim.Delay(Seconds(25));
+
+        third.Machine.Disk.Fault = DiskFault.Hangs;
+        foreach (var link in sim.Network.Links)
+            link.Fault = LinkFault.None;
+        await sim.Delay(Seconds(2));
+        foreach (var candidate in candidates)
+            candidate.Machine.Disk.Fault = DiskFault.None;
+        await cluster.RequireWriteAsync(candidates, Seconds(40));
+    }
+
     [Scenario]
     public static async Task A_disk_error_in_an_election_closes_a_replica_only_until_the_disk_works(Simulation sim)
     {
