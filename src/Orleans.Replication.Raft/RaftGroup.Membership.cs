@@ -1,4 +1,5 @@
 using Orleans.Replication.Raft.Engine;
+using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Messages;
 using Orleans.Replication.Raft.Model;
 
@@ -179,6 +180,9 @@ public sealed partial class RaftGroup
                     || (committed.Index > 0 && committed.Configuration.Find(LocalId) is null));
         }
     }
+
+    /// <inheritdoc cref="IConsensusEngine.Leadership"/>
+    internal Leadership? Leadership => Started?.Engine.Leadership;
 
     /// <summary>On the leader: the current members, if the last change of them is committed. Null otherwise.</summary>
     internal IReadOnlyList<RaftMember>? LedMembers =>

@@ -167,6 +167,14 @@ public sealed partial class RaftGroup
     public ValueTask<CommandResult> ProposeAsync(Command command, CancellationToken cancellationToken = default) =>
         ProposeAsync(command, caller: null, cancellationToken);
 
+    /// <summary>
+    /// Proposes a command that runs only in this leadership, and is never passed to a successor. A job on a leader needs this
+    /// if its command has no condition of its own: the successor's job may have decided otherwise (SAFETY 27).
+    /// </summary>
+    /// <exception cref="GroupUnavailableException">The leadership has ended. Nothing was written.</exception>
+    internal ValueTask<CommandResult> ProposeAsLeaderAsync(Leadership leadership, Command command, CancellationToken cancellationToken) =>
+        ProposeAsync(command with { LeadershipEnded = leadership.Ended }, cancellationToken);
+
     /// <inheritdoc cref="Proposer.OpenSessionAsync"/>
     internal Task<ulong> OpenSessionAsync(CancellationToken cancellationToken) => Serving.Proposer.OpenSessionAsync(cancellationToken);
 

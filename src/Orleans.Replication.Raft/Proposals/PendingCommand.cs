@@ -97,6 +97,9 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
     /// <summary>The number of leaders that were lost while they had this command. The command may be the reason: user code that overflows the stack ends the process.</summary>
     public int LostLeaders => Volatile.Read(ref _lostLeaders) + (Caller?.LostMembers ?? 0);
 
+    /// <summary>True if the command was only for a leadership of this member that has ended.</summary>
+    public bool HasLostLeadership => command.LeadershipEnded.IsCancellationRequested;
+
     /// <summary>True until the command gets a session.</summary>
     public bool IsWithoutSession => Volatile.Read(ref _place) == WithoutSession;
 
@@ -123,9 +126,12 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
         return true;
     }
 
-    /// <summary>Marks the command as sent. Returns false if another thread has sent it, or if it has finished.</summary>
+    /// <summary>Marks the command as sent. Returns false if another thread has sent it, or if it must not be sent any more.</summary>
     public bool TryBeginSend(long now, long epoch)
     {
+        if (HasLostLeadership)
+            return false;
+
         // Count the attempt before changing the state. Otherwise, a thread that finishes the command in between could report that nothing was written.
         Interlocked.Increment(ref _inDoubt);
         if (!TryMove(Queued, Sent))

@@ -368,11 +368,15 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         GiveUpDangerous();
         foreach (var pending in _pending.Select(one => one.Value).Where(NeedsWork).OrderBy(pending => pending.Sequence))
         {
-            pending.Deadline += paused;
+            // A command may have begun during the pause, or just after it.
+            if (paused > 0)
+                pending.Deadline = Math.Min(pending.Deadline + paused, NewDeadline());
             if (now >= pending.Deadline)
                 GiveUp(pending, $"there was no result within {_options.ProposalTimeout}");
             else if (isRemoved)
                 GiveUp(pending, "this member was removed from the group");
+            else if (pending.HasLostLeadership)
+                GiveUp(pending, "this member is not the leader any more");
             else if (pending.IsWithoutSession)
                 SendFirst(pending);
             else if (IsWorthRepeating(pending, now, epoch, applied) && pending.TryRequeue())
@@ -384,8 +388,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         if (!_pending.IsEmpty)
             StartSweeping();
 
-        bool NeedsWork(PendingCommand pending) =>
-            paused > 0 || now >= pending.Deadline || isRemoved || pending.IsWithoutSession || IsWorthRepeating(pending, now, epoch, applied);
+        bool NeedsWork(PendingCommand pending) => paused > 0 || now >= pending.Deadline || isRemoved || pending.HasLostLeadership
+            || pending.IsWithoutSession || IsWorthRepeating(pending, now, epoch, applied);
     }
 
     private void StartSweeping()

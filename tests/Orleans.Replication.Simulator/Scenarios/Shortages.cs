@@ -101,4 +101,27 @@ internal static class Shortages
             return CommandOutcome.Ok();
         }
     }
+
+    /// <summary>A pause does not count for the time limit of a write. A write that begins after it gets no more time.</summary>
+    [Scenario]
+    public static async Task A_write_after_a_long_pause_ends_at_its_time_limit(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var (writer, process) = (cluster.Followers[0], cluster.Followers[0].Machine.Process!);
+        foreach (var link in sim.Network.LinksOf(writer.Machine))
+            link.Fault = LinkFault.Cut;
+        var before = writer.Client().WriteAsync();
+        await sim.Delay(Seconds(4));
+        process.Pause();
+        await sim.Delay(Seconds(60));
+
+        // It begins before the late timers of the process have run.
+        var after = writer.Read(group => group.ProposeAsync(LedgerTable.Write(id: -1, bytes: 0)).AsTask());
+        process.Resume();
+
+        await sim.Delay(Seconds(5));
+        sim.Require(!before.IsCompleted, "The pause has counted for the earlier write.");
+        await sim.Delay(Seconds(6));
+        sim.Require(before.IsCompleted && after.IsFaulted, "A write has not ended at its time limit.");
+    }
 }

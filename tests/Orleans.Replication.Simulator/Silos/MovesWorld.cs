@@ -72,6 +72,29 @@ internal sealed class MovesWorld
         sim.Require(world._states.LongestCall < Ms(500), $"A call has waited {world._states.LongestCall}.");
     }
 
+    /// <summary>Without its fence, a group would take the writes of a silo that does not know of the move yet (SAFETY 27).</summary>
+    [Scenario]
+    public static async Task A_late_job_of_a_former_leader_removes_no_fence(Simulation sim)
+    {
+        var world = new MovesWorld(sim, silos: 3, new(Ms(1), Ms(1), Megabits: 1000, Lateness: 0));
+        await world.StartAsync();
+        await world.MoveAsync(new() { Shards = 1 }, faults: 0);
+        var former = world._cluster.LeaderOf(ReplicationGroups.Default)!;
+        using (var hold = sim.Delays.HoldAt(former.Machine.Process!, (at, _) => at.Method == "CatalogWatch.WriteFencesAsync"))
+        {
+            var back = world.MoveAsync(new() { To = ReplicationGroups.Default }, faults: 0);
+            sim.Require(await sim.UntilAsync(Seconds(30), () => hold.IsHolding), "The leader writes no fences.");
+            _ = former.Read(ReplicationGroups.Default, group => group.TransferLeadershipAsync());
+            await back;
+            await world.MoveAsync(new() { To = world._move.From }, faults: 0);
+            sim.Require(world._move.Phase == MovePhase.Done && IsFenced(), $"The last move has ended as {world._move}.");
+        }
+
+        sim.Require(!await sim.UntilAsync(Seconds(3), () => !IsFenced(), Ms(0.2)), "The fence was removed.");
+
+        bool IsFenced() => former.Read(ReplicationGroups.Default, group => FenceTable.Of(group)!.Current.Any(one => one.Provider == Name));
+    }
+
     private async Task StartAsync()
     {
         _conditions.Apply(_sim);

@@ -142,6 +142,9 @@ internal sealed partial class CatalogWatch(
 
     private async Task WriteFencesAsync(RaftGroup group, CancellationToken cancellationToken)
     {
+        if (group.Leadership is not { } leadership)
+            return;
+
         // An old copy of the catalog must not remove a fence. A gate that closes after this belongs to a later catalog.
         var gates = FenceTable.Of(group)!.Gates.Closed.ToList();
         var catalog = await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false);
@@ -150,9 +153,9 @@ internal sealed partial class CatalogWatch(
         var wanted = CatalogRules.Fences(catalog)[sets.SetOf(group.Name) ?? group.Name].Where(IsKnownToAll).ToList();
         var table = FenceTable.Of(group)!;
         foreach (var fence in wanted.Except(table.Current).ToList())
-            await group.ProposeAsync(FenceTable.Add(fence), cancellationToken).ConfigureAwait(false);
+            await group.ProposeAsLeaderAsync(leadership, FenceTable.Add(fence), cancellationToken).ConfigureAwait(false);
         foreach (var fence in table.Current.Except(wanted).ToList())
-            await group.ProposeAsync(FenceTable.Remove(fence), cancellationToken).ConfigureAwait(false);
+            await group.ProposeAsLeaderAsync(leadership, FenceTable.Remove(fence), cancellationToken).ConfigureAwait(false);
 
         // The fences protect the data from now on. Only an older backup of the catalog is behind a gate: a change raises its version.
         foreach (var gate in FindLeftGates(group, catalog).Intersect(gates))

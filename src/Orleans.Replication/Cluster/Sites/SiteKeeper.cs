@@ -59,10 +59,10 @@ internal sealed partial class SiteKeeper(
             // The start of a standby with a vote is refused. Its record would make it give up its shards.
             if (IsPending && cluster.IsMember(host.PeerId) && !(Own.IsStandby && cluster.Role != RaftRole.Learner))
                 await cluster.ProposeAsync(SiteTable.Write(host.PeerId, Own), cancellationToken).ConfigureAwait(false);
-            if (cluster.LedMembers is not { } members)
+            if (cluster.Leadership is not { } leadership || cluster.LedMembers is not { } members)
                 return;
             foreach (var removed in table.Current.All.Keys.Except(members.Select(member => member.Id)))
-                await cluster.ProposeAsync(SiteTable.Write(removed, default), cancellationToken).ConfigureAwait(false);
+                await cluster.ProposeAsLeaderAsync(leadership, SiteTable.Write(removed, default), cancellationToken).ConfigureAwait(false);
         }
         catch (RaftException error)
         {
