@@ -20,6 +20,13 @@ internal static class NemesisSettings
     /// <summary>The number of outages of a home behind a NAT: <c>NEMESIS_OUTAGES</c>, 20 when it is not set.</summary>
     public static int Outages { get; } = Read("NEMESIS_OUTAGES", 20);
 
+    /// <summary>How often the drill of paused leaders pauses one: <c>NEMESIS_PAUSES</c>, 12 when it is not set.</summary>
+    public static int Pauses { get; } = Read("NEMESIS_PAUSES", 12);
+
+    /// <summary>The commit whose silos that drill runs: <c>NEMESIS_PAUSED_COMMIT</c>; null for this build.</summary>
+    public static string? PausedCommit { get; } =
+        Environment.GetEnvironmentVariable("NEMESIS_PAUSED_COMMIT") is { Length: > 0 } commit ? commit : null;
+
     /// <summary>Where the random choices begin: <c>NEMESIS_SEED</c>, drawn anew for each run when it is not set, and printed when a test fails.</summary>
     public static int Seed { get; } = Read("NEMESIS_SEED", Random.Shared.Next(1, 1_000_000));
 

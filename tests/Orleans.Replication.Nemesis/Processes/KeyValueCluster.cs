@@ -24,9 +24,11 @@ internal sealed class KeyValueCluster : IAsyncDisposable
     /// <param name="silos">How many.</param>
     /// <param name="program">The build that they run; null for the one that belongs to these tests.</param>
     /// <param name="hosts">A network namespace for each; null to run all on loopback.</param>
+    /// <param name="prepare">Receives each silo before its first start.</param>
     /// <param name="cancellationToken">Ends the wait.</param>
     public static async Task<KeyValueCluster> StartAsync(
-        string? folder = null, int silos = 3, string? program = null, IReadOnlyList<NetworkHost>? hosts = null, CancellationToken cancellationToken = default)
+        string? folder = null, int silos = 3, string? program = null, IReadOnlyList<NetworkHost>? hosts = null,
+        Action<KeyValueSilo>? prepare = null, CancellationToken cancellationToken = default)
     {
         var cluster = await PrepareAsync(folder, silos, hosts, cancellationToken);
         try
@@ -34,6 +36,7 @@ internal sealed class KeyValueCluster : IAsyncDisposable
             foreach (var silo in cluster.Silos)
             {
                 silo.Program = program ?? KeyValueSilo.CurrentBuild;
+                prepare?.Invoke(silo);
                 await silo.StartAsync();
             }
 

@@ -54,6 +54,9 @@ internal sealed class KeyValueSilo : IAsyncDisposable
     /// <summary>The environment variables that its next start adds.</summary>
     public IReadOnlyDictionary<string, string>? Variables { get; set; }
 
+    /// <summary>Receives each line that its next process writes to the standard output.</summary>
+    public Action<string>? OnOutput { get; set; }
+
     /// <summary>Returns the arguments that each start adds.</summary>
     public Func<string[]> FurtherArguments { get; init; } = () => [];
 
@@ -76,8 +79,9 @@ internal sealed class KeyValueSilo : IAsyncDisposable
 
         // The program "ip" becomes the silo and keeps its process id, so signals reach the silo.
         _process = _host is null
-            ? ChildProcess.Start("dotnet", command, _logFile, Variables)
-            : ChildProcess.Start("ip", ["netns", "exec", _host.Namespace, .. _host.Launcher, "dotnet", .. command], _logFile, Variables);
+            ? ChildProcess.Start("dotnet", command, _logFile, Variables, OnOutput)
+            : ChildProcess.Start(
+                "ip", ["netns", "exec", _host.Namespace, .. _host.Launcher, "dotnet", .. command], _logFile, Variables, OnOutput);
     }
 
     /// <summary>Ends its process in good order, and waits until it is gone.</summary>
@@ -95,6 +99,9 @@ internal sealed class KeyValueSilo : IAsyncDisposable
     public void Pause() => Running.Pause();
 
     public void Resume() => Running.Resume();
+
+    /// <inheritdoc cref="ChildProcess.SendLineAsync"/>
+    public Task SendLineAsync(string line) => Running.SendLineAsync(line);
 
     /// <summary>The end of what its processes wrote.</summary>
     public string LogTail(int lines = 30) => Running.LogTail(lines);

@@ -17,6 +17,12 @@ internal sealed class Increments(string counter, PauseWatch? pauses = null, Time
     private long _highest;
     private int _unknown;
 
+    /// <summary>
+    /// True if a client that is stopped waits for the answer to its last call. A cancelled call has an unknown outcome,
+    /// and each of those can hide one increment that was applied twice.
+    /// </summary>
+    public bool FinishesCalls { get; init; }
+
     public int AcknowledgedCount => _answers.Count;
 
     public int UnknownCount => _unknown;
@@ -45,7 +51,7 @@ internal sealed class Increments(string counter, PauseWatch? pauses = null, Time
         var pace = new Pace(interval);
         for (var target = client; !stop.IsCancellationRequested; await pace.WaitAsync(stop))
         {
-            var (outcome, value) = await silos[target % silos.Count].Client.AddAsync(counter, 1, stop);
+            var (outcome, value) = await silos[target % silos.Count].Client.AddAsync(counter, 1, FinishesCalls ? default : stop);
             if (outcome == CallOutcome.Acknowledged)
             {
                 _answers.Enqueue(value);

@@ -15,14 +15,20 @@ internal sealed class Registers(string prefix, int seed)
     private readonly History _history = new();
     private int _era;
     private int _values;
+    private int _writes;
 
     public int AnsweredCount => _history.AnsweredCount;
+
+    /// <summary>The number of answered calls that are writes.</summary>
+    public int WriteCount => Volatile.Read(ref _writes);
 
     /// <summary>From here on other registers: a long history of one is dear to check, and says no more than two short ones.</summary>
     public void BeginEra() => Interlocked.Increment(ref _era);
 
-    public Task RunAsync(IReadOnlyList<KeyValueSilo> silos, int clients, CancellationToken stop) => Task.WhenAll(
-        Enumerable.Range(0, clients).Select(client => Task.Run(() => CallAsync(silos, client, new Random(unchecked((seed * 397) + client)), stop), CancellationToken.None)));
+    /// <summary>Runs clients, numbered from <paramref name="first"/> on. The number seeds a client's choices.</summary>
+    public Task RunAsync(IReadOnlyList<KeyValueSilo> silos, int clients, CancellationToken stop, int first = 0) => Task.WhenAll(
+        Enumerable.Range(first, clients).Select(client => Task.Run(
+            () => CallAsync(silos, client, new Random(unchecked((seed * 397) + client)), stop), CancellationToken.None)));
 
     /// <summary>Waits until 100 more calls are answered after a fault or a change.</summary>
     public Task WaitForCallsAsync(string after, CancellationToken cancellationToken) =>
@@ -93,10 +99,12 @@ internal sealed class Registers(string prefix, int seed)
         var value = Interlocked.Increment(ref _values).ToString(CultureInfo.InvariantCulture);
         var began = _history.Begin();
         var (outcome, _) = await silo.Client.PutAsync(key, Encoding.ASCII.GetBytes(value), stop);
-        if (outcome == CallOutcome.Acknowledged)
-            _history.End($"{client} at {silo}", key, RegisterCall.Write(value), began, RegisterModel.Done);
-        else if (outcome == CallOutcome.Unknown)
+        if (outcome == CallOutcome.Unknown)
             _history.Lose($"{client} at {silo}", key, RegisterCall.Write(value), began);
-        return outcome == CallOutcome.Acknowledged;
+        if (outcome != CallOutcome.Acknowledged)
+            return false;
+        _history.End($"{client} at {silo}", key, RegisterCall.Write(value), began, RegisterModel.Done);
+        Interlocked.Increment(ref _writes);
+        return true;
     }
 }
