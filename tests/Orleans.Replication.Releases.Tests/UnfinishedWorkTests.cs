@@ -42,11 +42,14 @@ public sealed class UnfinishedWorkTests(UnfinishedWorkTests.SharedClusters share
 
     [Theory]
     [MemberData(nameof(Releases))]
-    public async Task A_rewind_continues_without_a_new_event(string release)
+    public async Task A_rewind_continues_at_its_stored_position(string release)
     {
         var rewinding = (await shared.GetAsync(release)).Data.Rewinding;
         await UntilAsync(async () => (await rewinding.Received()).Length >= Unfinished.Events.Count, "the rewound events");
         Assert.Equal(Unfinished.Events, await rewinding.Received());
+
+        // The log of events has only the start of the rewind. Without the stored progress, it would begin again.
+        Assert.DoesNotContain(Unfinished.Events[0], await rewinding.Repeated());
     }
 
     [Theory]

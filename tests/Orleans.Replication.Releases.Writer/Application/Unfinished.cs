@@ -79,12 +79,21 @@ public sealed class Priced<T>
 /// <summary>Stores the events that it receives, in their order. Delivery is at least once, so it skips repetitions.</summary>
 public abstract class SubscriberGrain(IPersistentState<List<string>> received) : Grain
 {
+    private readonly List<string> _repeated = [];
+
     public Task<string[]> Received() => Task.FromResult(received.State.ToArray());
+
+    /// <summary>Returns the events that this activation has skipped.</summary>
+    public Task<string[]> Repeated() => Task.FromResult(_repeated.ToArray());
 
     protected async Task ReceiveAsync(string text, StreamSequenceToken? token)
     {
         if (received.State.Contains(text))
+        {
+            _repeated.Add(text);
             return;
+        }
+
         if (Records.IsWriter && received.State.Count == Unfinished.RewoundBeforeKill)
             throw new InvalidOperationException("This event is for a later release.");
         received.State.Add(text);
@@ -111,6 +120,8 @@ public sealed class HeldGrain([PersistentState("received", "plain")] IPersistent
 public interface IRewindingGrain : IGrainWithStringKey
 {
     Task Rewind();
+
+    Task<string[]> Repeated();
 
     Task<string[]> Received();
 }
