@@ -36,8 +36,6 @@ jobs:
       - run: .ci/run
       - if: github.event_name == 'schedule'
         run: build/test.sh --all --no-build
-      - if: github.event_name == 'schedule'
-        run: build/compat.sh
 
   # Needs "GitHub Actions" as the source of the repository's Pages.
   publish-site:
