@@ -172,7 +172,8 @@ public sealed partial class RaftGroup
     /// if its command has no condition of its own: the successor's job may have decided otherwise (SAFETY 27).
     /// </summary>
     /// <exception cref="GroupUnavailableException">The leadership has ended. Nothing was written.</exception>
-    internal ValueTask<CommandResult> ProposeAsLeaderAsync(Leadership leadership, Command command, CancellationToken cancellationToken) =>
+    internal ValueTask<CommandResult> ProposeAsLeaderAsync(
+        Leadership leadership, Command command, CancellationToken cancellationToken) =>
         ProposeAsync(command with { LeadershipEnded = leadership.Ended }, cancellationToken);
 
     /// <inheritdoc cref="Proposer.OpenSessionAsync"/>
@@ -368,8 +369,12 @@ public sealed partial class RaftGroup
     /// <summary>If this member is the leader, it steps down, so that the others do not have to wait for an election timeout. Never throws.</summary>
     internal async Task ResignAsync(CancellationToken cancellationToken)
     {
-        if (_replica is not { Engine.Leadership: { } leadership } replica || replica.Engine.Configuration.Configuration.Voters.Count == 1)
+        if (_replica is not { Engine.Leadership: { } leadership } replica
+            || replica.Engine.Configuration.Configuration.Voters.Count == 1)
+        {
             return;
+        }
+
         try
         {
             await replica.Engine.TransferLeadershipAsync(leadership, null, cancellationToken).ConfigureAwait(false);

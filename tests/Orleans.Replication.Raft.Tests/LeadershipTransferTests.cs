@@ -58,7 +58,8 @@ public sealed class LeadershipTransferTests
         await Eventually.TrueAsync("the successor to answer", () => Engine(leader).HasHeardFrom(successor.Id));
         cluster.Network.Mute(successor.Id, "raft"); // Its election would end the leader's term.
         var leadership = Engine(leader).Leadership!;
-        using var entry = new DelayedEntry(() => Engine(leader).TransferLeadershipAsync(leadership, successor.Id, CancellationToken.None));
+        using var entry = new DelayedEntry(
+            () => Engine(leader).TransferLeadershipAsync(leadership, successor.Id, CancellationToken.None));
         await Assert.ThrowsAsync<NotLeaderException>(() => Task.Run(() => Engine(leader).Append(leadership, entry.Memory)));
         Assert.False(leader.IsLeader);
     }

@@ -260,8 +260,9 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
     public TimeSpan SilenceOf(string id) =>
         Leadership is not { } leadership || HasHeardFrom(id) ? default : Context.Silence.Of(leadership.Term, id);
 
-    public long? MatchIndexOf(string id) =>
-        Leadership is { } leadership && id != Context.LocalId ? _members.Find(id)?.Progress.FlushedIndexIn(leadership.Term) : null;
+    public long? MatchIndexOf(string id) => Leadership is { } leadership && id != Context.LocalId
+        ? _members.Find(id)?.Progress.FlushedIndexIn(leadership.Term)
+        : null;
 
     public long? LagOf(string id) => Leadership is { } leadership && _members.FindLearner(id) is { } link
         ? LastIndex - link.Learner.Progress.FlushedIndexIn(leadership.Term)

@@ -94,7 +94,10 @@ internal sealed class EngineContext : IAsyncDisposable
 
     public VotePromise Promise => Setup.Promise;
 
-    /// <summary>The current term. Leader code must not read it, and uses that of its <see cref="Raft.Log.Leadership"/> (SAFETY 27).</summary>
+    /// <summary>
+    /// The current term. Leader code must not read it, and uses that of its <see cref="Raft.Log.Leadership"/> (SAFETY
+    /// 27).
+    /// </summary>
     public long Term => Log.Term;
 
     /// <summary>The last configuration in the log.</summary>

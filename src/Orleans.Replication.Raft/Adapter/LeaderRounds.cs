@@ -109,7 +109,8 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
         // An idle group needs no further check. After a write, a member may be behind, or a disk may be full or hang.
         var last = engine.Log.LastEntryIndex;
         var isSettled = last == period.SettledIndex;
-        if (engine.Leadership is not { } leadership || leadership.Term != period.Term || (!isSettled && !IsInOrder(leadership)))
+        if (engine.Leadership is not { } leadership || leadership.Term != period.Term
+            || (!isSettled && !IsInOrder(leadership)))
         {
             Wake();
             return null;

@@ -64,7 +64,8 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
     /// <inheritdoc cref="IConsensusEngine.FindSuccessor"/>
     public string? FindSuccessor(Leadership leadership) => engine.Members.Voters
         .Where(voter => voter.Id != engine.LocalId && members.HasHeardFrom(voter.Id))
-        .MaxBy(voter => (members.FindVoter(voter.Id)?.Progress.FlushedIndexIn(leadership.Term) ?? 0, Random.Shared.Next()))?.Id;
+        .MaxBy(voter => (members.FindVoter(voter.Id)?.Progress.FlushedIndexIn(leadership.Term) ?? 0, Random.Shared.Next()))
+        ?.Id;
 
     private static GroupUnavailableException Unreachable(string member) =>
         new($"Member '{member}' cannot be reached, or does not follow this leader.");
@@ -141,7 +142,8 @@ internal sealed class LeadershipTransfer(EngineContext engine, MemberSet members
     private async Task<bool> TryHoldElectionAsync(
         PeerMember member, Leadership leadership, string successor, CancellationToken cancellationToken)
     {
-        Invariant.Holds(!engine.Lease.IsPossible(leadership), "A leader gives up its lease before it ends the promise of a voter.");
+        Invariant.Holds(
+            !engine.Lease.IsPossible(leadership), "A leader gives up its lease before it ends the promise of a voter.");
         try
         {
             return await member.HoldElectionAsync(leadership, successor, _phase == Phase.SteppedDown, cancellationToken)

@@ -21,7 +21,9 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>The current term, as stored on disk. Leader code uses that of its <see cref="Leadership"/> instead.</summary>
     long Term { get; }
 
-    /// <summary>The current term, leader and role, for a report. Read one by one, they could belong to different terms.</summary>
+    /// <summary>
+    /// The current term, leader and role, for a report. Read one by one, they could belong to different terms.
+    /// </summary>
     TermView View { get; }
 
     /// <summary>The id of the current leader, which may be this member; null if there is none.</summary>

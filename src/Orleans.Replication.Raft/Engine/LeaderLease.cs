@@ -5,7 +5,9 @@ using Orleans.Replication.Raft.Rules;
 namespace Orleans.Replication.Raft.Engine;
 
 /// <summary>A message of a leader, just before it is sent.</summary>
-/// <param name="Number">Rises with each message. A clock cannot order them, because it may stand still between two readings.</param>
+/// <param name="Number">
+/// Rises with each message. A clock cannot order them, because it may stand still between two readings.
+/// </param>
 /// <param name="SentAt">The clock for leases. The voter's promise may start at any time after it (SAFETY S9).</param>
 internal readonly record struct SentMessage(long Number, long SentAt);
 

@@ -96,7 +96,8 @@ internal sealed partial class Autopilot(
             }
             else
             {
-                await leader.ChangeAsync(leadership ?? throw new NotLeaderException(), change, cancellationToken).ConfigureAwait(false);
+                await leader.ChangeAsync(leadership ?? throw new NotLeaderException(), change, cancellationToken)
+                    .ConfigureAwait(false);
             }
 
             LogChanged(options.Name, step.Change, step.Id);

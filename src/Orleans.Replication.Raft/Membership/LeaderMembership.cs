@@ -251,7 +251,8 @@ internal sealed class MembershipRequests(
             return false;
         if (known == localId)
         {
-            await leader.ChangeAsync(engine.Leadership ?? throw new NotLeaderException(), change, cancellationToken).ConfigureAwait(false);
+            await leader.ChangeAsync(engine.Leadership ?? throw new NotLeaderException(), change, cancellationToken)
+                .ConfigureAwait(false);
             return true;
         }
 

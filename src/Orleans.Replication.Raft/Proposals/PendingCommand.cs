@@ -126,7 +126,9 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
         return true;
     }
 
-    /// <summary>Marks the command as sent. Returns false if another thread has sent it, or if it must not be sent any more.</summary>
+    /// <summary>
+    /// Marks the command as sent. Returns false if another thread has sent it, or if it must not be sent any more.
+    /// </summary>
     public bool TryBeginSend(long now, long epoch)
     {
         if (HasLostLeadership)

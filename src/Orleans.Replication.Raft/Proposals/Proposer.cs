@@ -388,7 +388,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         if (!_pending.IsEmpty)
             StartSweeping();
 
-        bool NeedsWork(PendingCommand pending) => paused > 0 || now >= pending.Deadline || isRemoved || pending.HasLostLeadership
+        bool NeedsWork(PendingCommand pending) =>
+            paused > 0 || now >= pending.Deadline || isRemoved || pending.HasLostLeadership
             || pending.IsWithoutSession || IsWorthRepeating(pending, now, epoch, applied);
     }
 

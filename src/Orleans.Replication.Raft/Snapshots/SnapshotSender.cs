@@ -300,7 +300,8 @@ internal sealed partial class SnapshotTransfers(RaftGroupOptions options, Snapsh
     {
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         var sender = new SnapshotSender(
-            transfer.Snapshot, transfer.Leadership.Term, options.SnapshotBytesPerSecond, (request, _) => CallAsync(transfer, request), time);
+            transfer.Snapshot, transfer.Leadership.Term, options.SnapshotBytesPerSecond,
+            (request, _) => CallAsync(transfer, request), time);
         var isInstalled = false;
         try
         {

@@ -34,7 +34,9 @@ public sealed class RaftLayerTests
         // DotNext reads and writes the log through its own interfaces, which these types implement.
         "GroupLog", "PersistentState", "ReceivedEntry", "NoEntries", "InstalledSnapshot");
 
-    /// <summary>Leader code takes its term from its leadership (SAFETY 27). A type that acts as the leader must not be listed.</summary>
+    /// <summary>
+    /// Leader code takes its term from its leadership (SAFETY 27). A type that acts as the leader must not be listed.
+    /// </summary>
     [Fact]
     public void No_leader_code_reads_the_current_term() => AssertOnly(
         Layers.CallersOf(

@@ -60,7 +60,8 @@ public sealed class LeadershipTests
     {
         await using var log = await TestLog.OpenAsync(term: Term + 1);
 
-        await Assert.ThrowsAsync<NotLeaderException>(async () => await log.State.AppendAsync(new EmptyLogEntry { Term = Term }));
+        await Assert.ThrowsAsync<NotLeaderException>(
+            async () => await log.State.AppendAsync(new EmptyLogEntry { Term = Term }));
 
         Assert.Null(log.Log.Leadership);
     }

@@ -100,9 +100,13 @@ internal sealed class TestLog : IAsyncDisposable
         _leaderships[term] = _log.Leadership!;
     }
 
-    /// <summary>Returns the leadership of a term, also after its end. For a term that was not led, the log does not know the result.</summary>
-    public Leadership LeadershipIn(long term) =>
-        _log.Leadership is { } current && current.Term == term ? current : _leaderships.GetValueOrDefault(term) ?? new(term, firstIndex: 0);
+    /// <summary>
+    /// Returns the leadership of a term, also after its end. For a term that was not led, the log does not know the
+    /// result.
+    /// </summary>
+    public Leadership LeadershipIn(long term) => _log.Leadership is { } current && current.Term == term
+        ? current
+        : _leaderships.GetValueOrDefault(term) ?? new(term, firstIndex: 0);
 
     /// <summary>Commits the entries that a leader has reported as committed, like a follower.</summary>
     public void CommitKnown(long endIndex) => _log.CommitKnown(endIndex);

@@ -6,7 +6,8 @@ namespace Orleans.Replication.Simulator;
 internal static class BreakSearch
 {
     /// <returns>True if all breaks were found.</returns>
-    public static async Task<bool> RunAsync(string shim, IReadOnlyList<Break> breaks, int first, int maxSeeds, int workers, LogLevel? log)
+    public static async Task<bool> RunAsync(
+        string shim, IReadOnlyList<Break> breaks, int first, int maxSeeds, int workers, LogLevel? log)
     {
         List<int> needed = [];
         await Parallel.ForEachAsync(breaks, new ParallelOptions { MaxDegreeOfParallelism = workers }, async (one, _) =>

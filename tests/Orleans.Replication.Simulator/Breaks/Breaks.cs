@@ -42,7 +42,10 @@ internal sealed record Break(string Name, Type Type, string Method, string Repla
     }
 }
 
-/// <summary>The test of the simulator itself: random seeds must find each of these breaks. Only they change what the product does.</summary>
+/// <summary>
+/// The test of the simulator itself: random seeds must find each of these breaks. Only they change what the product
+/// does.
+/// </summary>
 internal static class Breaks
 {
     public static IReadOnlyList<Break> All { get; } =

@@ -8,12 +8,15 @@ using static Orleans.Replication.Simulator.Breaks;
 
 namespace Orleans.Replication.Simulator;
 
-/// <summary>The two ways in which a late thread can act outside its leadership (SAFETY 27). Both need delays to do harm.</summary>
+/// <summary>
+/// The two ways in which a late thread can act outside its leadership (SAFETY 27). Both need delays to do harm.
+/// </summary>
 internal static class LeadershipBreaks
 {
     private static readonly ConditionalWeakTable<Leadership, GroupLog> Outlived = [];
 
-    private static readonly Break TakesNextTerm = new("it takes its successor's term", typeof(GroupLog), "StepDownBefore", nameof(Outlive))
+    private static readonly Break TakesNextTerm = new(
+        "it takes its successor's term", typeof(GroupLog), "StepDownBefore", nameof(Outlive))
     {
         With = new("", typeof(Leadership), nameof(Leadership.Term), nameof(CurrentTerm))
         {
@@ -59,11 +62,13 @@ internal static class LeadershipBreaks
     private static bool CurrentTerm(Leadership __instance, ref long __result) =>
         __instance.HasEnded || !Outlived.TryGetValue(__instance, out var log) || Return(log.Term, out __result);
 
-    private static bool AnyLeader(DotNextCluster __instance, out string? __result) => Return(__instance.Leader?.Peer.Id, out __result);
+    private static bool AnyLeader(DotNextCluster __instance, out string? __result) =>
+        Return(__instance.Leader?.Peer.Id, out __result);
 
     private static bool IgnoreLeaders(string rule) => rule != Rules.OneLeader;
 
     private static void GatherAnyway(CommandEvaluator? ____evaluator, out bool leads) => leads = ____evaluator is not null;
 
-    private static void TakeCurrent(GroupLog ____log, ref Leadership leadership) => leadership = ____log.Leadership ?? leadership;
+    private static void TakeCurrent(GroupLog ____log, ref Leadership leadership) =>
+        leadership = ____log.Leadership ?? leadership;
 }

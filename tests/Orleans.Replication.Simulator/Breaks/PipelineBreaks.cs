@@ -86,8 +86,8 @@ internal static class PipelineBreaks
         new("a reader joins a sent request", typeof(ReadIndexSource), nameof(ReadIndexSource.WaitAsync), nameof(JoinLastRead))
             { Rule = Rules.Linearizable },
         new("reads miss the offers", typeof(OfferedEntries), nameof(OfferedEntries.TryAdd), nameof(True)),
-        new("leases miss the offers", typeof(DotNextEngine), nameof(DotNextEngine.TryGetLeaseIndex), nameof(LeaseAtCommit), Unnoticed)
-            { Rule = Rules.Linearizable },
+        new("leases miss the offers", typeof(DotNextEngine), nameof(DotNextEngine.TryGetLeaseIndex), nameof(LeaseAtCommit),
+            Unnoticed) { Rule = Rules.Linearizable },
         new("a new leader reads before its commit", typeof(ReadIndexSource), "TryGetIndexAsync", nameof(ReadWhenElected),
             "Offers.The_next_leader_reads_such_a_write") { Rule = Rules.Linearizable },
         new("an offer passes as committed", typeof(ReadIndexSource), nameof(ReadIndexSource.TryWaitForOfferedAsync),
@@ -128,7 +128,8 @@ internal static class PipelineBreaks
     }
 
     private static bool KeepEvaluator(
-        ProposalRounds __instance, CommandEvaluator? ____evaluator, ref Leadership? ____leadership, out ValueTask<bool> __result)
+        ProposalRounds __instance, CommandEvaluator? ____evaluator, ref Leadership? ____leadership,
+        out ValueTask<bool> __result)
     {
         ____leadership = Traverse.Create(__instance).Field<IConsensusEngine>("<engine>P").Value.Leadership;
         __result = new(____leadership is not null);

@@ -24,14 +24,17 @@ internal sealed class Leaders(Simulation sim)
         var harmony = new Harmony("leaders");
         harmony.Patch(AccessTools.Method(typeof(RaftGroup), nameof(RaftGroup.StartAsync)), new HarmonyMethod(OnStart));
         harmony.Patch(AccessTools.Method(typeof(GroupLog), "Lead"), new HarmonyMethod(OnElected));
-        harmony.Patch(AccessTools.Method(typeof(DotNextEngine), nameof(DotNextEngine.HandleAsync)), new HarmonyMethod(OnRequest));
         harmony.Patch(
-            AccessTools.Method(typeof(DotNextEngine), nameof(DotNextEngine.HandleSharedHeartbeat)), new HarmonyMethod(OnHeartbeat));
+            AccessTools.Method(typeof(DotNextEngine), nameof(DotNextEngine.HandleAsync)), new HarmonyMethod(OnRequest));
+        harmony.Patch(
+            AccessTools.Method(typeof(DotNextEngine), nameof(DotNextEngine.HandleSharedHeartbeat)),
+            new HarmonyMethod(OnHeartbeat));
     }
 
     /// <summary>Returns the replicas that lead a group with other voters, in processes that run.</summary>
     public List<(SimProcess Process, RaftGroup Group)> Find() => _groups.FindAll(one =>
-        one is { Process: { IsDead: false, IsPaused: false }, Group.Started.Engine.Configuration.Configuration.Voters.Count: > 1 }
+        one is { Process: { IsDead: false, IsPaused: false }, Group.Started.Engine: { } engine }
+        && engine.Configuration.Configuration.Voters.Count > 1
         && sim.Scheduler.Call(one.Process, () => one.Group.Role) == RaftRole.Leader);
 
     private static void OnStart(RaftGroup __instance) => Current!.Add(__instance);
@@ -63,7 +66,8 @@ internal sealed class Leaders(Simulation sim)
             .Group?.Started?.Incarnation;
         if (!_elected.TryGetValue((name, term), out var elected))
             _elected[(name, term)] = elected = [];
-        if (incarnation is not null && elected.Find(one => one.Incarnation == incarnation).Member is { } other && other != engine.LocalId)
+        var other = elected.Find(one => one.Incarnation == incarnation).Member;
+        if (incarnation is not null && other is not null && other != engine.LocalId)
             sim.Fail(Rules.OneLeader, $"{name}: {engine.LocalId} and {other} are both elected in term {term}.");
         elected.Add((engine.LocalId, incarnation));
     }
@@ -72,6 +76,6 @@ internal sealed class Leaders(Simulation sim)
     {
         var name = receiver.Options.Name;
         if (_elected.GetValueOrDefault((name, term))?.Exists(one => one.Member == sender) != true)
-            sim.Fail(Rules.OneLeader, $"{name}: {sender} sends {kind} to {receiver.LocalId} in term {term}, in which it was not elected.");
+            sim.Fail(Rules.OneLeader, $"{name}: {sender} sends {kind} to {receiver.LocalId} in term {term}, but has not won it.");
     }
 }

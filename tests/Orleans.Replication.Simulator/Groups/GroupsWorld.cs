@@ -136,8 +136,9 @@ internal sealed class GroupsWorld
     /// <summary>A late thread does harm only if another one acts meanwhile. So some calls go to its member.</summary>
     private void CallDuring(SimProcess process, TimeSpan delay)
     {
+        var member = _cluster[process.Machine!.Id];
         if (_sim.Chance(0.3))
-            _sim.Scheduler.After(delay * _sim.Dice.NextDouble(), _sim.Scheduler.Outside, () => Call(_cluster[process.Machine!.Id]));
+            _sim.Scheduler.After(delay * _sim.Dice.NextDouble(), _sim.Scheduler.Outside, () => Call(member));
     }
 
     /// <summary>Some callers write again as soon as they have their answer.</summary>

@@ -18,7 +18,9 @@ internal sealed class Delays(Simulation sim)
     /// <summary>Raised when a thread of a process begins to wait, with the length of the wait.</summary>
     public event Action<SimProcess, TimeSpan>? Began;
 
-    /// <summary>Lets the seed choose how often and how long threads are delayed. Without this call, only holds delay them.</summary>
+    /// <summary>
+    /// Lets the seed choose how often and how long threads are delayed. Without this call, only holds delay them.
+    /// </summary>
     public void Draw() => (_firstChance, _longest) = (sim.Pick(0.03, 0.1, 0.3, 0.6), Ms(sim.Pick(30, 300, 300, 1000)));
 
     /// <summary>Makes all places of a process as likely to be late as after its start.</summary>
@@ -51,7 +53,8 @@ internal sealed class Delays(Simulation sim)
         return true;
     }
 
-    public override string ToString() => FormattableString.Invariant($"delays {_firstChance} up to {_longest.TotalMilliseconds} ms");
+    public override string ToString() =>
+        FormattableString.Invariant($"delays {_firstChance} up to {_longest.TotalMilliseconds} ms");
 
     private int CountPass(SimProcess process, CodePlace place)
     {
@@ -61,7 +64,8 @@ internal sealed class Delays(Simulation sim)
     }
 
     /// <summary>One thread that does not get the processor back until this is disposed of.</summary>
-    internal sealed class Hold(Simulation sim, SimProcess process, Func<CodePlace, object, bool> isPlace, List<Hold> all) : IDisposable
+    internal sealed class Hold(
+        Simulation sim, SimProcess process, Func<CodePlace, object, bool> isPlace, List<Hold> all) : IDisposable
     {
         private object? _work;
 

@@ -30,7 +30,8 @@ internal static class DeposedLeaders
         var (old, next, emptied, behind) = (cluster["A"], cluster["B"], cluster["C"], cluster["E"]);
         Member[] near = [old, emptied, behind];
         var toFar = sim.Machines.Where(far => near.All(member => member.Machine != far))
-            .SelectMany(far => near.SelectMany(member => new[] { sim.Network[far, member.Machine], sim.Network[member.Machine, far] }))
+            .SelectMany(_ => near, (far, member) => new[] { sim.Network[far, member.Machine], sim.Network[member.Machine, far] })
+            .SelectMany(links => links)
             .ToList();
         toFar.ForEach(link => link.RoundTrip = Ms(20));
         await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
@@ -74,16 +75,19 @@ internal static class DeposedLeaders
             await cluster.RequireWriteAsync([member], Seconds(60));
     }
 
-    /// <summary>The successor runs the commands that the loop was about to take. The loop's sessions do not have them.</summary>
+    /// <summary>
+    /// The successor runs the commands that the loop was about to take. The loop's sessions do not have them.
+    /// </summary>
     [Scenario]
     public static async Task A_leader_that_is_elected_again_runs_no_command_twice(Simulation sim)
     {
+        const string Loop = "ProposalRounds.RunAsync";
         var cluster = await Cluster.StartAsync(sim);
         var (first, second, writer) = (cluster.Leader, cluster.Followers[0], cluster.Followers[1]);
         for (var skipped = 0; skipped < 12; skipped++)
         {
             var (left, isWriting) = (skipped, true);
-            using (var hold = sim.Delays.HoldAt(first.Machine.Process!, (at, _) => at.Method == "ProposalRounds.RunAsync" && left-- == 0))
+            using (var hold = sim.Delays.HoldAt(first.Machine.Process!, (at, _) => at.Method == Loop && left-- == 0))
             {
                 var writers = Enumerable.Range(0, 4).Select(_ => WriteAsync()).ToList();
                 sim.Require(await sim.UntilAsync(Seconds(1), () => hold.IsHolding, Ms(1)), "The loop was not held.");
@@ -135,12 +139,15 @@ internal static class DeposedLeaders
         cluster.Sim.Require(cluster.Leader == next, $"{next} does not become the leader.");
     }
 
-    /// <summary>Resumes a paused leader, and holds DotNext after it has stored a later term, before it leaves its role.</summary>
+    /// <summary>
+    /// Resumes a paused leader, and holds DotNext after it has stored a later term, before it leaves its role.
+    /// </summary>
     private static async Task<IDisposable> ResumeUntilNextTermAsync(Simulation sim, Member leader)
     {
-        var hold = sim.Delays.HoldAt(leader.Machine.Process!, (at, _) => at.Method == "RaftCluster.UpdateTermAndStepDownAsync");
+        var hold = sim.Delays.HoldAt(
+            leader.Machine.Process!, (at, _) => at.Method == "RaftCluster.UpdateTermAndStepDownAsync");
         leader.Machine.Process!.Resume();
-        sim.Require(await sim.UntilAsync(Seconds(3), () => hold.IsHolding, Ms(1)), $"{leader} has stored no later term as the leader.");
+        sim.Require(await sim.UntilAsync(Seconds(3), () => hold.IsHolding, Ms(1)), $"{leader} stores no later term.");
         return hold;
     }
 }

@@ -74,7 +74,9 @@ internal static class Failover
         await cluster.RequireWriteAsync([candidate, absent], Seconds(10));
     }
 
-    /// <summary>Both have voted for themselves, and only the third voter could decide. The next term would have a leader.</summary>
+    /// <summary>
+    /// Both have voted for themselves, and only the third voter could decide. The next term would have a leader.
+    /// </summary>
     [Scenario]
     public static async Task A_candidate_that_was_refused_does_not_wait_long_for_a_hanging_disk(Simulation sim)
     {

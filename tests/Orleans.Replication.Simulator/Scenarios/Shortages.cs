@@ -102,7 +102,9 @@ internal static class Shortages
         }
     }
 
-    /// <summary>A pause does not count for the time limit of a write. A write that begins after it gets no more time.</summary>
+    /// <summary>
+    /// A pause does not count for the time limit of a write. A write that begins after it gets no more time.
+    /// </summary>
     [Scenario]
     public static async Task A_write_after_a_long_pause_ends_at_its_time_limit(Simulation sim)
     {

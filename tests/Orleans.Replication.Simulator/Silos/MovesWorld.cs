@@ -72,7 +72,9 @@ internal sealed class MovesWorld
         sim.Require(world._states.LongestCall < Ms(500), $"A call has waited {world._states.LongestCall}.");
     }
 
-    /// <summary>Without its fence, a group would take the writes of a silo that does not know of the move yet (SAFETY 27).</summary>
+    /// <summary>
+    /// Without its fence, a group would take the writes of a silo that does not know of the move yet (SAFETY 27).
+    /// </summary>
     [Scenario]
     public static async Task A_late_job_of_a_former_leader_removes_no_fence(Simulation sim)
     {
@@ -92,7 +94,8 @@ internal sealed class MovesWorld
 
         sim.Require(!await sim.UntilAsync(Seconds(3), () => !IsFenced(), Ms(0.2)), "The fence was removed.");
 
-        bool IsFenced() => former.Read(ReplicationGroups.Default, group => FenceTable.Of(group)!.Current.Any(one => one.Provider == Name));
+        bool IsFenced() =>
+            former.Read(ReplicationGroups.Default, group => FenceTable.Of(group)!.Current.Any(one => one.Provider == Name));
     }
 
     private async Task StartAsync()

@@ -10,7 +10,9 @@ internal sealed class HeldLoop(Simulation sim)
 
     private Delays.Hold? _hold;
 
-    /// <summary>Raised with the leader's machine and the name of its group. Calls that begin now keep its loops busy.</summary>
+    /// <summary>
+    /// Raised with the leader's machine and the name of its group. Calls that begin now keep its loops busy.
+    /// </summary>
     public event Action<Machine, string>? Beginning;
 
     /// <summary>Holds a loop of any leader for some seconds. Does nothing while another one is held.</summary>
@@ -20,10 +22,12 @@ internal sealed class HeldLoop(Simulation sim)
             return;
         var (process, group) = sim.Pick(leaders);
 
-        // A method that continues for the third time is taken for a loop. Pooled methods are no tasks, and share their objects.
+        // A method that continues for the third time is taken for a loop. Pooled methods share their objects, and
+        // are left out because they are no tasks.
         var (resumed, chance) = (new Dictionary<object, int>(), sim.Pick(0.03, 0.3));
         using var hold = _hold = sim.Delays.HoldAt(
-            process, (_, work) => work is Task && (resumed[work] = resumed.GetValueOrDefault(work) + 1) >= 3 && sim.Chance(chance));
+            process,
+            (_, work) => work is Task && (resumed[work] = resumed.GetValueOrDefault(work) + 1) >= 3 && sim.Chance(chance));
         try
         {
             Beginning?.Invoke(process.Machine!, group.Name);

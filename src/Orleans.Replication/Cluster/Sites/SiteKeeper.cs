@@ -62,7 +62,10 @@ internal sealed partial class SiteKeeper(
             if (cluster.Leadership is not { } leadership || cluster.LedMembers is not { } members)
                 return;
             foreach (var removed in table.Current.All.Keys.Except(members.Select(member => member.Id)))
-                await cluster.ProposeAsLeaderAsync(leadership, SiteTable.Write(removed, default), cancellationToken).ConfigureAwait(false);
+            {
+                await cluster.ProposeAsLeaderAsync(leadership, SiteTable.Write(removed, default), cancellationToken)
+                    .ConfigureAwait(false);
+            }
         }
         catch (RaftException error)
         {
