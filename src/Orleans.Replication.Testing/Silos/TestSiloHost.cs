@@ -18,6 +18,8 @@ internal sealed class TestSiloHost(IHost inner, SiloGroup group) : IHost, IAsync
     /// <summary>Silos that are started together do not begin at the same moment.</summary>
     private static readonly TimeSpan MaxTimeWithoutMajority = TimeSpan.FromSeconds(5);
 
+    private static readonly TimeSpan MaxTimeToCancel = TimeSpan.FromSeconds(30);
+
     /// <summary>The member, from the start until it is released.</summary>
     private TestMember? _member;
     private bool _hasFailed;
@@ -44,8 +46,8 @@ internal sealed class TestSiloHost(IHost inner, SiloGroup group) : IHost, IAsync
             if (!group.Members.Any(member => member.HasJoined))
                 group.FoundingError ??= error;
             await starting.CancelAsync().ConfigureAwait(false);
-            await start.WaitAsync(FailedStart.Limit, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            await FailedStart.StopAsync(Services).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await start.WaitAsync(MaxTimeToCancel, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await ((IAsyncDisposable)inner).DisposeAsync().AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await ReleaseAsync().ConfigureAwait(false);
 
             // Orleans reports a cancellation between two stages with an exception of its own.

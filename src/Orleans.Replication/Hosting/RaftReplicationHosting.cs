@@ -84,6 +84,7 @@ public static partial class RaftReplicationExtensions
             services.AddReplicatedGrains();
             services.AddMissingClusteringError();
             ShutdownLimit.AddTo(services);
+            SiloHost.AddTo(services);
             SiloPings.AddTo(services);
             ClaimSource.AddCatalog(services);
             services.AddOptions<RaftAccessOptions>()
@@ -159,6 +160,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<IReplicationHost>(provider => provider.GetRequiredService<ReplicationHost>());
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<ReplicationHost>());
         ShutdownLimit.AddTo(services);
+        SiloHost.AddTo(services);
         services.TryAddSingleton<ISiloTransport, Libp2pTransport>();
         services.TryAddSingleton<ISiloEnvironment, SiloEnvironment>();
         services.AddSingleton<KnownSilos>();

@@ -21,7 +21,7 @@ public static partial class RaftReplicationExtensions
         ArgumentNullException.ThrowIfNull(builder);
 
         var atStart = ServiceDescriptor.Singleton<IHostedService>(
-            provider => new WebServerOrder.WebServerMover(provider.GetRequiredService<IHost>()));
+            provider => new WebServerOrder.WebServerMover(Unwrap(provider.GetRequiredService<IHost>())));
         builder.ConfigureServices((_, services) => services.Add(atStart));
 
         // WebApplicationBuilder adds the web server when it builds the application. Only these callbacks run later.
@@ -33,5 +33,7 @@ public static partial class RaftReplicationExtensions
                 WebServerOrder.MoveWebServer(services);
             }
         });
+
+        static IHost Unwrap(IHost host) => (host as SiloHost)?.Inner ?? host;
     }
 }

@@ -105,7 +105,7 @@ internal sealed class ShopSilos(OtherStore store, int count = 1) : IAsyncDisposa
         }
         catch (Exception)
         {
-            await FailedStart.StopAsync(app.Services);
+            await app.DisposeAsync();
             throw;
         }
     }

@@ -1,7 +1,6 @@
 using System.Net;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
-using Microsoft.AspNetCore.Hosting.Server;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -41,8 +40,7 @@ public sealed class WebServerFirstTests : IDisposable
 
         await stop.CancelAsync();
         await HostLimits.AssertCancelledAsync(starting);
-        await FailedStart.StopAsync(app.Services);
-        await app.Services.GetRequiredService<IServer>().StopAsync(CancellationToken.None);
+        await app.DisposeInTimeAsync();
     }
 
     [Theory]

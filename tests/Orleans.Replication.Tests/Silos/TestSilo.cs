@@ -15,7 +15,6 @@ internal sealed class TestSilo : IAsyncDisposable
 {
     private readonly IHost _host;
     private bool _running;
-    private bool _failed;
 
     /// <summary>Also wraps the host of a silo that <see cref="TestSilos"/> starts and stops.</summary>
     public TestSilo(IHost host) => _host = host;
@@ -68,17 +67,8 @@ internal sealed class TestSilo : IAsyncDisposable
 
     public async Task StartAsync(CancellationToken cancellationToken = default)
     {
-        try
-        {
-            await _host.StartInTimeAsync(cancellationToken);
-            _running = true;
-        }
-        catch (Exception)
-        {
-            _failed = true;
-            await FailedStart.StopAsync(Services);
-            throw;
-        }
+        await _host.StartInTimeAsync(cancellationToken);
+        _running = true;
     }
 
     public async Task StopAsync()
@@ -91,8 +81,6 @@ internal sealed class TestSilo : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        if (_failed)
-            return;
         await StopAsync();
         await _host.DisposeInTimeAsync();
     }

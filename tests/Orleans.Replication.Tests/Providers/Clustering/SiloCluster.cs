@@ -61,9 +61,12 @@ internal sealed class SiloCluster : IAsyncDisposable
     public SiloStatus StatusSeenBy(int observer, SiloAddress silo) =>
         Services(observer).GetRequiredService<ISiloStatusOracle>().GetApproximateSiloStatus(silo);
 
+    /// <summary>Builds the host of a stopped silo, for a test that runs it itself.</summary>
+    public IHost Build(int silo, Action<ISiloBuilder>? more = null) => _members[silo].Build(_members, more);
+
     public async Task StartAsync(int silo)
     {
-        var host = _members[silo].Build(_members);
+        var host = Build(silo);
         _members[silo].Host = host;
         try
         {
@@ -72,7 +75,7 @@ internal sealed class SiloCluster : IAsyncDisposable
         catch
         {
             _members[silo].Host = null;
-            await FailedStart.StopAsync(host.Services);
+            await host.DisposeInTimeAsync();
             throw;
         }
     }
@@ -158,11 +161,13 @@ internal sealed class SiloCluster : IAsyncDisposable
 
         public void Move() => (_siloPort, GatewayPort) = FreePorts.Take(2) is [var silo, var gateway] ? (silo, gateway) : default;
 
-        public IHost Build(IEnumerable<Member> all)
+        public IHost Build(IEnumerable<Member> all, Action<ISiloBuilder>? more)
         {
             var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
             builder.Logging.SetMinimumLevel(LogLevel.Information).AddProvider(TestLog.Instance);
             builder.UseOrleans(silo => Configure(silo.UseSmallCaches(), all));
+            if (more is not null)
+                builder.UseOrleans(more);
             return builder.Build();
         }
 

@@ -44,10 +44,7 @@ public sealed class WaitingMessageTests(WaitingMessageTests.ClosedSilo silo) : I
 
         await stop.CancelAsync();
         Assert.IsNotType<TimeoutException>(await Assert.ThrowsAnyAsync<Exception>(() => starting));
-        if (host.Services.GetService<ISiloLifecycleSubject>() is not null)
-            await FailedStart.StopAsync(host.Services);
-        else
-            await host.DisposeInTimeAsync();
+        await host.DisposeInTimeAsync();
     }
 
     /// <summary>A silo that only members may connect to.</summary>
