@@ -13,7 +13,7 @@ namespace Orleans.Replication.Journaling;
 /// journal. The headers of a provider are next to each other, so that journals can be listed without reading their segments.
 /// </summary>
 internal sealed class JournalSegmentTable()
-    : ProviderTable<JournalCommand>(SegmentKeys.TableName), IRemoteTable, IPipelinedTable
+    : ProviderTable<JournalCommand>(SegmentKeys.TableName), IRemoteTable, IPipelinedTable, ISpaceUser
 {
     /// <inheritdoc/>
     protected override JournalCommand Decode(ref FieldReader payload) => JournalCommand.Decode(ref payload);

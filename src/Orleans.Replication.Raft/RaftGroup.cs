@@ -187,8 +187,7 @@ public sealed partial class RaftGroup
     /// <exception cref="CallerSessionEndedException">The group has ended the caller's session.</exception>
     internal ValueTask<CommandResult> ProposeAsync(Command command, CallerNumber? caller, CancellationToken cancellationToken)
     {
-        var isLoad = command.Table == LoadTable.TableName;
-        if (!isLoad)
+        if (command.Table != LoadTable.TableName)
             PrefixOf(command.Table);
         if (command.Key.Length > CommandFormat.MaxKeyBytes)
             throw new ArgumentException($"The key has {command.Key.Length} bytes; {CommandFormat.MaxKeyBytes} are allowed.", nameof(command));
@@ -202,28 +201,42 @@ public sealed partial class RaftGroup
 
         if (command.ExpectedVersion < 0)
             throw new ArgumentException($"The expected version is {command.ExpectedVersion}; versions are not negative.", nameof(command));
-        if (replica.Engine.IsGroupLow && !(command.AddsNoData && replica.Disk.CanLend(command.Payload.Length)) && !(isLoad
-            ? LoadTable.FreesSpace(command)
-            : _options.Tables.First(table => table.Name == command.Table).RunsOnFullDisk(command.Key.Span, command.Payload)))
-        {
-            return command.AddsNoData ? ProposeAfterMergeAsync(replica, command, caller, cancellationToken) : throw DiskFull();
-        }
+        return replica.Engine.IsGroupLow && UseOf(command) is var use && !replica.Loan.Allows(use, command.Payload.Length)
+            ? ProposeAfterMergeAsync(command, use, caller, cancellationToken)
+            : ProposeAdmittedAsync(replica, command, caller, cancellationToken);
+    }
 
-        return replica.Versions.MustFollow
+    private static ValueTask<CommandResult> ProposeAdmittedAsync(
+        GroupReplica replica, Command command, CallerNumber? caller, CancellationToken cancellationToken) =>
+        replica.Versions.MustFollow
             ? replica.Versions.FollowAndProposeAsync(command, caller, cancellationToken)
             : replica.Proposer.ProposeAsync(command, cancellationToken, caller);
+
+    /// <exception cref="GroupDiskFullException">The command does not run on a nearly full disk.</exception>
+    private SpaceUse UseOf(Command command)
+    {
+        if (command.Table == LoadTable.TableName)
+            return !LoadTable.FreesSpace(command) ? throw DiskFull() : command.Key.IsEmpty ? SpaceUse.Small : SpaceUse.Deletes;
+        var table = _options.Tables.First(table => table.Name == command.Table);
+        if (table.RunsOnFullDisk(command.Key.Span, command.Payload))
+            return (table as ISpaceUser)?.UseOf(command) ?? SpaceUse.Small;
+        return command.AddsNoData ? SpaceUse.Replaces : throw DiskFull();
     }
 
     /// <summary>Earlier writes have used the part of the reserve that they may borrow. A merge gives it back.</summary>
     private async ValueTask<CommandResult> ProposeAfterMergeAsync(
-        GroupReplica replica, Command command, CallerNumber? caller, CancellationToken cancellationToken)
+        Command command, SpaceUse use, CallerNumber? caller, CancellationToken cancellationToken)
     {
         const int Checks = 100;
-        for (var i = 0; i < Checks; i++)
+        for (var i = 1; i <= Checks; i++)
         {
-            await Task.Delay(replica.Options.ProposalTimeout / Checks, _time, cancellationToken).ConfigureAwait(false);
-            if (Serving is var serving && (!serving.Engine.IsGroupLow || serving.Disk.CanLend(command.Payload.Length)))
-                return await ProposeAsync(command, caller, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(_options.ProposalTimeout / Checks, _time, cancellationToken).ConfigureAwait(false);
+            var replica = Serving;
+            if (!replica.Engine.IsGroupLow || replica.Loan.Allows(use, command.Payload.Length)
+                || (i == Checks && replica.Loan.AllowsLate(use)))
+            {
+                return await ProposeAdmittedAsync(replica, command, caller, cancellationToken).ConfigureAwait(false);
+            }
         }
 
         throw DiskFull();

@@ -117,6 +117,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         LeaderMembership = new LeaderMembership(options, node.Local.Id, Engine, Peers, node.ParseEndPoint, time);
         Membership = new MembershipRequests(options, node.Local.Id, Engine, Peers, LeaderMembership, time);
         _admission = new Admission(node, options, folder, Engine, Reads.WaitAsync, Peers, _roster.Of, Membership, logger, time);
+        Loan = new ReserveLoan(options, Disk, State, _snapshotTaker, time);
         _space = new SpaceReturn(options, Disk, State, _snapshotTaker, logger, checks);
         _loops =
         [
@@ -126,7 +127,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             ("clocks", Clocks.RunAsync),
             ("autopilot", new Autopilot(node, options, Engine, LeaderMembership, Membership, waiting, logger, checks).RunAsync),
             ("leader priority", new LeaderPreference(options, node.Local.Id, () => LeaderPriority, Engine, Peers, logger, checks).RunAsync),
-            ("disk space", new DiskWatch(options, Disk, State, _snapshotTaker, retention, Engine, logger, checks).RunAsync),
+            ("disk space", new DiskWatch(options, Disk, State, _snapshotTaker, retention, Loan, Engine, logger, checks).RunAsync),
             ("return of space", _space.RunAsync),
             ("divergence", _divergence.RunAsync),
             ("holds", new HoldExpiry(options, Engine, Proposer, logger, time).RunAsync),
@@ -203,6 +204,8 @@ internal sealed partial class GroupReplica : IAsyncDisposable
 
     /// <summary>The disk that stores the group's folder.</summary>
     public DiskSpace Disk { get; }
+
+    public ReserveLoan Loan { get; }
 
     public Proposer Proposer { get; }
 

@@ -16,6 +16,7 @@ internal sealed partial class SnapshotTaker(
     private Task _taking = Task.CompletedTask;
     private long _entries;
     private long _bytes;
+    private long _appliedBytes;
     private int _ordered;
     private bool _renews;
     private string? _failure;
@@ -23,6 +24,9 @@ internal sealed partial class SnapshotTaker(
 
     /// <summary>The reason why the last attempt failed; null if it succeeded. The replica continues to serve.</summary>
     public string? Failure => Volatile.Read(ref _failure);
+
+    /// <summary>The size of all entries that were applied since the start.</summary>
+    public long AppliedBytes => Volatile.Read(ref _appliedBytes);
 
     /// <summary>Called after each snapshot.</summary>
     public Action? Taken { get; set; }
@@ -43,6 +47,7 @@ internal sealed partial class SnapshotTaker(
     {
         _entries++;
         _bytes += bytes;
+        Volatile.Write(ref _appliedBytes, _appliedBytes + bytes);
         if (_entries < options.SnapshotEntries && _bytes < options.SnapshotBytes && (_bytes < disk.ReserveBytes / 4 || !disk.IsTight))
             return;
         (_entries, _bytes) = (0, 0);

@@ -15,7 +15,7 @@ namespace Orleans.Replication.Raft.Upkeep;
 /// </summary>
 internal sealed partial class DiskWatch(
     RaftGroupOptions options, DiskSpace disk, StateStore state, SnapshotTaker snapshots, LogRetention retention,
-    IConsensusEngine engine, ILogger logger, TimeProvider time)
+    ReserveLoan loan, IConsensusEngine engine, ILogger logger, TimeProvider time)
 {
     private static readonly TimeSpan MakesRoomFor = TimeSpan.FromMinutes(1);
 
@@ -38,6 +38,8 @@ internal sealed partial class DiskWatch(
                 snapshots.OrderIfBehind();
             if (engine.Leadership is { } leadership && engine.HasLowVoter && IsWorthwhile())
                 AppendNothing(leadership);
+            if (!engine.IsGroupLow)
+                loan.End();
             Report(isLow);
             await Task.Delay(options.DiskProbeInterval, time, cancellationToken).ConfigureAwait(false);
         }

@@ -161,14 +161,22 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
             var scan = EntryReader.WithoutValues(ReplacementTable.TableName, [RecordRange.Prefix(ReplacementTable.PartsOf(copy))]);
             if (await reader.ScanAsync(place.Group, scan, cancellationToken).LongCountAsync(cancellationToken).ConfigureAwait(false) != count)
                 throw StagedCopy.Lost();
-            return hasSwitched = await staged.SwitchAsync(head, expected, cancellationToken).ConfigureAwait(false);
+            hasSwitched = await staged.SwitchAsync(head, expected, cancellationToken).ConfigureAwait(false);
         }
         finally
         {
-            // The outcome is decided. If this fails, the leader does the rest.
-            await (hasSwitched ? staged.RepeatAsync(ReplacementStep.Settle, cancellationToken) : staged.AbandonAsync())
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!hasSwitched)
+                await staged.AbandonAsync().ConfigureAwait(false);
         }
+
+        // The outcome is decided. A deletion has succeeded, even if its space returns only later.
+        if (hasSwitched)
+        {
+            await staged.SettleAsync(cancellationToken)
+                .ConfigureAwait(head is null ? ConfigureAwaitOptions.SuppressThrowing : ConfigureAwaitOptions.None);
+        }
+
+        return hasSwitched;
     }
 
     private static RpcException TooLarge(string entry) => new(

@@ -13,6 +13,8 @@ internal sealed class StagedCopy(IGroupClient group, Replacement copy, int maxCo
     /// <summary>The changes of a command may exceed its limit by twice this size.</summary>
     private const int SpareBytes = 16 << 10;
 
+    private const int MaxSettleAttempts = 3;
+
     private static readonly TimeSpan TurnPause = TimeSpan.FromMilliseconds(100);
 
     public long Id => copy.Id;
@@ -88,6 +90,28 @@ internal sealed class StagedCopy(IGroupClient group, Replacement copy, int maxCo
 
             await Task.Delay(TurnPause, time, cancellationToken).ConfigureAwait(false);
             await RepeatAsync(ReplacementStep.Stage, cancellationToken).ConfigureAwait(false);
+        }
+    }
+
+    /// <summary>Waits until the entry accepts writes again. If this fails, the leader does the rest.</summary>
+    /// <exception cref="RpcException">The group has accepted no step for <see cref="BulkLoad.Patience"/>.</exception>
+    public async Task SettleAsync(CancellationToken cancellationToken)
+    {
+        // A step may be repeated. After an unknown outcome, the next one shows whether the group still works.
+        for (var attempt = 0; attempt < MaxSettleAttempts; attempt++)
+        {
+            var settling = RepeatAsync(ReplacementStep.Settle, cancellationToken);
+            await settling.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (settling.Exception?.InnerException is ReplicationUnavailableException error)
+            {
+                throw new RpcException(
+                    FailureKind.Rejected,
+                    "A large entry was replaced, but it accepts no writes until its former copy is deleted. The leader does "
+                    + $"that as soon as it can. The last step was refused: {error.Message}");
+            }
+
+            if (settling.Exception?.InnerException is not ReplicationOutcomeUnknownException)
+                return;
         }
     }
 

@@ -61,6 +61,29 @@ public sealed class LowDiskTests
     }
 
     [Fact]
+    public async Task A_leader_with_room_lends_only_a_part_of_the_reserve_of_its_followers()
+    {
+        using var disks = new Disks(2);
+        Assert.SkipUnless(disks.AreMounted, CannotMount);
+        await using var cluster = await StartAsync(disks, configure: options =>
+            options with { DiskProbeInterval = TimeSpan.FromMinutes(1), ProposalTimeout = TimeSpan.FromSeconds(5) });
+        await cluster.MakeLeaderAsync(cluster.Members[2]);
+        var (leader, reserve) = (cluster.Members[2].Group, (int)DiskSpace.DefaultReserve(DiskBytes));
+        disks[0].Fill(leave: reserve * 7 / 8);
+        disks[1].Fill(leave: reserve * 7 / 8);
+        await Eventually.TrueAsync("the leader to know", () => leader.GetStatus().DiskAlarm is not null);
+
+        var written = 0;
+        await Assert.ThrowsAsync<GroupDiskFullException>(async () =>
+        {
+            for (; written < reserve / 4; written += ValueBytes)
+                await leader.ProposeAsync(Value(0) with { AddsNoData = true });
+        });
+
+        Assert.NotEqual(0, written);
+    }
+
+    [Fact]
     public async Task A_leader_with_a_nearly_full_disk_transfers_leadership()
     {
         using var disks = new Disks(1);
@@ -149,9 +172,13 @@ public sealed class LowDiskTests
         ProposalTimeout = TimeSpan.FromSeconds(20),
     };
 
-    private static async Task<TestCluster> StartAsync(Disks disks, int members = 3)
+    private static async Task<TestCluster> StartAsync(
+        Disks disks, int members = 3, Func<RaftGroupOptions, RaftGroupOptions>? configure = null)
     {
-        var cluster = new TestCluster(members, Probing, folderOf: id => int.Parse(id[^1..], null) - 1 is var i && i < disks.Count ? disks[i].Folder : null);
+        var cluster = new TestCluster(
+            members,
+            options => configure?.Invoke(Probing(options)) ?? Probing(options),
+            folderOf: id => int.Parse(id[^1..], null) - 1 is var i && i < disks.Count ? disks[i].Folder : null);
         await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
         await cluster.WaitForLeaderAsync();
         return cluster;

@@ -10,7 +10,7 @@ internal sealed class SmallDisk : IDisposable
 
     public string Folder { get; }
 
-    private long Free => new DriveInfo(Folder).AvailableFreeSpace;
+    public long Free => new DriveInfo(Folder).AvailableFreeSpace;
 
     private string Filler => Path.Combine(Folder, "filler");
 

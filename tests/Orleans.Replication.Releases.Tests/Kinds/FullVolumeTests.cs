@@ -1,7 +1,11 @@
+using System.Security.Cryptography;
 using Orleans.Configuration;
+using Orleans.GrainDirectory;
 using Orleans.Hosting;
 using Orleans.Replication.Raft.Tests.Disk;
 using Orleans.Replication.Releases.Tests.Data;
+using Orleans.Runtime;
+using Orleans.Storage;
 using Orleans.Streams;
 
 namespace Orleans.Replication.Releases.Tests.Kinds;
@@ -10,6 +14,8 @@ namespace Orleans.Replication.Releases.Tests.Kinds;
 public sealed class FullVolumeTests
 {
     private const int VolumeBytes = 192 << 20;
+    private const int EntryBytes = 96 << 20;
+    private const int Reserve = 32 << 20;
 
     private static readonly string[] GrainKinds =
         ["stored", "replicated", "dictionary", "queue", "journal", "durable", "transactional", "storedtransactional"];
@@ -99,9 +105,129 @@ public sealed class FullVolumeTests
         await silo.SucceedAsync("settings", "set", "--max-command-bytes", "1048576");
     }
 
-    private static SmallDisk Mount()
+    /// <summary>With long keys, the deletion of the former entry writes as much as the entry has.</summary>
+    [Theory]
+    [InlineData(8, 32 << 10)]
+    [InlineData(4000, 8)]
+    [Trait("Takes", "longest")]
+    public async Task An_overwrite_with_room_for_only_two_copies_ends_within_the_reserve(int keyBytes, int valueBytes)
     {
-        var volume = SmallDisk.TryMount(VolumeBytes);
+        using var volume = Mount(2 * VolumeBytes);
+        await using var silo = await StartWithLargeEntryAsync(volume, keyBytes, valueBytes);
+        var (file, count) = (await silo.ExportAsync("large"), await LargeEntry(silo).CountAsync());
+        await LargeEntry(silo).SetAsync("later", []);
+        await silo.SucceedAsync("compact");
+        volume.Fill(leave: EntryBytes + (2 * Reserve));
+
+        await RequireRoomForMergesAsync(silo, volume, silo.SucceedAsync("import", file, "--overwrite"));
+
+        Assert.Equal(count, await LargeEntry(silo).CountAsync());
+        await RepeatAsync(() => LargeEntry(silo).SetAsync("later", []).AsTask());
+    }
+
+    [Theory]
+    [InlineData("tool")]
+    [InlineData("clear")]
+    [Trait("Takes", "longest")]
+    public async Task The_deletion_of_an_entry_with_long_keys_ends_within_the_reserve(string way)
+    {
+        using var volume = Mount(2 * VolumeBytes);
+        await using var silo = await StartWithLargeEntryAsync(volume, keyBytes: 4000, valueBytes: 8);
+        var etag = (await LargeEntry(silo).GetRangeAsync(default, 1)).Version;
+        await silo.SucceedAsync("compact");
+        volume.Fill(leave: Reserve * 7 / 8);
+
+        await RequireRoomForMergesAsync(silo, volume, DeleteAsync());
+
+        await RepeatAsync(() => LargeEntry(silo).SetAsync("later", []).AsTask());
+
+        async Task DeleteAsync()
+        {
+            await (way == "tool"
+                ? (Task)silo.SucceedAsync("state", "delete", "sample/large", "--etag", $"{etag}")
+                : LargeEntry(silo).ClearAsync().AsTask());
+            using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(3));
+            while (volume.Free < EntryBytes)
+                await Task.Delay(50, patience.Token);
+        }
+    }
+
+    /// <summary>Both are accepted on a nearly full disk, although they add a record.</summary>
+    [Theory]
+    [InlineData("tombstone")]
+    [InlineData("registration")]
+    [Trait("Takes", "longest")]
+    public async Task New_records_of_a_full_volume_leave_room_to_delete(string kind)
+    {
+        using var volume = Mount(2 * VolumeBytes);
+        await using var silo = await StartWithLargeEntryAsync(volume, keyBytes: 8, valueBytes: 32 << 10, builder => builder
+            .AddRaftGrainDirectory("directory")
+            .AddRaftGrainStorage("tombstones", options => options.DeleteStateOnClear = false)
+            .Configure<RaftReplicationOptions>(options => options.ProposalTimeout = TimeSpan.FromSeconds(5)));
+        await silo.SucceedAsync("compact");
+        volume.Fill(leave: Reserve * 7 / 8);
+
+        await RequireRoomForMergesAsync(silo, volume, AddUntilRefusedAsync());
+
+        await LargeEntry(silo).ClearAsync();
+        await RepeatAsync(() => LargeEntry(silo).SetAsync("later", []).AsTask());
+
+        async Task AddUntilRefusedAsync()
+        {
+            var (added, error) = (0, default(Exception));
+            for (; error is null; added++)
+                error = await Record.ExceptionAsync(() => AddAsync(GrainId.Create("new", Draw(4 << 10))));
+            Assert.True($"{error}".Contains("nearly full", StringComparison.Ordinal), $"{error}");
+            Assert.InRange(added, 100, int.MaxValue);
+        }
+
+        Task AddAsync(GrainId grain) => kind == "tombstone"
+            ? silo.Get<IGrainStorage>("tombstones").ClearStateAsync("state", grain, new GrainState<int>())
+            : silo.Get<IGrainDirectory>("directory").Register(new GrainAddress
+            {
+                GrainId = grain,
+                ActivationId = ActivationId.NewId(),
+                SiloAddress = silo.Get<ILocalSiloDetails>().SiloAddress,
+            });
+    }
+
+    private static string Draw(int length) => Convert.ToBase64String(RandomNumberGenerator.GetBytes(length * 3 / 4));
+
+    private static IReplicatedDictionary<string, byte[]> LargeEntry(DataSilo silo) => silo.Get<IReplicationGroup>()
+        .GetDictionary(new DictionaryReference<string, byte[]>(GrainId.Create("sample", "large"), "items"));
+
+    private static async Task<DataSilo> StartWithLargeEntryAsync(
+        SmallDisk volume, int keyBytes, int valueBytes, Action<ISiloBuilder>? more = null)
+    {
+        var silo = await StartAsync(
+            options => (options.DataDirectory, options.MinFreeDiskBytes, options.DiskProbeInterval) =
+                (volume.Folder, Reserve, TimeSpan.FromSeconds(1)),
+            more: more);
+        foreach (var some in Enumerable.Range(0, EntryBytes / (keyBytes + valueBytes)).Chunk(16))
+        {
+            await LargeEntry(silo).SetManyAsync(
+                some.Select(_ => KeyValuePair.Create(Draw(keyBytes), RandomNumberGenerator.GetBytes(valueBytes))));
+        }
+
+        return silo;
+    }
+
+    /// <summary>A merge may use all but a quarter of the reserve. Writes must not take half of that rest.</summary>
+    private static async Task RequireRoomForMergesAsync(DataSilo silo, SmallDisk volume, Task work)
+    {
+        var group = silo.Get<IReplicationHost>().GetGroup(ReplicationGroups.Default);
+        for (; !work.IsCompleted; await Task.Delay(5, Cancelled))
+        {
+            Assert.InRange(volume.Free, Reserve / 8, long.MaxValue);
+            Assert.Null(group.GetStatus().Fault);
+        }
+
+        await work;
+    }
+
+    private static SmallDisk Mount(int bytes = VolumeBytes)
+    {
+        var volume = SmallDisk.TryMount(bytes);
         Assert.SkipWhen(volume is null, "This process may not mount a file system.");
         return volume;
     }

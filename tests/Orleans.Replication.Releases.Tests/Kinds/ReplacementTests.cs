@@ -140,6 +140,25 @@ public sealed class ReplacementTests(KindsSilo shared) : IClassFixture<KindsSilo
         await UntilNoCopyAsync(silo);
     }
 
+    [Fact]
+    public async Task A_switched_copy_that_cannot_settle_is_reported_and_later_settles_on_a_disk_that_stays_nearly_full()
+    {
+        var (reserve, sample) = (default(long?), new DictionarySample());
+        await using var silo = KindsSilo.Create(options => options.MinFreeDiskBytes = reserve);
+        await silo.StartAsync();
+        var (copy, place, head, _) = await StageAsync(silo, sample, "late");
+        var stopped = new StagedCopy(silo.Get<IGroupClient>(place.Group), StagedCopy.Describe(place, copy.Id), 1 << 20, new FastTime());
+        await copy.SwitchAsync(head, null, default);
+        reserve = 1L << 60;
+        await silo.RestartAsync();
+
+        var error = await Assert.ThrowsAsync<Network.Rpc.RpcException>(() => stopped.SettleAsync(default));
+
+        Assert.Contains("was replaced, but it accepts no writes", error.Message, StringComparison.Ordinal);
+        await UntilNoCopyAsync(silo);
+        Assert.Equal("13", await sample.ReadAsync(silo, "late"));
+    }
+
     private static async Task<IReplicatedDictionary<int, string>> FillAsync(DataSilo silo, string key, int count, string value)
     {
         var items = DictionarySample.In(silo, key);
@@ -167,5 +186,10 @@ public sealed class ReplacementTests(KindsSilo shared) : IClassFixture<KindsSilo
         using var patience = new CancellationTokenSource(TimeSpan.FromMinutes(1));
         while (silo.Get<IReplicationHost>().GetGroup(ReplicationGroups.Default).GetReader(ReplacementTable.TableName).Scan(default).Any())
             await Task.Delay(50, patience.Token);
+    }
+
+    private sealed class FastTime : TimeProvider
+    {
+        public override long TimestampFrequency => base.TimestampFrequency / 1000;
     }
 }

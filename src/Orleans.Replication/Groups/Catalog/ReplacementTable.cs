@@ -25,7 +25,7 @@ namespace Orleans.Replication.Groups.Catalog;
 /// Readers find the parts that have not settled through <see cref="ReplacedRecords"/>. Any silo may settle, release or discard at
 /// any time, so the leader completes what a lost silo or tool has begun.
 /// </remarks>
-internal sealed class ReplacementTable : IVersionedTable
+internal sealed class ReplacementTable : IVersionedTable, ISpaceUser
 {
     public const string TableName = "replacements";
     public const int SinceVersion = 4;
@@ -93,8 +93,15 @@ internal sealed class ReplacementTable : IVersionedTable
     /// <summary>Refuses a step or a condition of a transaction. Its key starts with that of a head.</summary>
     public CommandRefusal? RefuseStep(ReadOnlySpan<byte> key) => _current?.Copy is { } copy && key.StartsWith(copy.Head.Span) ? Held : null;
 
-    /// <remarks>Only the loads of the parts need space.</remarks>
+    /// <remarks>Only the loads of the parts add data. A replacement that has switched must be able to end.</remarks>
     public bool RunsOnFullDisk(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload) => true;
+
+    public SpaceUse UseOf(in Command command) => ReadCommand(command.Payload).Step switch
+    {
+        ReplacementStep.Settle => SpaceUse.Moves,
+        ReplacementStep.Discard => SpaceUse.Deletes,
+        _ => SpaceUse.Small,
+    };
 
     public CommandOutcome Apply(in CommandContext context, IStateTransaction state)
     {

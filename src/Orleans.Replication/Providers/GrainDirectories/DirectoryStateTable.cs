@@ -12,7 +12,8 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 /// The grain directories of a group: an entry for each grain, and a list of the grains on each silo. With this list, the entries of a dead silo are found without a search. A registration, with its
 /// condition, is one command. So when two silos activate a grain at the same time, both receive the same address.
 /// </summary>
-internal sealed class DirectoryStateTable() : ProviderTable<DirectoryCommand>(TableName), IRemoteTable, IPipelinedTable
+internal sealed class DirectoryStateTable()
+    : ProviderTable<DirectoryCommand>(TableName), IRemoteTable, IPipelinedTable, ISpaceUser
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "grain-directory";
@@ -51,6 +52,12 @@ internal sealed class DirectoryStateTable() : ProviderTable<DirectoryCommand>(Ta
             needed.Add(OnSiloKey(key, register.Entry.Silo));
         if (needed.TryGet(key, out var current))
             needed.Add(OnSiloKey(key, DirectoryEntry.Decode(current.Value).Silo));
+    }
+
+    public SpaceUse UseOf(in Command command)
+    {
+        var reader = FieldReader.Record(command.Payload);
+        return Decode(ref reader) is DirectoryCommand.Register ? SpaceUse.Adds : SpaceUse.Small;
     }
 
     /// <inheritdoc/>

@@ -13,7 +13,7 @@ namespace Orleans.Replication.Providers.Journals;
 /// is cleared in several steps, so that a long journal does not delay the group. After the first step, the journal is treated as empty.
 /// </summary>
 internal sealed class JournalTable(JournalFeed feed)
-    : ProviderTable<JournalCommand>(TableName), IRemoteTable, IJournalTable, IPipelinedTable
+    : ProviderTable<JournalCommand>(TableName), IRemoteTable, IJournalTable, IPipelinedTable, ISpaceUser
 {
     /// <summary>The table's name.</summary>
     public const string TableName = IJournalTable.TableName;

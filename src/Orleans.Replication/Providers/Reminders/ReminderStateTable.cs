@@ -12,7 +12,8 @@ namespace Orleans.Replication.Providers.Reminders;
 /// The reminders of all services, one record for each reminder. Keys sort by the hash of the grain. So a silo that owns a range of the hash ring reads only this range, and all reminders of a grain
 /// are next to each other.
 /// </summary>
-internal sealed class ReminderStateTable() : ProviderTable<ReminderRecord>(TableName), IRemoteTable, IPipelinedTable
+internal sealed class ReminderStateTable()
+    : ProviderTable<ReminderRecord>(TableName), IRemoteTable, IPipelinedTable, ISpaceUser
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "reminders";

@@ -16,7 +16,7 @@ namespace Orleans.Replication.Providers.States;
 /// application code cannot stop a replica. If the leader is lost before the commit, the next leader may run the operation again.
 /// </summary>
 internal sealed class StatesTable(OperationRunner operations)
-    : ProviderTable<StateCommand>(TableName), IStatesTable, IWatchedTable, IKeysInPayload, IPipelinedTable
+    : ProviderTable<StateCommand>(TableName), IStatesTable, IWatchedTable, IKeysInPayload, IPipelinedTable, ISpaceUser
 {
     /// <summary>The table's name.</summary>
     public const string TableName = IStatesTable.TableName;

@@ -13,7 +13,7 @@ namespace Orleans.Replication.Providers.Storage;
 /// silos are different.
 /// </summary>
 internal sealed class GrainStorageTable()
-    : ProviderTable<GrainRecord>(TableName), IRemoteTable, IBorrowingTable, IPipelinedTable
+    : ProviderTable<GrainRecord>(TableName), IRemoteTable, IBorrowingTable, IPipelinedTable, ISpaceUser
 {
     /// <summary>The table's name.</summary>
     public const string TableName = "grain-storage";

@@ -18,7 +18,7 @@ namespace Orleans.Replication.Providers.States.Collections;
 /// <param name="feed">Receives the key of each changed header, when the change can be read.</param>
 internal sealed class CollectionsTable(OperationRunner operations, JournalFeed feed)
     : ProviderTable<StateCommand>(ICollectionsTable.TableName), ICollectionsTable, IVersionedTable, IWatchedTable, IRemoteTable,
-    IPipelinedTable
+    IPipelinedTable, ISpaceUser
 {
     private readonly CollectionChanges _changes = new(operations);
     private readonly StateHistory _history = new();
