@@ -43,7 +43,7 @@ internal sealed class GroupsWorld
         _cluster = new Cluster(sim, layout);
         _conditions = Conditions.Draw(sim);
         _faults = new Faults(sim, _cluster.Members);
-        _faults.HeldLoop.Beginning += (_, group) => WriteInRows(group);
+        _faults.HeldLoop.Beginning += WriteInRows;
         _operator = new Operator(_cluster, upgrades);
         (_callsPerEvent, _largeWrites) = (sim.Pick(2, 8, 25), sim.Pick(0, 0, 0, 0, 0, 0, 1, 2));
         _burstChance = sim.Pick(0, 0, 0.01);
@@ -77,6 +77,11 @@ internal sealed class GroupsWorld
                 _faults.Heal(_cluster.Members);
         }
 
+        await ServeEverywhereAsync();
+
+        // Among other faults, a leadership seldom returns in time. So loops are also held in a healed cluster.
+        for (var holds = _sim.Pick(0, 0, 3, 10); holds > 0; holds--)
+            await _faults.HeldLoop.RunAsync();
         await ServeEverywhereAsync();
         await Bounds.RequireRestAsync(_cluster);
     }
@@ -127,10 +132,6 @@ internal sealed class GroupsWorld
 
         _sim.Scheduler.Lateness = 0;
         _sim.Delays.Began -= CallDuring;
-
-        // With few calls, the next ones would come too late to meet a held loop.
-        if (_sim.Chance(0.5))
-            await _faults.HeldLoop.RunAsync();
     }
 
     /// <summary>A late thread does harm only if another one acts meanwhile. So some calls go to its member.</summary>

@@ -11,9 +11,9 @@ internal sealed class HeldLoop(Simulation sim)
     private Delays.Hold? _hold;
 
     /// <summary>
-    /// Raised with the leader's machine and the name of its group. Calls that begin now keep its loops busy.
+    /// Raised with the name of the group. Calls that begin now keep its loops busy.
     /// </summary>
-    public event Action<Machine, string>? Beginning;
+    public event Action<string>? Beginning;
 
     /// <summary>Holds a loop of any leader for some seconds. Does nothing while another one is held.</summary>
     public async Task RunAsync()
@@ -22,15 +22,11 @@ internal sealed class HeldLoop(Simulation sim)
             return;
         var (process, group) = sim.Pick(leaders);
 
-        // A method that continues for the third time is taken for a loop. Pooled methods share their objects, and
-        // are left out because they are no tasks.
-        var (resumed, chance) = (new Dictionary<object, int>(), sim.Pick(0.03, 0.3));
-        using var hold = _hold = sim.Delays.HoldAt(
-            process,
-            (_, work) => work is Task && (resumed[work] = resumed.GetValueOrDefault(work) + 1) >= 3 && sim.Chance(chance));
+        var (resumed, passes) = (new HashSet<object>(), new Dictionary<CodePlace, int>());
+        using var hold = _hold = sim.Delays.HoldAt(process, IsChosen);
         try
         {
-            Beginning?.Invoke(process.Machine!, group.Name);
+            Beginning?.Invoke(group.Name);
             if (!await sim.UntilAsync(Patience, () => hold.IsHolding, Ms(2)))
                 return;
             sim.Count("held loops");
@@ -41,6 +37,11 @@ internal sealed class HeldLoop(Simulation sim)
         {
             _hold = null;
         }
+
+        // A method that continues a second time is taken for a loop. Pooled methods share their objects, and are left
+        // out because they are no tasks. The falling chance keeps the busiest loop from being chosen every time.
+        bool IsChosen(CodePlace place, object work) =>
+            work is Task && !resumed.Add(work) && sim.Chance(0.08 / (passes[place] = passes.GetValueOrDefault(place) + 1));
 
         async Task<bool> TransferAsync(string? to)
         {
