@@ -67,16 +67,26 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
         ? set.Count
         : catalog.CountOf(place) is > 0 and var count && !HasReplicas ? count : 0;
 
-    /// <summary>Brings <see cref="View"/> up to date. Callers at the same time share one attempt.</summary>
+    /// <summary>
+    /// Brings <see cref="View"/> up to date: it then has every change from before this call. An attempt that is under
+    /// way may have missed such a change, so all callers that arrive during it share the next one.
+    /// </summary>
     /// <exception cref="ReplicationException">The group <c>default</c> has not answered.</exception>
-    public Task RefreshAsync(CancellationToken cancellationToken)
+    public async Task RefreshAsync(CancellationToken cancellationToken)
     {
+        Task attempt;
+        lock (_lock)
+            attempt = _refreshing;
+        if (!attempt.IsCompleted)
+            await attempt.WaitAsync(cancellationToken).ConfigureAwait(false);
         lock (_lock)
         {
-            if (_refreshing.IsCompleted)
+            if (_refreshing == attempt)
                 _refreshing = RefreshAsync();
-            return _refreshing.WaitAsync(cancellationToken);
+            attempt = _refreshing;
         }
+
+        await attempt.WaitAsync(cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Waits until this silo has compared its settings. A write waits as long as it would wait for a leader.</summary>

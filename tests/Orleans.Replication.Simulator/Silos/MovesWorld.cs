@@ -98,6 +98,32 @@ internal sealed class MovesWorld
             former.Read(ReplicationGroups.Default, group => FenceTable.Of(group)!.Current.Any(one => one.Provider == Name));
     }
 
+    /// <summary>The former place refuses the call. A reading of the catalog from before the switch cannot help it.</summary>
+    [Scenario]
+    public static async Task A_call_follows_a_move_although_its_silo_is_late_with_the_catalog(Simulation sim)
+    {
+        var world = new MovesWorld(sim, silos: 3, new(Ms(1), Ms(1), Megabits: 1000, Lateness: 0));
+        await world.StartAsync();
+        await world.MoveAsync(new() { Shards = 1 }, faults: 0);
+
+        // A move waits for the leaders of its groups, so the late silo leads none.
+        string[] groups = [ReplicationGroups.Default, $"{world._move.To}.0"];
+        var late = world._cluster.Silos.First(silo => groups.All(group => silo != world._cluster.LeaderOf(group)));
+        var before = world._move;
+        using var hold = sim.Delays.HoldAt(late.Machine.Process!, (at, _) => at.Method == "CatalogCheck.CheckAsync");
+        var move = world.AskAsync(new() { Name = Name, Action = MoveAction.Start, To = before.From });
+        await sim.UntilAsync(Seconds(60), () => world._move.Id > before.Id && !world._move.IsActive);
+        sim.Require(world._move.Id > before.Id && world._move.Phase == MovePhase.Done, $"The move is {world._move}.");
+        await move;
+        await sim.Delay(Seconds(2));
+        sim.Require(hold.IsHolding, "The silo has not read the catalog.");
+
+        var reads = world._states.RequireAllAsync();
+        await sim.Delay(Ms(100));
+        hold.Dispose();
+        await reads;
+    }
+
     private async Task StartAsync()
     {
         _conditions.Apply(_sim);
