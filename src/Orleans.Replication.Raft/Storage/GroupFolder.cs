@@ -226,7 +226,12 @@ internal sealed class GroupFolder : IDisposable
     }
 
     /// <summary>Saves the agreement that this member confirms. Call this before reporting it to other members.</summary>
-    public void Confirm(Genesis genesis) => Change(members => members with { Genesis = genesis });
+    /// <remarks>
+    /// No voter is a member at this point. So a known epoch is from a lost folder that had founded an earlier agreement,
+    /// and would make that voter's new folder look like an older copy.
+    /// </remarks>
+    public void Confirm(Genesis genesis) =>
+        Change(members => members with { Genesis = genesis, PeerEpochs = new Dictionary<string, Epoch>() });
 
     /// <summary>Saves that the group is founded with this agreement, and that this member may vote.</summary>
     public void Found(Genesis genesis) => Change(members => members with

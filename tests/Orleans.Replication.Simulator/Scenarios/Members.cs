@@ -138,6 +138,33 @@ internal static class Members
         sim.Require(await sim.UntilAsync(Seconds(20), () => founder.Status.Role == RaftRole.Follower), "It is not a voter.");
     }
 
+    /// <summary>The voters then agree on another group. What they knew of the lost folder must not count in it.</summary>
+    [Scenario]
+    public static async Task A_group_is_founded_again_if_the_only_voter_that_has_founded_it_loses_its_disk(Simulation sim)
+    {
+        var cluster = new Cluster(sim, new());
+        var (first, others) = (cluster["A"], new[] { cluster["B"], cluster["C"] });
+        await Task.WhenAll(others.Select(member => member.StartAsync()));
+        foreach (var member in others)
+        {
+            var replica = member.Read(group => group.Replica!);
+            sim.Delays.HoldAt(
+                member.Machine.Process!,
+                (at, _) => at.Method == "Admission.RunAsync" && replica.FoundingStatus.Agreement is not null);
+        }
+
+        await first.StartAsync();
+        await sim.Delay(Seconds(10));
+        sim.Require(first.Read(group => group.Replica!.Incarnation) is not null, "A has not founded the group.");
+        sim.Require(others.All(member => member.Read(group => group.Replica!.Incarnation) is null), "A is not alone.");
+
+        first.Wipe();
+        foreach (var member in others)
+            member.Machine.Kill();
+        await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
+        await cluster.RequireWriteAsync([first], Seconds(30));
+    }
+
     [Scenario]
     public static async Task The_grace_period_of_a_dead_voter_survives_changes_of_the_leader(Simulation sim)
     {
