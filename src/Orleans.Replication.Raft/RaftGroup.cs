@@ -286,11 +286,11 @@ public sealed partial class RaftGroup
     /// <summary>Returns a consistent view of a table on this replica. Later changes do not affect the view.</summary>
     /// <exception cref="ArgumentException">The table is unknown.</exception>
     /// <exception cref="GroupUnavailableException">The group is not started or out of service on this member.</exception>
-    public IStateSnapshot OpenSnapshot(string table) => new TableSnapshot(Serving.State.Acquire(), PrefixOf(table));
+    public IStateSnapshot OpenSnapshot(string table) => new TableSnapshot(AcquireState(), PrefixOf(table));
 
     /// <summary>Returns all tables of this replica at its applied index. The caller must dispose the result.</summary>
     /// <exception cref="GroupUnavailableException">The group is not started or out of service on this member.</exception>
-    internal PinnedState Pin() => new(Serving.State.Acquire());
+    internal PinnedState Pin() => new(AcquireState());
 
     /// <summary>Watches a record on this replica for changes. To miss no change, first create the watch, then read the record, then wait. The caller must dispose the watch.</summary>
     /// <exception cref="ArgumentException">The table is unknown.</exception>
@@ -427,6 +427,21 @@ public sealed partial class RaftGroup
     /// <returns>Null if the replica has not caught up with a leader since its start.</returns>
     /// <exception cref="GroupUnavailableException">The group is not started or out of service on this member.</exception>
     public TimeSpan? GetStaleness() => Serving.Engine.Staleness;
+
+    /// <summary>This first writes the changes that wait in memory. If the disk fails, the replica goes out of service.</summary>
+    private Database AcquireState()
+    {
+        var replica = Serving;
+        try
+        {
+            return replica.State.Acquire();
+        }
+        catch (IOException e) when (replica.Health.Fault is { } fault)
+        {
+            throw new GroupUnavailableException(
+                $"This member's replica of group '{Name}' is out of service: {fault} Nothing was written.", e);
+        }
+    }
 
     private static async ValueTask<TResult> ReadByAnswerAsync<TArgument, TResult>(
         GroupReplica replica, TArgument argument, Func<TArgument, TResult> read, CancellationToken cancellationToken)

@@ -3,6 +3,26 @@ namespace Orleans.Replication.Simulator.Scenarios;
 /// <summary>A disk or a queue has no room.</summary>
 internal static class Shortages
 {
+    /// <summary>A snapshot first writes the changes that wait in memory, so it can be the first to meet the error.</summary>
+    [Scenario]
+    public static async Task A_snapshot_on_a_failing_disk_is_refused_with_the_documented_exception(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        var leader = cluster.Leader;
+        await cluster.RequireWriteAsync([leader], Seconds(5));
+        leader.Machine.Disk.Fault = DiskFault.Off;
+
+        var opening = leader.CallAsync(async group =>
+        {
+            using var snapshot = group.OpenSnapshot(LedgerTable.TableName);
+            await Task.Yield();
+        });
+
+        await Task.WhenAny(opening);
+        var error = opening.Exception?.InnerException;
+        sim.Require(error is GroupUnavailableException, $"The caller got {error?.GetType().Name ?? "no error"}.");
+    }
+
     /// <summary>The only voter has nobody to repair it, and the log before its snapshot is gone.</summary>
     [Scenario]
     public static async Task A_power_loss_at_any_step_of_giving_up_a_snapshot_loses_nothing(Simulation sim)
