@@ -9,7 +9,7 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Journaling;
 using Orleans.Replication.Model;
-using Orleans.Replication.Providers;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 
 [assembly: RegisterProvider("Raft", "Journaling", "Silo", typeof(RaftJournalStorageProviderBuilder))]

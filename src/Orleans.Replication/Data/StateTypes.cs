@@ -1,6 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Providers;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 using Orleans.Storage;
 

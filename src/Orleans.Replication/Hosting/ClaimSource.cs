@@ -7,9 +7,9 @@ using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Reminders.Moves;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Hosting;

@@ -4,7 +4,7 @@ using Orleans.GrainDirectory;
 using Orleans.Providers;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Model;
-using Orleans.Replication.Providers;
+using Orleans.Replication.ProviderSupport;
 
 [assembly: RegisterProvider("Raft", "Clustering", "Silo", typeof(RaftClusteringProviderBuilder))]
 [assembly: RegisterProvider("Raft", "Clustering", "Client", typeof(RaftClusteringProviderBuilder))]

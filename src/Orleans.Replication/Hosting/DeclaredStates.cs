@@ -2,7 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Data;
-using Orleans.Replication.Providers;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Hosting;

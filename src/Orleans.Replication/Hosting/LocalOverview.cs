@@ -4,7 +4,7 @@ using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
-using Orleans.Replication.Providers;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 

@@ -3,7 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Model;
-using Orleans.Replication.Providers;
+using Orleans.Replication.ProviderSupport;
 
 namespace Orleans.Replication.Hosting;
 

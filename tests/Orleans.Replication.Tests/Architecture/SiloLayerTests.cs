@@ -8,13 +8,13 @@ public sealed class SiloLayerTests
 {
     private static readonly PackageLayers Layers = new(
         typeof(IReplicationHost).Assembly,
-        "Model", "Lifecycle",
+        "Model", "Internals", "Lifecycle",
         "Network/Rpc", "Network/Transport",
         "Groups/Tables", "Groups/States", "Groups/Catalog", "Groups", "Groups/Collections", "Groups/Messages", "Groups/Access", "Groups/TypeNames",
         "Cluster/Messages", "Cluster/Identity", "Cluster/Sites", "Cluster/Discovery", "Cluster/Shards", "Cluster/Joining",
         "Cluster/Restores", "Cluster/Catalog",
         "Cluster/Backups", "Cluster/Stores", "Cluster/BackupSchedule", "Cluster/Moves", "Cluster/Administration",
-        "Providers", "Data", "Providers/*",
+        "ProviderSupport", "Data", "Providers/*",
         "Hosting/Health", "Hosting", "Compatibility");
 
     [Fact]

@@ -12,11 +12,11 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
-using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Clustering;
 using Orleans.Replication.Providers.Clustering.Connections;
 using Orleans.Replication.Providers.Clustering.Gateways;
 using Orleans.Replication.Providers.Clustering.Membership;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 
 namespace Orleans.Hosting;

@@ -5,8 +5,8 @@ using Orleans.Configuration;
 using Orleans.GrainDirectory;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.GrainDirectories;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime.Hosting;
 
 namespace Orleans.Hosting;

@@ -6,8 +6,8 @@ using Orleans.Configuration;
 using Orleans.EventSourcing;
 using Orleans.Providers;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Journals;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 
 namespace Orleans.Hosting;

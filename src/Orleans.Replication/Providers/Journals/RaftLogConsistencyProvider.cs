@@ -8,6 +8,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Model;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 using Orleans.Serialization;
 using Orleans.Storage;

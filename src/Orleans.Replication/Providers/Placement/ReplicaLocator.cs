@@ -1,6 +1,7 @@
 using Orleans.Metadata;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 

@@ -5,8 +5,8 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Reminders;
+using Orleans.Replication.ProviderSupport;
 
 namespace Orleans.Hosting;
 

@@ -5,9 +5,9 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Providers;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Storage;
 using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 
 namespace Orleans.Hosting;

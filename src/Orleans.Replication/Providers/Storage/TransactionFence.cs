@@ -1,4 +1,5 @@
 using Orleans.Replication.Groups;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 using Orleans.Transactions;
 

@@ -4,8 +4,8 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 using Orleans.Streams;
 

@@ -5,8 +5,8 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Providers;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Providers;
 using Orleans.Replication.Providers.Transactions;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Transactions.Abstractions;
 
 namespace Orleans.Hosting;

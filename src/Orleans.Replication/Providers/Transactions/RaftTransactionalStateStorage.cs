@@ -6,6 +6,7 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 using Orleans.Serialization;

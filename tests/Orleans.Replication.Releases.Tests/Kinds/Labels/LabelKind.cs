@@ -5,7 +5,7 @@ using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
-using Orleans.Replication.Providers;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Releases.Tests.Data;
 

@@ -9,6 +9,7 @@ using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Providers.Clustering.Connections;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Clustering.Membership;

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Providers.Clustering.Membership;

@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 using Orleans.Runtime.Hosting;
 using Orleans.Storage;

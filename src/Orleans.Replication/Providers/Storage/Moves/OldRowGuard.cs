@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Storage.Moves;

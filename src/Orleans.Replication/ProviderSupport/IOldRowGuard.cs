@@ -1,6 +1,6 @@
 using Orleans.Runtime;
 
-namespace Orleans.Replication.Providers;
+namespace Orleans.Replication.ProviderSupport;
 
 /// <summary>Keeps a grain from starting empty in one provider while a move brings its data to another one.</summary>
 internal interface IOldRowGuard

@@ -8,7 +8,7 @@ using Orleans.Replication.Model;
 using Orleans.Runtime;
 using Orleans.Storage;
 
-namespace Orleans.Replication.Providers;
+namespace Orleans.Replication.ProviderSupport;
 
 /// <summary>
 /// Checks, before the silo starts, that the silo has the group of a provider. A silo without a replica does not know the groups of the other silos. There, the first access fails instead.

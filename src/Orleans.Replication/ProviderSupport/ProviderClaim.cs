@@ -5,7 +5,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Storage;
 
-namespace Orleans.Replication.Providers;
+namespace Orleans.Replication.ProviderSupport;
 
 /// <summary>A provider of this silo, for the catalog.</summary>
 /// <param name="Name">The provider's name in the catalog.</param>

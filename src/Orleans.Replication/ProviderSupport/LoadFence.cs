@@ -1,7 +1,7 @@
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
 
-namespace Orleans.Replication.Providers;
+namespace Orleans.Replication.ProviderSupport;
 
 /// <summary>The write with which a load changes only the version of a record, so that late writes are refused.</summary>
 internal static class LoadFence

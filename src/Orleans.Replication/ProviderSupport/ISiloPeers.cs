@@ -1,4 +1,4 @@
-namespace Orleans.Replication.Providers;
+namespace Orleans.Replication.ProviderSupport;
 
 /// <summary>Knows the peer ids of Orleans' silos. Registered only when the silos' membership table is in a group.</summary>
 internal interface ISiloPeers
