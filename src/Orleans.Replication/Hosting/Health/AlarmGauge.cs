@@ -1,6 +1,6 @@
 using System.Diagnostics.Metrics;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
-using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Hosting.Health;
@@ -9,13 +9,13 @@ namespace Orleans.Replication.Hosting.Health;
 /// The metric of the health checks that have no other. Each measurement runs them, so they cost nothing without a listener.
 /// A measurement cannot wait: the result of a check that asks other silos appears in the next one.
 /// </summary>
-internal sealed class AlarmGauge(IServiceProvider services, TimeProvider time) : IHostedLifecycleService, IDisposable
+internal sealed class AlarmGauge(IServiceProvider services) : IHostedLifecycleService, IDisposable
 {
     public const string Name = "orleans.replication.alarm";
 
     private readonly Meter _meter = new(new MeterOptions("Orleans.Replication") { Scope = services });
-    private readonly Lock _lock = new();
-    private readonly Dictionary<string, (Task<CheckProblem?> Finding, int Level)> _checks = [];
+    private readonly List<(Alarm Alarm, CheckRunner Runner)> _checks =
+        [.. Alarms.All.Where(alarm => alarm.HasGauge).Select(alarm => (alarm, alarm.CreateRunner(services)))];
 
     /// <summary>Starts before the silo, whose start may wait for a majority.</summary>
     public Task StartingAsync(CancellationToken cancellationToken)
@@ -40,30 +40,24 @@ internal sealed class AlarmGauge(IServiceProvider services, TimeProvider time) :
 
     public void Dispose() => _meter.Dispose();
 
-    /// <returns>Null while the check runs.</returns>
-    private static int? LevelOf(Task<CheckProblem?>? finding) => finding is { IsCompletedSuccessfully: true }
-        ? finding.Result switch { null => 0, { IsFailure: false } => 1, _ => 2 }
-        : null;
+    /// <summary>A check that has thrown has no result, so it is only degraded.</summary>
+    private static int LevelOf(Alarm alarm, HealthCheckResult? result) => result switch
+    {
+        null or { Status: HealthStatus.Healthy } => 0,
+        { Status: HealthStatus.Unhealthy, Exception: null } when alarm.IsFailure => 2,
+        _ => 1,
+    };
 
     private List<Measurement<int>> Measure()
     {
         // Only one silo asks all others about the cluster.
         var leads = Alarm.GroupsOf(services).Any(group => group is { Name: ReplicationGroups.Default, Role: RaftRole.Leader });
-        lock (_lock)
-            return [.. Alarms.All.Where(alarm => alarm.HasGauge && (leads || !alarm.IsOfCluster)).Select(Measure)];
-    }
-
-    private Measurement<int> Measure(Alarm alarm)
-    {
-        var (finding, level) = _checks.GetValueOrDefault(alarm.Name);
-        if (finding is null or { IsCompleted: true })
-        {
-            level = LevelOf(finding) ?? level;
-            finding = alarm.FindAsync(services, time, CancellationToken.None);
-            level = LevelOf(finding) ?? level;
-            _checks[alarm.Name] = (finding, level);
-        }
-
-        return new(level, KeyValuePair.Create<string, object?>("check", alarm.Name));
+        return
+        [
+            .. from check in _checks
+               where leads || !check.Alarm.IsOfCluster
+               select new Measurement<int>(
+                   LevelOf(check.Alarm, check.Runner.Peek()), KeyValuePair.Create<string, object?>("check", check.Alarm.Name)),
+        ];
     }
 }

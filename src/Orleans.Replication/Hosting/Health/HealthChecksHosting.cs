@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Orleans.Replication.Hosting.Health;
 
@@ -11,6 +12,7 @@ public static partial class RaftReplicationExtensions
     /// Each is named <c>raft-replication-NAME</c>. Those with the tag <c>live</c> fail only when a restart or a repair can help.
     /// Those with the tag <c>ready</c> fail while the silo should get no calls, or a rollout must wait. The others are for
     /// alerts, and have their name as the tag. <c>docs/operate/monitoring.md</c> lists all of them, with their remedies.
+    /// A probe is answered within half a second. If other silos are slower, a check that asks them reports its previous result.
     /// </summary>
     /// <remarks>
     /// A starting silo waits for a majority, and ASP.NET Core starts the web server after the silo. Call <see cref="StartWebServerFirst"/> too, so that the health
@@ -22,7 +24,11 @@ public static partial class RaftReplicationExtensions
     {
         ArgumentNullException.ThrowIfNull(builder);
         foreach (var alarm in Alarms.Checked)
+        {
+            builder.Services.TryAddKeyedSingleton(alarm.Name, (services, _) => alarm.CreateRunner(services));
             builder.Add(alarm.ToRegistration(failureStatus));
+        }
+
         return builder;
     }
 }

@@ -57,6 +57,14 @@ internal sealed class Node(Deployment deployment, string id, Role role)
         {
             var report = await CallAsync(services => services.GetRequiredService<HealthCheckService>()
                 .CheckHealthAsync(check => tags.Length == 0 || check.Tags.Overlaps(tags)));
+
+            // That a check waits for other silos is not its result yet.
+            if (report.Entries.Values.Any(entry => entry.Description == Hosting.Health.CheckRunner.Pending))
+            {
+                await Sim.Delay(Seconds(1));
+                return await FindAlarmAsync(tags);
+            }
+
             return report.Entries.Where(entry => entry.Value.Status != HealthStatus.Healthy)
                 .Select(entry => $"{this}: {entry.Key}: {entry.Value.Description}").FirstOrDefault();
         }

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Orleans.Configuration;
 using Orleans.Replication.Cli;
 
@@ -25,6 +26,35 @@ internal static class Alarms
         var (silo, worker) = (world.Deployment.Silos[2], world.Deployment.Nodes[^1]);
         sim.Network[silo.Machine, worker.Machine].Fault = sim.Network[worker.Machine, silo.Machine].Fault = LinkFault.Cut;
         await RequireAlarmUntilHealedAsync(world, silo, $"{worker.Address}");
+    }
+
+    /// <summary>Runs all registered checks, so it also holds for those that are added later.</summary>
+    [Scenario]
+    public static async Task No_health_check_waits_for_silent_silos(Simulation sim)
+    {
+        var settings = Settings.Default(sim) with { HasWorker = true, HasShards = true, Store = StorePhase.MovingIn };
+        var world = new ApplicationWorld(sim, settings, []);
+        await world.StartAsync();
+        var nodes = world.Deployment.Nodes;
+        foreach (var (from, to) in nodes.SelectMany(_ => nodes, (from, to) => (from, to)).Where(link => link.from != link.to))
+            sim.Network[from.Machine, to.Machine].Fault = LinkFault.Cut;
+        await Task.WhenAll(nodes.Select(async node =>
+        {
+            var first = await ProbeAsync(node);
+            sim.Require(first.Entries["raft-replication-reach"].Status == HealthStatus.Degraded, $"The first probe of {node} shows nothing.");
+            await sim.Delay(Seconds(3));
+            var reach = (await ProbeAsync(node)).Entries["raft-replication-reach"];
+            sim.Require(reach.Description?.Contains("do not answer", StringComparison.Ordinal) == true, $"{node}: {reach.Description}");
+        }));
+
+        async Task<HealthReport> ProbeAsync(Node node)
+        {
+            var began = sim.Now;
+            var report = await node.CallAsync(services => services.GetRequiredService<HealthCheckService>().CheckHealthAsync());
+            var slowest = report.Entries.MaxBy(entry => entry.Value.Duration).Key;
+            sim.Require(sim.Now - began < Seconds(1), $"{node} misses the second that Kubernetes waits, because of {slowest}.");
+            return report;
+        }
     }
 
     [Scenario]

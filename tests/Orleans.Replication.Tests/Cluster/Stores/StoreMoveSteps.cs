@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Orleans.Configuration;
+using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
@@ -71,9 +72,12 @@ public abstract class StoreMoveSteps
         return silos.RestartAsync(0);
     }
 
-    private protected static async Task<HealthReportEntry> CheckAsync(TestSilos silos) =>
-        (await silos.Services(0).GetRequiredService<HealthCheckService>()
-            .CheckHealthAsync(check => check.Tags.Contains("stores"))).Entries.Single().Value;
+    /// <summary>Runs the check itself. On a busy machine, a probe could get the previous result.</summary>
+    private protected static Task<HealthCheckResult> CheckAsync(TestSilos silos)
+    {
+        var alarm = Alarms.Checked.Single(alarm => alarm.Name == "stores");
+        return alarm.Check!(silos.Services(0)).CheckHealthAsync(new() { Registration = alarm.ToRegistration() });
+    }
 
     private protected void MoveRemindersIn(ISiloBuilder silo) => silo.MoveRemindersFrom(old => old.Services.AddSingleton<IReminderTable>(Reminders));
 

@@ -2,6 +2,7 @@ using System.Diagnostics.Metrics;
 using System.Globalization;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
+using Microsoft.Extensions.Options;
 using Orleans.Hosting;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Hosting.Health;
@@ -46,6 +47,16 @@ public sealed class AlarmListTests
         Assert.Equal(["live", "ready"], tags["raft-replication-disk"]);
     }
 
+    [Fact]
+    public async Task Every_registered_check_has_a_runner_that_outlasts_a_probe()
+    {
+        await using var services = Silo(() => []);
+        await using var probe = services.CreateAsyncScope();
+        Assert.All(
+            services.GetRequiredService<IOptions<HealthCheckServiceOptions>>().Value.Registrations,
+            check => Assert.Same(Assert.IsType<CheckRunner>(check.Factory(services)), check.Factory(probe.ServiceProvider)));
+    }
+
     [Theory]
     [InlineData("ready", true, "A silo is not ready")]
     [InlineData("ready", false, "A disk is nearly full")]
@@ -77,7 +88,7 @@ public sealed class AlarmListTests
             Members = [],
         };
         await using var services = Silo(() => [group]);
-        using var gauge = new AlarmGauge(services, TimeProvider.System);
+        using var gauge = new AlarmGauge(services);
         await gauge.StartingAsync(CancellationToken.None);
         var levels = new Dictionary<object, int>();
         using var listener = new MeterListener();
