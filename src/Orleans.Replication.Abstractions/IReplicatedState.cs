@@ -25,8 +25,10 @@ public interface IReplicatedState<TState>
 
     /// <summary>The current state in this silo's replica. Does not wait. The replica may be behind acknowledged writes.</summary>
     /// <remarks>
-    /// One object for each version and each instance of this interface, so <c>Value.Count++; await WriteAsync(Value)</c> works.
-    /// A change that is not written stays in this object until the version changes. No read returns it.
+    /// Do not compute a write from it: <c>Value.Count++; await WriteAsync(Value)</c> loses increments in a replicated
+    /// grain, because its other activations write too. Use an operation, or <c>UpdateAsync</c>.
+    /// <para>There is one object for each version and each instance of this interface. A change that is not written stays
+    /// in this object until the version changes. No read returns it.</para>
     /// </remarks>
     TState Value { get; }
 
