@@ -4,7 +4,7 @@ namespace Orleans.Replication;
 
 /// <summary>
 /// A change to a state. It runs on the leader of the group, one at a time with all other changes. The implementation is a class or record that Orleans can serialize; its fields are
-/// the arguments.
+/// the arguments. A method with <see cref="OperationAttribute"/> does the same with less code.
 /// </summary>
 /// <remarks>
 /// The log stores the state that the operation returned, not the operation. The other silos apply that state and run no application code. A type may implement this interface only once.
@@ -58,5 +58,5 @@ public readonly record struct OperationResult<TState, TResult>(TState State, TRe
 /// Marks an operation that frees space: for example, it removes an item or releases a lock. The operation is accepted even when the disks of the silos are nearly full. Other operations
 /// are then rejected with <see cref="ReplicationDiskFullException"/>.
 /// </summary>
-[AttributeUsage(AttributeTargets.Class | AttributeTargets.Struct, Inherited = false)]
+[AttributeUsage(AttributeTargets.Class | AttributeTargets.Struct | AttributeTargets.Method, Inherited = false)]
 public sealed class FreesSpaceAttribute : Attribute;

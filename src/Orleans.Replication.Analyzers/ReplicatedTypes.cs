@@ -3,7 +3,7 @@ using Microsoft.CodeAnalysis;
 namespace Orleans.Replication.Analyzers;
 
 /// <summary>
-/// The types of a project that replication stores or sends: operations, their results, and states. A type is a state if an operation uses it, or if a constructor has a parameter of type
+/// The types of a project that replication stores or sends: operations, their arguments and results, and states. A type is a state if an operation uses it, or if a constructor has a parameter of type
 /// <c>IReplicatedState&lt;TState&gt;</c>. The values of collections count as states.
 /// </summary>
 internal sealed class ReplicatedTypes
@@ -57,6 +57,12 @@ internal sealed class ReplicatedTypes
             _replicated.UnionWith(operation.TypeArguments.Select(argument => argument.OriginalDefinition));
         }
 
+        foreach (var method in type.GetMembers().OfType<IMethodSymbol>().Where(Symbols.IsOperation))
+        {
+            _replicated.Add(type);
+            _replicated.UnionWith(method.Parameters.Select(parameter => parameter.Type).Append(method.ReturnType).SelectMany(PartsOf));
+        }
+
         // Keys have a codec of their own.
         foreach (var operation in type.AllInterfaces.Where(implemented => IsOurs(implemented, "IDictionaryOperation`3")))
         {
@@ -72,6 +78,14 @@ internal sealed class ReplicatedTypes
         if (type.GetAttributes().Any(attribute => attribute.AttributeClass is { Name: "RegisterSerializerAttribute" or "RegisterConverterAttribute" }))
             _registered.UnionWith(type.AllInterfaces.SelectMany(implemented => implemented.TypeArguments).Select(argument => argument.OriginalDefinition));
     }
+
+    /// <summary>Returns a type and its type arguments: <c>List</c> and <c>Line</c> for <c>List&lt;Line[]&gt;</c>.</summary>
+    private static IEnumerable<ISymbol> PartsOf(ITypeSymbol type) => type switch
+    {
+        IArrayTypeSymbol array => PartsOf(array.ElementType),
+        INamedTypeSymbol named => named.TypeArguments.SelectMany(PartsOf).Append(named.OriginalDefinition),
+        _ => [],
+    };
 
     private bool IsOurs(INamedTypeSymbol type, params string[] names) =>
         names.Contains(type.MetadataName) && Same(type.ContainingNamespace, _state.ContainingNamespace);

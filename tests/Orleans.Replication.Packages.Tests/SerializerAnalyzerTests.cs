@@ -1,6 +1,3 @@
-using Microsoft.CodeAnalysis;
-using Microsoft.CodeAnalysis.CSharp;
-using Microsoft.CodeAnalysis.Diagnostics;
 using Orleans.Replication.Analyzers;
 
 namespace Orleans.Replication.Packages.Tests;
@@ -8,9 +5,6 @@ namespace Orleans.Replication.Packages.Tests;
 /// <summary>The compiler reports replicated types that Orleans cannot serialize, and no others.</summary>
 public sealed class SerializerAnalyzerTests
 {
-    private static readonly MetadataReference[] References =
-        [.. ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(Path.PathSeparator).Select(file => MetadataReference.CreateFromFile(file))];
-
     [Fact]
     public async Task An_operation_its_state_and_its_result_need_a_serializer() => Assert.Equal(["Add", "Receipt", "Stock"], await ReportedAsync("""
         public record Stock(int Count);
@@ -38,6 +32,18 @@ public sealed class SerializerAnalyzerTests
         public record Raise : IDictionaryOperation<string, Price, bool>
         {
             public bool Apply(IDictionaryItems<string, Price> items, in OperationContext context) => true;
+        }
+        """));
+
+    [Fact]
+    public async Task The_state_the_arguments_and_the_result_of_a_method_need_a_serializer() => Assert.Equal(["Line", "Receipt", "Stock"], await ReportedAsync("""
+        public record Line(int Count);
+        public record Receipt(int Count);
+        public record Local(int Count);
+        public record Stock
+        {
+            [Operation] public OperationResult<Stock, Receipt> Add(List<Line[]> lines, OperationContext context = default) => (this, new(1));
+            public void Help(Local local) { }
         }
         """));
 
@@ -73,13 +79,6 @@ public sealed class SerializerAnalyzerTests
         """));
 
     /// <summary>The names of the types that are reported, in alphabetical order.</summary>
-    private static async Task<IEnumerable<string>> ReportedAsync(string code)
-    {
-        var source = CSharpSyntaxTree.ParseText("using Orleans; using Orleans.Replication;\n" + code);
-        var compilation = CSharpCompilation.Create("Grains", [source], References, new(OutputKind.DynamicallyLinkedLibrary, nullableContextOptions: NullableContextOptions.Enable));
-        Assert.Empty(compilation.GetDiagnostics().Where(diagnostic => diagnostic.Severity == DiagnosticSeverity.Error));
-
-        var reported = await compilation.WithAnalyzers([new SerializerAnalyzer()]).GetAnalyzerDiagnosticsAsync();
-        return reported.Select(diagnostic => source.GetText().ToString(diagnostic.Location.SourceSpan)).Order(StringComparer.Ordinal);
-    }
+    private static async Task<IEnumerable<string>> ReportedAsync(string code) =>
+        (await Analysis.RunAsync(code, new SerializerAnalyzer())).Select(found => found.Text).Order(StringComparer.Ordinal);
 }

@@ -59,6 +59,7 @@ internal static class StatesServiceCollectionExtensions
     public static void AddReplicatedGrains(this IServiceCollection services)
     {
         services.AddSingleton<IAttributeToFactoryMapper<ReplicatedStateAttribute>, ReplicatedStateAttributeMapper>();
+        services.AddSingleton<IConfigurationValidator, OperationDeclarations>();
         services.AddSingleton<IGrainPropertiesProvider, SiloVersions>();
         services.AddPlacementDirector<ReplicatedPlacement, LocalReplicaDirector>();
         services.AddPlacementDirector<StatePlacement, StateDirector>();

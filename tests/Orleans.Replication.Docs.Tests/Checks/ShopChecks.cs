@@ -40,8 +40,8 @@ internal sealed class ShopChecks : Checks
         var (g, h) = (await StockAsync("g", 1), await StockAsync("h", 1));
 
         var result = await Group.TransactAsync(new GroupTransaction()
-            .Apply(StateOf("g").Reference, new Reserve(100), out var reserved)
-            .Apply(StateOf("h").Reference, new Add(100)));
+            .Apply(StateOf("g").Reference, s => s.Reserve(100), out var reserved)
+            .Apply(StateOf("h").Reference, s => s.Add(100)));
 
         Assert.Equal((true, false, 1, 101), (result.Committed, result.ResultOf(reserved), await g.Available(), await h.Available()));
     }
@@ -57,15 +57,30 @@ internal sealed class ShopChecks : Checks
         Assert.Equal(1, await item.Available());
     }
 
-    public async Task A_count_is_stored_only_if_the_stock_has_not_changed_meanwhile()
+    public async Task The_shelf_is_counted_again_if_the_stock_has_changed_meanwhile()
     {
-        var item = await StockAsync("pears", 10);
+        var (item, counts) = (await StockAsync("pears", 10), 0);
 
-        Assert.True(await Stocktaking.Correct(StateOf("pears"), () => Task.FromResult(8)));
-        Assert.Equal(8, await item.Available());
+        await Stocktaking.Correct(StateOf("pears"), async () => ++counts == 1 && await item.Reserve(1) ? 8 : 7);
 
-        Assert.False(await Stocktaking.Correct(StateOf("pears"), async () => await item.Reserve(1) ? 8 : -1));
-        Assert.Equal(7, await item.Available());
+        Assert.Equal((2, 7), (counts, await item.Available()));
+    }
+
+    public async Task An_item_is_offered_once()
+    {
+        var list = Group.GetState(new StateReference<PriceList>(GrainId.Create("prices", "main"), "prices"));
+
+        Assert.True(await list.ApplyAsync(s => s.Offer("apples", 3)));
+        Assert.False(await list.ApplyAsync(s => s.Offer("apples", 4)));
+
+        Assert.Equal(3, list.Value.Prices["apples"]);
+    }
+
+    public async Task An_operation_as_a_class_discards_the_stock()
+    {
+        var item = await StockAsync("cherries", 4);
+
+        Assert.Equal((4, 0), (await StateOf("cherries").ApplyAsync(new Discard()), await item.Available()));
     }
 
     public async Task The_watcher_logs_earlier_and_later_changes_in_order()

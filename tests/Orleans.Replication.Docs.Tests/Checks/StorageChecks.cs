@@ -16,8 +16,8 @@ internal sealed class StorageChecks : Checks
         // Streams need a group, and the grain of this example is in a shard set.
         var apples = Group.GetState(new StateReference<Stock>(GrainId.Create("stock", "apples"), "stock"));
 
-        await apples.ApplyAsync(new Add(2));
-        await apples.ApplyAsync(new Reserve(2));
+        await apples.ApplyAsync(s => s.Add(2));
+        await apples.ApplyAsync(s => s.Reserve(2));
 
         Assert.Equal("apples is sold out", await LoggedAsync("sold out"));
     }

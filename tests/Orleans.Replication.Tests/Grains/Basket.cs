@@ -15,4 +15,10 @@ public sealed record Basket
 
     [Id(2)]
     public Seen? Last { get; init; }
+
+    [Operation]
+    public OperationResult<Basket, long> Double() => (this with { Total = Total * 2 }, Total * 2);
+
+    [Operation, FreesSpace]
+    public OperationResult<Basket, long> Halve() => (this with { Total = Total / 2 }, Total / 2);
 }

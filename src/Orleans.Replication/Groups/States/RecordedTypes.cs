@@ -61,6 +61,13 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions)
         return (byte[])[.. record.Span, .. SuffixOf(typeof(T), value, Nesting.Measure(value).NamesTypes)];
     }
 
+    /// <summary>True if a stored record ends with the suffix of a record that was just written, or if that has none.</summary>
+    public static bool AreSame(in ReadOnlySequence<byte> stored, ReadOnlySpan<byte> written)
+    {
+        var suffix = written.LastIndexOf(Marker) is >= 0 and var start ? written[start..] : [];
+        return stored.Length >= suffix.Length && stored.Slice(stored.Length - suffix.Length).Whole().Span.SequenceEqual(suffix);
+    }
+
     /// <summary>Checks a stored value, with its suffix if it has one.</summary>
     /// <exception cref="InvalidDataException">As this type, it would be another value.</exception>
     public void Check(Type type, in ReadOnlySequence<byte> stored)

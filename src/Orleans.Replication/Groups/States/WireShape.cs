@@ -43,6 +43,9 @@ internal sealed class WireShape(WireKind kind)
 
     public bool IsScalar => kind is not (WireKind.Object or WireKind.Unknown);
 
+    /// <summary>Null for a scalar, for an abstract type, and for a shape that was parsed.</summary>
+    public Type? Type { get; private init; }
+
     public bool HasPairs { get; private set; }
 
     public int Sections { get; private set; } = 1;
@@ -84,9 +87,13 @@ internal sealed class WireShape(WireKind kind)
             return new(KindOf(type));
         var (members, firstItem) = (StoredMembers.Of(type), FirstItemOf(type));
         if (members is null && firstItem is null)
-            return SurrogateOf(type, codecs) is { } other ? Create(other, codecs, known, depth + 1) : new(WireKind.Unknown);
+        {
+            return SurrogateOf(type, codecs) is { } other
+                ? Create(other, codecs, known, depth + 1)
+                : new(WireKind.Unknown) { Type = type };
+        }
 
-        shape = known[type] = new(WireKind.Object) { Sections = members?.Sections ?? 1 };
+        shape = known[type] = new(WireKind.Object) { Type = type, Sections = members?.Sections ?? 1 };
         foreach (var member in members?.All.OrderBy(member => (member.Section, member.Id)).ToList() ?? [])
             shape.Members[(member.Section, member.Id)] = (Create(member.Type, codecs, known, depth + 1), member.Member.Name);
         if (firstItem is { } id)

@@ -8,6 +8,8 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Methods;
+using Orleans.Replication.Providers.States.Builds;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Tables;
@@ -17,7 +19,7 @@ using Orleans.Serialization.Codecs;
 
 namespace Orleans.Replication.Providers.States;
 
-/// <summary>Runs operations on states, on the leader. An exception in an operation rejects only this operation.</summary>
+/// <summary>Encodes operations on the caller, and runs them on the leader. An exception in an operation rejects only this operation.</summary>
 internal sealed class OperationRunner(IServiceProvider services)
 {
     /// <summary>The distance between the seeds of two steps of a transaction: odd, so that no two steps get the same.</summary>
@@ -33,6 +35,26 @@ internal sealed class OperationRunner(IServiceProvider services)
 
     /// <summary>Contains the serializers.</summary>
     public IServiceProvider Services => services;
+
+    private Serializer<object> Operations => field ??= _serializer.GetSerializer<object>();
+
+    private BuildCheck Builds => field ??= ActivatorUtilities.CreateInstance<BuildCheck>(services);
+
+    /// <summary>Serializes an operation on a state. The layout of its types follows the call of a method.</summary>
+    /// <exception cref="ArgumentException">Its objects are nested too deeply.</exception>
+    public void Write(object operation, FieldWriter destination, ReadOnlySpan<byte> key)
+    {
+        try
+        {
+            var layout = operation is IMethodCall call ? Builds.LayoutOf(call) : [];
+            Nesting.Serialize(Operations, operation, destination, "An operation on", key);
+            destination.Rest(layout);
+        }
+        catch (CodecNotFoundException error) when (operation is IMethodCall)
+        {
+            throw MissingSerializer.ToError(error);
+        }
+    }
 
     /// <summary>Creates the context of an operation.</summary>
     /// <param name="key">Starts with the grain.</param>
@@ -60,8 +82,12 @@ internal sealed class OperationRunner(IServiceProvider services)
         (ReadOnlyMemory<byte> Result, ReadOnlyMemory<byte> After, object? State) outcome;
         try
         {
-            var read = Read(operation, key);
-            outcome = _types.GetOrAdd(read.GetType(), CreateType).Run(read, key, before, large?.Take(key, version), context);
+            var differences = CheckBuild(operation, layout: operation[Measure(operation, key)..]);
+            var read = Deserialize(operation);
+            var type = _types.GetOrAdd(read.GetType(), CreateType);
+            Refuse(operation, before.IsEmpty ? null : differences?.FindLoss(type.StateType, StateFormat.Body(before)));
+            outcome = type.Run(read, key, before, large?.Take(key, version), context);
+            Refuse(operation, differences?.FindGap(type.ResultType, new(outcome.Result)));
         }
         catch (Exception error)
         {
@@ -76,9 +102,11 @@ internal sealed class OperationRunner(IServiceProvider services)
         return CommandOutcome.Ok(outcome.Result);
     }
 
-    /// <summary>Returns the type name of a serialized operation. The type does not need to exist on this silo.</summary>
+    /// <summary>Returns the type name of a serialized operation, or the name of its method. The type does not need to exist on this silo.</summary>
     public string TypeOf(ReadOnlyMemory<byte> operation)
     {
+        if (MethodOf(operation) is { } method)
+            return method;
         using var session = _serializer.SessionPool.GetSession();
         try
         {
@@ -96,7 +124,10 @@ internal sealed class OperationRunner(IServiceProvider services)
     {
         try
         {
-            return Read(operation, key: default).GetType().IsDefined(typeof(FreesSpaceAttribute), inherit: false);
+            var read = Read(operation, key: default);
+            return read is IMethodCall call
+                ? call.Method?.FreesSpace == true
+                : read.GetType().IsDefined(typeof(FreesSpaceAttribute), inherit: false);
         }
         catch (Exception error) when (error is ArgumentException or OperationNotYetAvailableException)
         {
@@ -108,7 +139,15 @@ internal sealed class OperationRunner(IServiceProvider services)
     /// <exception cref="OperationNotYetAvailableException">This build cannot read it.</exception>
     public object Read(ReadOnlyMemory<byte> operation, ReadOnlySpan<byte> key)
     {
-        Nesting.Check(operation.Span, "An operation on", key);
+        Measure(operation, key);
+        return Deserialize(operation);
+    }
+
+    private static int Measure(ReadOnlyMemory<byte> operation, ReadOnlySpan<byte> key) =>
+        Nesting.Check(operation.Span, "An operation on", key).Length;
+
+    private object Deserialize(ReadOnlyMemory<byte> operation)
+    {
         try
         {
             return _serializer.Deserialize<object>(operation) ?? throw new InvalidOperationException("The operation is null.");
@@ -117,6 +156,47 @@ internal sealed class OperationRunner(IServiceProvider services)
         {
             throw new OperationNotYetAvailableException(TypeOf(operation), error.Message);
         }
+    }
+
+    /// <summary>Returns a name such as "Stock.Reserve"; null if the operation is not a call on a state that this build has.</summary>
+    private string? MethodOf(ReadOnlyMemory<byte> operation)
+    {
+        using var session = _serializer.SessionPool.GetSession();
+        try
+        {
+            var reader = Reader.Create(operation, session);
+            return reader.ReadFieldHeader().FieldType is { } type && type.IsAssignableTo(typeof(IMethodCall))
+                ? $"{type.GenericTypeArguments[0].Name}.{StringCodec.ReadValue(ref reader, reader.ReadFieldHeader())}"
+                : null;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Refuses an operation if this build would misread one of its types, or lose a value of its arguments.</summary>
+    /// <returns>Null if the caller has sent no layout.</returns>
+    private BuildDifferences? CheckBuild(ReadOnlyMemory<byte> operation, ReadOnlyMemory<byte> layout)
+    {
+        if (layout.IsEmpty)
+            return null;
+        try
+        {
+            var differences = Builds.Compare(layout);
+            Refuse(operation, differences.Conflict ?? differences.FindLoss(typeof(object), new(operation)));
+            return differences;
+        }
+        catch (UnreadableStateException error)
+        {
+            throw new OperationNotYetAvailableException(TypeOf(operation), error.Message);
+        }
+    }
+
+    private void Refuse(ReadOnlyMemory<byte> operation, string? reason)
+    {
+        if (reason is not null)
+            throw new OperationNotYetAvailableException(TypeOf(operation), reason);
     }
 
     private OperationType CreateType(Type operation)
@@ -135,6 +215,10 @@ internal sealed class OperationRunner(IServiceProvider services)
 /// <summary>Runs the operations of one type.</summary>
 internal abstract class OperationType
 {
+    public abstract Type StateType { get; }
+
+    public abstract Type ResultType { get; }
+
     /// <summary>Runs an operation. An exception rejects it.</summary>
     /// <param name="operation">The operation.</param>
     /// <param name="key">The key of the state (<see cref="StateKey"/>).</param>
@@ -151,6 +235,10 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
     [ThreadStatic]
     private static FieldWriter? _scratch;
 
+    public override Type StateType => typeof(TState);
+
+    public override Type ResultType => typeof(TResult);
+
     /// <inheritdoc/>
     public override (ReadOnlyMemory<byte> Result, ReadOnlyMemory<byte> After, object? State) Run(object operation, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, object? kept, in OperationContext context)
     {
@@ -164,8 +252,16 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
 
         // The state may have changed even if the object is the same: an operation may change the object that it receives, and return it.
         // A record of an earlier release lacks the types of the members at its end.
-        var isSame = ReferenceEquals(state, after) && unchanged.Length <= record.Length
+        var isSame = (ReferenceEquals(state, after) || operation is IMethodCall) && unchanged.Length <= record.Length
             && record.Span.StartsWith(unchanged.Whole().Span);
+
+        // Another build has written the record. A method that only looks must not drop the members that this build lacks.
+        if (!isSame && operation is IMethodCall && !before.IsEmpty && !RecordedTypes.AreSame(before, record.Span))
+        {
+            record = record.ToArray();
+            isSame = record.Span.SequenceEqual(Write(Read(key, before), key).Span);
+        }
+
         return (answer.WrittenMemory.ToArray(), isSame ? default : record, after);
     }
 

@@ -48,7 +48,7 @@ internal sealed class ReplicatedState<TState>(
     /// <inheritdoc/>
     public StateReference<TState> Reference => reference;
 
-    private Serializer<object> Operations => field ??= _serializer.GetSerializer<object>();
+    private OperationRunner Operations => field ??= services.GetRequiredService<OperationRunner>();
 
     /// <inheritdoc/>
     public ValueTask<TResult> ApplyAsync<TResult>(IReplicatedOperation<TState, TResult> operation, CancellationToken cancellationToken) =>
@@ -65,7 +65,7 @@ internal sealed class ReplicatedState<TState>(
         var payload = StateCommand.Begin(StateCommandKind.Apply, _origin);
         try
         {
-            Nesting.Serialize(Operations, operation, payload, "An operation on", _key);
+            Operations.Write(operation, payload, _key);
         }
         catch (CodecNotFoundException error)
         {

@@ -179,7 +179,7 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     public void Apply<TState, TResult>(in StateReference<TState> state, IReplicatedOperation<TState, TResult> operation)
     {
         var body = new FieldWriter();
-        Nesting.Serialize(_serializer.GetSerializer<object>(), operation, body, "An operation on", KeyOf(state));
+        services.GetRequiredService<OperationRunner>().Write(operation, body, KeyOf(state));
         ExpectResult<TResult>();
         AddStep(StateCommandKind.Apply, state, body.WrittenMemory);
     }

@@ -1,0 +1,53 @@
+using Microsoft.CodeAnalysis;
+
+namespace Orleans.Replication.Analyzers;
+
+/// <summary>The rules for operations and states. docs/reference/analyzers.md has a section for each.</summary>
+internal static class Rules
+{
+    public static readonly DiagnosticDescriptor CallInRead = Create(
+        "ORLREP002",
+        DiagnosticSeverity.Error,
+        "An operation is called in a read",
+        "Call ApplyAsync instead of ReadAsync, because a read does not store what the operation '{0}' changes");
+
+    public static readonly DiagnosticDescriptor WrongLambda = Create(
+        "ORLREP003", DiagnosticSeverity.Error, "The lambda is not one call of an operation", "{0}");
+
+    public static readonly DiagnosticDescriptor WrongMethod = Create(
+        "ORLREP004", DiagnosticSeverity.Error, "A method cannot be an operation", "The operation '{0}' {1}");
+
+    public static readonly DiagnosticDescriptor CallOnCopy = Create(
+        "ORLREP005",
+        DiagnosticSeverity.Warning,
+        "An operation is called on a copy of the state",
+        "Write ApplyAsync(s => s.{0}(...)), because this call changes only a copy of the state, which is not stored");
+
+    public static readonly DiagnosticDescriptor SideEffect = Create(
+        "ORLREP006",
+        DiagnosticSeverity.Warning,
+        "An operation blocks or has a side effect",
+        "An operation must not {0}, because all writes of its group wait for it, and it may run again on another silo");
+
+    public static readonly DiagnosticDescriptor MemberNotStored = Create(
+        "ORLREP007",
+        DiagnosticSeverity.Warning,
+        "An operation changes a member that is not stored",
+        "Add [Id] to '{0}', because this change is lost without it");
+
+    // Not a warning: the application may have registered the parameter's type as a service.
+    public static readonly DiagnosticDescriptor StateNotDeclared = Create(
+        "ORLREP008",
+        DiagnosticSeverity.Info,
+        "A state of a grain has no attribute",
+        "Add [ReplicatedState(\"{0}\")] to the parameter, because Orleans cannot activate the grain without it");
+
+    private static DiagnosticDescriptor Create(string id, DiagnosticSeverity severity, string title, string message) => new(
+        id,
+        title,
+        message,
+        "Usage",
+        severity,
+        isEnabledByDefault: true,
+        helpLinkUri: $"https://github.com/OWNER/Orleans.Replication/blob/main/docs/reference/analyzers.md#{id.ToLowerInvariant()}");
+}

@@ -1,0 +1,122 @@
+using System.Buffers;
+using System.Runtime.CompilerServices;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Serialization.Session;
+using Orleans.Serialization.TypeSystem;
+
+namespace Orleans.Replication.Providers.States.Builds;
+
+/// <summary>
+/// How the types of an operation differ between the caller's build and this one, which leads. Members that only this build
+/// has do not count: the caller does not depend on them. Thread-safe.
+/// </summary>
+internal sealed class BuildDifferences
+{
+    private readonly TypeLayout[] _caller;
+    private readonly SerializerSessionPool _sessions;
+    private readonly Func<Type, WireShape> _shapeOf;
+
+    /// <summary>For each type of this build, the members that only the caller's build has.</summary>
+    private readonly Dictionary<Type, List<MemberLayout>> _missing = [];
+
+    public BuildDifferences(TypeLayout[] caller, SerializerSessionPool sessions, TypeConverter names, Func<Type, WireShape> shapeOf)
+    {
+        (_caller, _sessions, _shapeOf) = (caller, sessions, shapeOf);
+        HashSet<(int, Type?)> compared = [];
+        for (var i = 0; i < caller.Length; i++)
+        {
+            // A value of a type that this build lacks cannot be read at all.
+            if (caller[i].Name.Length > 0 && Resolve(caller[i].Name, names) is { } type)
+                Conflict ??= Compare(i, shapeOf(type), type.Name, compared);
+        }
+    }
+
+    /// <summary>Why one build would misread the values of the other; null if neither would.</summary>
+    public string? Conflict { get; }
+
+    /// <summary>Returns why this build must not read a value: it would drop a member that is in use. Null if it may.</summary>
+    public string? FindLoss(Type declared, in ReadOnlySequence<byte> value) =>
+        Find(declared, value, static (member, field) => field.Members!.Exists(one => one.Place == member.Place && one.Digest != member.Blank)) is { } lost
+            ? $"It does not have the member {lost}, and would lose its value."
+            : null;
+
+    /// <summary>Returns why the caller must not get a result: this build has not set one of its members. Null if it may.</summary>
+    public string? FindGap(Type declared, in ReadOnlySequence<byte> result) =>
+        Find(declared, result, static (_, _) => true) is { } unset ? $"Its result does not have the member {unset}." : null;
+
+    /// <summary>Returns null if this build has no such type, or has it without a serializer.</summary>
+    private Type? Resolve(string name, TypeConverter names)
+    {
+        try
+        {
+            return names.TryParse(name, out var type) && _sessions.CodecProvider.TryGetCodec(type) is not null ? type : null;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // Orleans throws for a name that is malformed or not allowed.
+            return null;
+        }
+    }
+
+    private string? Compare(int index, WireShape own, string path, HashSet<(int, Type?)> compared)
+    {
+        RuntimeHelpers.EnsureSufficientExecutionStack();
+        var theirs = _caller[index];
+        if (theirs.Kind != own.Kind)
+            return $"Its {path} has another type.";
+        if (own.Type is not { } type || !compared.Add((index, type)))
+            return null;
+        if (theirs.Sections != own.Sections)
+            return $"Its {path} has changed between a class and a record, or has other base classes.";
+
+        foreach (var member in theirs.Members)
+        {
+            var isKnown = own.Members.TryGetValue(member.Place, out var mine);
+            if (member.Name.Length == 0 ? !isKnown || mine.Name is not null : isKnown && mine.Name is null)
+                return $"Its {path} has another type.";
+
+            // Another name alone is a rename. But a parameter that is inserted into a record moves those after it.
+            if (member.Name.Length > 0 && mine.Name != member.Name
+                && own.Members.Values.Any(other => other.Name == member.Name && other.Shape.Kind == _caller[member.Type].Kind))
+                return $"Its {path}.{member.Name} has another id or position.";
+            if (isKnown && Compare(member.Type, mine.Shape, mine.Name is null ? path : $"{path}.{mine.Name}", compared) is { } conflict)
+                return conflict;
+            if (!isKnown && !member.IsObsolete)
+                _missing[type] = [.. _missing.GetValueOrDefault(type) ?? [], member];
+        }
+
+        return null;
+    }
+
+    private string? Find(Type declared, in ReadOnlySequence<byte> value, Func<MemberLayout, WireField, bool> matters) =>
+        _missing.Count == 0 ? null : Find(WireField.Read(value.Whole().Span, _sessions), _shapeOf(declared), matters);
+
+    /// <returns>The name of the first missing member that matters, in this field or below it.</returns>
+    private string? Find(WireField field, WireShape? shape, Func<MemberLayout, WireField, bool> matters)
+    {
+        if (field.Members is null)
+            return null;
+        shape = field.Type is { } named ? _shapeOf(named) : shape;
+        if (shape?.Type is { } type && _missing.TryGetValue(type, out var missing))
+        {
+            foreach (var member in missing.Where(member => matters(member, field)))
+                return $"{type.Name}.{member.Name}";
+        }
+
+        // The items of a collection with an unknown format, such as Cell[,], may have any missing member.
+        if (shape is { Kind: WireKind.Unknown, Type: { } opaque } && LayoutWriter.PartsOf(opaque).Any(part => !_shapeOf(part).IsScalar))
+            return _missing.Select(owner => $"{owner.Key.Name}.{owner.Value[0].Name}").First();
+
+        var items = 0u;
+        foreach (var inner in field.Members)
+        {
+            var (section, id) = inner.Place;
+            var place = (section, shape?.HasPairs == true && id == WireShape.PairId ? id + (items++ % 2) : id);
+            if (Find(inner, shape?.Members.GetValueOrDefault(place).Shape, matters) is { } found)
+                return found;
+        }
+
+        return null;
+    }
+}

@@ -1,0 +1,58 @@
+using CsCheck;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Providers.States;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Testing.States;
+using Orleans.Replication.Tests.Grains;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Tests.Providers.States;
+
+/// <summary>The bytes of the call of a method, as a leader gets them.</summary>
+public sealed class MethodCallTests
+{
+    private static readonly byte[] Key = StateKey.Encode(GrainId.Create("shop", "1"), "basket");
+
+    private readonly OperationRunner _runner = StateServices.Shared.GetRequiredService<OperationRunner>();
+    private readonly byte[] _call;
+
+    public MethodCallTests()
+    {
+        var transaction = new GroupTransaction().Apply(new StateReference<Basket>(GrainId.Create("shop", "1"), "basket"), basket => basket.Double());
+        var command = TransactionEncoder.Of(transaction, ReplicationGroups.Default, StateServices.Shared).Encode([]);
+        _call = TransactionBody.Parse(StateCommand.Parse(command.Payload).Body).Steps[0].Body.ToArray();
+    }
+
+    [Fact]
+    public void Messages_name_the_method() =>
+        Assert.StartsWith("operation Basket.Double on ", new StatesTable(_runner).Describe(CommandOf(_call)), StringComparison.Ordinal);
+
+    [Fact]
+    public async Task A_leader_of_a_release_without_methods_refuses_the_call()
+    {
+        // Such a leader does not have the type of the call.
+        "MethodNone"u8.CopyTo(_call.AsSpan(_call.AsSpan().IndexOf("MethodCall"u8)));
+
+        Assert.IsType<OperationNotYetAvailableException>(Rejection.Decode((await RunAsync(_call)).Payload));
+    }
+
+    [Fact]
+    public async Task A_damaged_layout_is_accepted_or_refused_as_another_build()
+    {
+        var start = Nesting.Measure(_call).Length;
+        await Gen.Select(Gen.Int[start, _call.Length - 1], Gen.Byte, Gen.Bool).SampleAsync(async (position, value, isCut) =>
+        {
+            byte[] damaged = [.. _call[..position], value, .. isCut ? [] : _call[(position + 1)..]];
+            if (await RunAsync(damaged) is { Status: not CommandStatus.Ok } refused)
+                Assert.IsType<OperationNotYetAvailableException>(Rejection.Decode(refused.Payload));
+        }, iter: 2_000);
+    }
+
+    private static Command CommandOf(byte[] call) =>
+        new(StatesTable.TableName, Key, StateCommand.Begin(StateCommandKind.Apply, []).Rest(call).WrittenMemory);
+
+    private ValueTask<CommandResult> RunAsync(byte[] call) =>
+        new InMemoryGroup(ReplicationGroups.Default, _runner, TimeProvider.System).ProposeAsync(CommandOf(call), CancellationToken.None);
+}
