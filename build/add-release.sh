@@ -2,7 +2,8 @@
 # Adds a release to the tests and to build/releases.txt.
 #   build/add-release.sh COMMIT [FORMAT]
 # Builds the commit, and lets that build write the data that tests/Orleans.Replication.Releases.Tests opens from then on.
-# Then marks the public API of the commit as shipped, and raises the package version. Commit the result.
+# Then marks the public API of the commit as shipped, removes the accepted differences of behaviours, and raises the
+# package version. Commit the result.
 # FORMAT is the data format of the release. Default: that of the release before it.
 # For a commit that is listed already, only its data is written again. Needs the ports 31001 to 31009, and redis-server.
 # The tests need a clock that is later than the one here: a silo declares only older incarnations of itself dead.
@@ -46,6 +47,8 @@ echo "Wrote $archive."
 [ -z "$listed" ] || exit 0
 
 echo "$commit $version $format" >> build/releases.txt
+# The behaviours are compared with this release from now on. It has the differences that were accepted so far.
+rm -f build/compat/*.behaviours
 for unshipped in src/*/PublicAPI.Unshipped.txt; do
   shipped="${unshipped%Unshipped.txt}Shipped.txt"
   # A line '*REMOVED*X' takes X out of the shipped API.

@@ -33,8 +33,9 @@ if [ ! -e "$folder/built" ]; then
   ) >&2
   touch "$folder/built"
 fi
-if [ $# -eq 2 ]; then
+if [[ $# -eq 2 && ! -e "$folder/packed" ]]; then
   (cd "$folder/source" &&
     dotnet pack Release.slnx "${options[@]}" --no-restore --output "$folder/feed" -p:WarnOnPackingNonPackableProject=false) >&2
+  touch "$folder/packed"
 fi
 echo "$folder"

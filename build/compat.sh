@@ -1,9 +1,13 @@
 #!/usr/bin/env bash
 # Checks that programs of each release in build/releases.txt work with the packages of this checkout.
-#   build/compat.sh [COMMIT...]      (default: all releases)
+#   build/compat.sh [COMMIT...]                 (default: all releases)
+#   build/compat.sh --behaviours [OLD [NEW]]    (only step 3; default: the last release, and this checkout)
 # 1. Microsoft's ApiCompat compares the public API. build/compat/COMMIT.xml lists the accepted differences, each after
 #    a comment with its reason. Any other difference fails, and so does an entry that is no longer needed.
 # 2. The unchanged samples of the release are built against the packages. Bank and Consensus run to their end.
+# 3. For the last release, tests/Orleans.Replication.Behaviours is built against its packages and against these. Both
+#    must print the same. build/compat/COMMIT.behaviours lists the accepted differences, each with a quote of the changelog.
+#    ONLY="Events Health" runs only the behaviours with such a name. The outputs stay in artifacts/behaviours.
 # The last line is "N passed, N failed". The exit code is 1 after a failure, and 3 if this clone lacks a release.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -24,7 +28,7 @@ check() {
     echo "ok      $name ($((SECONDS - start)) s)"
   else
     failed=$((failed + 1))
-    echo "FAILED  $name"
+    echo "FAILED  $name ($((SECONDS - start)) s)"
     cat "$work/output"
     return 1
   fi
@@ -48,7 +52,7 @@ pack() {
     dotnet tool restore
 }
 
-# NuGet's cache may have older packages with the same version. The samples get a cache with links to all others.
+# NuGet's cache may have older packages with the same version. The programs get a cache with links to all others.
 link_cache() {
   local cache package
   cache="$(dotnet nuget locals global-packages --list | sed 's/^global-packages: //')"
@@ -95,27 +99,72 @@ print_reasons() {
     END { exit wrong }' "$1"
 }
 
-# build_samples COMMIT
-build_samples() {
-  local folder="$work/$1" id version restored
-  mkdir "$folder" && git archive "$1" | tar -x -C "$folder" && cd "$folder" || return
-  rm -rf src tests samples/Nethermind ./*.slnx
+# build_against FEED PROJECT [OPTION...]: builds a copy of the repository in the current folder against the packages in FEED.
+build_against() {
+  local feed="$1" id version restored
+  shift
   cp "$root/build/compat/Samples.targets" Directory.Build.targets
   {
     echo "<Project><ItemGroup>"
-    packages_in "$work/feed" | sed -E 's|(.*) (.*)|<Packed Include="\1" Version="[\2]" />|'
+    packages_in "$feed" | sed -E 's|(.*) (.*)|<Packed Include="\1" Version="[\2]" />|'
     echo "</ItemGroup></Project>"
   } > Packages.props
-  dotnet new sln --name Samples --format slnx || return
-  find samples -name '*.csproj' -exec dotnet sln Samples.slnx add --in-root {} + || return
   # The SDK's own rules change with the SDK. Warnings of the compiler and of the packages are still errors.
-  dotnet build Samples.slnx --configuration Release --verbosity quiet -p:EnableNETAnalyzers=false \
-    -p:EnforceCodeStyleInBuild=false -p:RestorePackagesPath="$work/cache" -p:RestoreAdditionalProjectSources="$work/feed" || return
+  dotnet build "$@" --configuration Release --verbosity quiet -p:EnableNETAnalyzers=false \
+    -p:EnforceCodeStyleInBuild=false -p:RestorePackagesPath="$work/cache" -p:RestoreAdditionalProjectSources="$feed" || return
   # Another package source may have a package with the same version.
   while read -r id version; do
     restored="$(echo "$id/$version/$id.$version.nupkg" | tr '[:upper:]' '[:lower:]')"
-    [ ! -e "$work/cache/$restored" ] || cmp "$work/cache/$restored" "$work/feed/$id.$version.nupkg" || return
-  done < <(packages_in "$work/feed")
+    [ ! -e "$work/cache/$restored" ] || cmp "$work/cache/$restored" "$feed/$id.$version.nupkg" || return
+  done < <(packages_in "$feed")
+}
+
+# build_samples COMMIT
+build_samples() {
+  local folder="$work/$1"
+  mkdir "$folder" && git archive "$1" | tar -x -C "$folder" && cd "$folder" || return
+  rm -rf src tests samples/Nethermind ./*.slnx
+  dotnet new sln --name Samples --format slnx || return
+  find samples -name '*.csproj' -exec dotnet sln Samples.slnx add --in-root {} + || return
+  build_against "$work/feed" Samples.slnx
+}
+
+# run_behaviours SIDE BASELINE: SIDE is a release or "checkout". BASELINE is the version of the older side.
+run_behaviours() {
+  local name=Orleans.Replication.Behaviours copy="$work/behaviours-$1" feed="$work/feed" sources="$root" release
+  if [ "$1" != checkout ]; then
+    release="$(build/build-release.sh "$1" --pack)" || return
+    feed="$release/feed" sources="$release/source"
+  fi
+  mkdir "$copy" && tar -c --exclude bin --exclude obj global.json Directory.*.props build/Tests.props "tests/$name" |
+    tar -x -C "$copy" && cd "$copy" || return
+  build_against "$feed" "tests/$name" -p:Baseline="$2" || return
+  # The exit code 1 means that a behaviour has failed. The comparison reports that.
+  TMPDIR="$copy" dotnet "tests/$name"/bin/Release/*/"$name.dll" "$sources"/src/Orleans.Replication.Cli/bin/Release/*/orleans-replication.dll \
+    ${ONLY:-} > "$outputs/$1.txt" || [ $? -eq 1 ]
+}
+
+# compare_behaviours OLD NEW
+compare_behaviours() {
+  local outputs="$root/artifacts/behaviours" accepted="build/compat/$1.behaviours" version side runs=() broken=0
+  version="$(awk -v commit="$1" '$1 == commit "" { print $2 }' build/releases.txt)"
+  rm -rf "$outputs" && mkdir -p "$outputs" || return
+  for side in "$1" "$2"; do
+    run_behaviours "$side" "$version" > "$outputs/$side.log" 2>&1 &
+    runs+=($!)
+  done
+  wait "${runs[0]}" || { tail -n 40 "$outputs/$1.log"; broken=1; }
+  wait "${runs[1]}" || { tail -n 40 "$outputs/$2.log"; broken=1; }
+  [ "$broken" -eq 0 ] || return
+  # The list is about all behaviours of the checkout.
+  [[ "$2" == checkout && -z "${ONLY:-}" ]] || accepted=""
+  build/compat/compare-behaviours.sh "$outputs/$1.txt" "$outputs/$2.txt" "$accepted" "$version" ||
+    { grep -A 5 ' has failed: ' "$outputs/$2.log" "$outputs/$1.log" -h | head -n 60; return 1; }
+}
+
+# check_behaviours OLD NEW
+check_behaviours() {
+  check "$1: the behaviours are those of $2" compare_behaviours "$1" "$2" && cat "$work/output"
 }
 
 # run_sample COMMIT NAME
@@ -133,6 +182,14 @@ run_sample() {
 }
 
 commits=($(sed -E '/^(#|$)/d; s/ .*//' build/releases.txt))
+last="${commits[${#commits[@]} - 1]}"
+only_behaviours=no
+if [ "${1:-}" = --behaviours ]; then
+  only_behaviours=yes
+  shift
+  [ $# -gt 0 ] || set -- "$last"
+  [[ $# -le 2 && "$1" != "${2:-}" ]] || { echo "usage: build/compat.sh --behaviours [OLD [NEW]]" >&2; exit 2; }
+fi
 for commit in "$@"; do
   [[ " ${commits[*]} " == *" $commit "* ]] || { echo "$commit is not a release. These are: ${commits[*]}." >&2; exit 2; }
 done
@@ -142,8 +199,14 @@ for commit in "${commits[@]}"; do
     { echo "This clone does not have the commit $commit. For a shallow clone, run 'git fetch --unshallow'." >&2; exit 3; }
 done
 
-check "the packages of this checkout" pack || finish
+if [[ "$only_behaviours" == no || $# -eq 1 ]]; then
+  check "the packages of this checkout" pack || finish
+fi
 link_cache
+if [ "$only_behaviours" = yes ]; then
+  check_behaviours "$1" "${2:-checkout}"
+  finish
+fi
 
 # The samples mostly wait, so the releases are built meanwhile. compare_api repeats a failed build, and shows its errors.
 for commit in "${commits[@]}"; do
@@ -164,4 +227,5 @@ wait
 for commit in "${commits[@]}"; do
   check "$commit: public API" compare_api "$commit" && sed -n '/^        /p' "$work/output"
 done
+[[ " ${commits[*]} " != *" $last "* ]] || check_behaviours "$last" checkout
 finish

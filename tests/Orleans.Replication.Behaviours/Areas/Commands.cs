@@ -1,0 +1,128 @@
+using System.Text.Json;
+using System.Text.Json.Nodes;
+
+namespace Behaviours.Areas;
+
+/// <summary>The exit codes and the JSON of the tool, as scripts use them.</summary>
+public static class Commands
+{
+    [Behaviour]
+    public static async Task Json(Facts facts, Tool tool)
+    {
+        await using var cluster = await Cluster.StartAsync();
+        await cluster.Grain<ICartGrain>("1").Add("tea");
+        await cluster.SettleAsync();
+        foreach (var command in (string[])["status", "members", "settings", "catalog", "usage", "state list", "snapshot"])
+            NoteFields(facts, command, await tool.OutputAsync(cluster, $"{command} --json"));
+    }
+
+    [Behaviour]
+    public static async Task ExitCodes(Facts facts, Tool tool)
+    {
+        await using var cluster = await Cluster.StartAsync();
+        await NoteCodesAsync(
+            facts, tool, cluster, "no-such-command", "status --group missing", "state get cart/missing", "keygen --data new");
+#if SINCE_0_3
+        await NoteCodesAsync(facts, tool, cluster, "can-stop silo-0", "streams");
+#endif
+        facts.Note("a wrong token", (await tool.RunAsync(cluster, "status", token: "not-the-token-of-this-silo")).Code);
+        await cluster.StopAsync();
+        facts.Note("a silo that is down", (await tool.RunAsync(cluster, "status --timeout 2s")).Code);
+    }
+
+    [Behaviour]
+    public static async Task EditedState(Facts facts, Tool tool)
+    {
+        await using var cluster = await Cluster.StartAsync();
+        var cart = cluster.Grain<ICartGrain>("1");
+        await cart.Add("tea");
+        var line = await tool.OutputAsync(cluster, "state get cart/1 basket");
+        NoteFields(facts, "state get", line);
+        var edited = line.Replace("\"tea\"", "\"milk\"", StringComparison.Ordinal);
+        await File.WriteAllTextAsync(Path.Combine(cluster.Folder, "edited.json"), edited);
+        await tool.OutputAsync(cluster, "state put edited.json");
+        facts.Note("the grain after state put", await cart.Items());
+        await NoteCodesAsync(facts, tool, cluster, "state put edited.json", "state delete cart/1 basket --etag 1");
+    }
+
+    [Behaviour]
+    public static async Task ExportAndImport(Facts facts, Tool tool)
+    {
+        await using var source = await Cluster.StartAsync();
+        await source.Grain<ICartGrain>("1").Add("tea");
+        await source.Grain<IDiaryGrain>("1").Add("rain");
+        await source.Grain<IStockGrain>("1").Change(7);
+        await source.Grain<IAlarmGrain>("1").Set("daily", TimeSpan.FromDays(1));
+        await tool.OutputAsync(source, "export all.jsonl");
+        var export = Path.Combine(source.Folder, "all.jsonl");
+        var entries = File.ReadLines(export).Select(line => JsonNode.Parse(line)!).Where(line => line["provider"] is not null);
+        facts.Note("entries",
+            entries.Select(line => $"{line["provider"]} {line["grain"]} {line["name"]}").Order(StringComparer.Ordinal));
+
+        await using var target = await Cluster.StartAsync();
+        File.Copy(export, Path.Combine(target.Folder, "all.jsonl"));
+        await tool.OutputAsync(target, "import all.jsonl");
+        facts.Note("imported", (await target.Grain<ICartGrain>("1").Items(), await target.Grain<IDiaryGrain>("1").Items(),
+            await target.Grain<IStockGrain>("1").Count(), await target.Grain<IAlarmGrain>("1").Names()));
+        await NoteCodesAsync(facts, tool, target, "import all.jsonl", "import all.jsonl --keep-existing");
+    }
+
+    [Behaviour]
+    public static async Task BackupAndRestore(Facts facts, Tool tool)
+    {
+        await using var cluster = await Cluster.StartAsync();
+        await cluster.Grain<ICartGrain>("1").Add("before");
+        NoteFields(facts, "backup", await tool.OutputAsync(cluster, "backup good.backup --json"));
+        NoteFields(facts, "verify", await tool.OutputAsync(cluster, "verify good.backup --json"));
+        await cluster.Grain<ICartGrain>("1").Add("after");
+        var version = await cluster.Group.State<int>(facts).WriteAsync(1);
+
+        var bytes = await File.ReadAllBytesAsync(Path.Combine(cluster.Folder, "good.backup"));
+        await File.WriteAllBytesAsync(Path.Combine(cluster.Folder, "cut.backup"), bytes[..(bytes.Length / 2)]);
+        await NoteCodesAsync(facts, tool, cluster, "verify cut.backup");
+
+        await cluster.StopAsync();
+        await tool.OutputAsync(cluster, "restore good.backup --data silo-0 --replace");
+        await cluster.RestartAsync();
+        facts.Note("restored", await cluster.Grain<ICartGrain>("1").Items());
+        facts.Note("versions rise", await cluster.Group.State<int>(facts).WriteAsync(2) > version);
+    }
+
+    [Behaviour]
+    public static async Task MoveToShards(Facts facts, Tool tool)
+    {
+        await using var cluster = await Cluster.StartAsync();
+        await cluster.Grain<ICartGrain>("1").Add("before");
+        await tool.OutputAsync(cluster, "move storage/Default --shards 2 --replicas 1 --yes");
+        await cluster.Grain<ICartGrain>("1").Add("after");
+        await cluster.RestartAsync();
+        facts.Note("after the move and a restart", await cluster.Grain<ICartGrain>("1").Items());
+    }
+
+    private static async Task NoteCodesAsync(Facts facts, Tool tool, Cluster cluster, params string[] commands)
+    {
+        foreach (var command in commands)
+            facts.Note($"the exit code of '{command}'", (await tool.RunAsync(cluster, command)).Code);
+    }
+
+    /// <summary>Notes the path and the kind of each field. The values differ from run to run.</summary>
+    private static void NoteFields(Facts facts, string command, string json)
+    {
+        var fields = FieldsOf("", JsonNode.Parse(json)).ToLookup(field => field.Path, field => field.Kind);
+        foreach (var field in fields.OrderBy(field => field.Key, StringComparer.Ordinal))
+            facts.Note($"{command} {field.Key}", string.Join(" or ", field.Distinct().Order(StringComparer.Ordinal)));
+    }
+
+    private static IEnumerable<(string Path, string Kind)> FieldsOf(string path, JsonNode? node) => node switch
+    {
+        // These have a field for each internal table, or for each kind of file that exists just now.
+        JsonObject when path is "[].records" or ".files" => [(path, "Object")],
+        JsonObject fields => fields.SelectMany(field => FieldsOf($"{path}.{field.Key}", field.Value)),
+
+        // A busy machine raises alarms.
+        JsonArray { Count: > 0 } items when !path.EndsWith(".alarms", StringComparison.Ordinal) =>
+            items.SelectMany(item => FieldsOf($"{path}[]", item)),
+        _ when node?.GetValueKind() is JsonValueKind.True or JsonValueKind.False => [(path, "Boolean")],
+        _ => [(path, $"{node?.GetValueKind() ?? JsonValueKind.Null}")],
+    };
+}

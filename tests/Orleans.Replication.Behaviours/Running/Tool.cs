@@ -1,0 +1,44 @@
+using System.Diagnostics;
+
+namespace Behaviours.Running;
+
+/// <summary>Runs orleans-replication as a script would, in the folder of a cluster and against its first silo.</summary>
+public sealed class Tool(string path)
+{
+    /// <summary>Returns the exit code and the standard output. Spaces separate the arguments.</summary>
+    public async Task<(int Code, string Output)> RunAsync(Cluster cluster, string arguments, string? token = null)
+    {
+        var start = new ProcessStartInfo("dotnet", [path, .. arguments.Split(' ')])
+        {
+            WorkingDirectory = cluster.Folder,
+            RedirectStandardOutput = true,
+            RedirectStandardError = true,
+            Environment =
+            {
+                ["ORLEANS_REPLICATION_AT"] = cluster.Address(0),
+                ["ORLEANS_REPLICATION_TOKEN"] = token ?? cluster.AdminToken,
+            },
+        };
+        using var process = Process.Start(start)!;
+        var (output, errors) = (process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync());
+        try
+        {
+            await process.WaitForExitAsync().WaitAsync(TimeSpan.FromMinutes(4));
+        }
+        finally
+        {
+            process.Kill();
+        }
+
+        if (process.ExitCode != 0)
+            Console.Error.WriteLine($"'{arguments}' has the exit code {process.ExitCode}: {(await errors).Trim()}");
+        return (process.ExitCode, await output);
+    }
+
+    /// <summary>Returns the output of a command that must succeed.</summary>
+    public async Task<string> OutputAsync(Cluster cluster, string arguments) => await RunAsync(cluster, arguments) switch
+    {
+        (0, var output) => output,
+        var (code, output) => throw new InvalidOperationException($"'{arguments}' has the exit code {code}: {output}"),
+    };
+}
