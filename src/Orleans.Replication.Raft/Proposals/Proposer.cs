@@ -30,6 +30,9 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     private static readonly TimeSpan RepeatAfter = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan SweepInterval = TimeSpan.FromMilliseconds(50);
 
+    /// <summary>How long a member counts as busy after a refusal.</summary>
+    private static readonly TimeSpan BusyTime = TimeSpan.FromMilliseconds(500);
+
     private static readonly HeapBudget AllGroups = new(() => HeapBudget.HeapBytes / 6);
 
     private readonly RaftGroupOptions _options;
@@ -55,6 +58,9 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     /// <summary>1 while the timer runs. It runs only while commands wait for a result.</summary>
     private int _isSweeping;
     private long _sweepOrderedAt;
+
+    /// <summary>The timestamp of the last refusal as busy; 0 before the first.</summary>
+    private long _refusedAt;
     private ulong _next = 1;
     private ulong _floor = 1;
 
@@ -76,6 +82,10 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
 
     /// <summary>The number and the size of the commands that wait for a result.</summary>
     public QueueSpace Waiting => _space;
+
+    /// <summary>True if the queue is full, or if this member has just refused a write as busy.</summary>
+    public bool IsBusy => _space.IsFull || _space.Commands >= _pace.MaxCommands
+        || (Volatile.Read(ref _refusedAt) is not 0 and var refused && _time.GetElapsedTime(refused) < BusyTime);
 
     /// <summary>True while a command waits that has lost a leader already (<see cref="MaxLostLeaders"/>).</summary>
     public bool HasInterruptedCommand => _pending.Any(one => one.Value.LostLeaders > 0);
@@ -118,6 +128,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     private ValueTask<T> RefuseAsync<T>(Func<string, Exception> toError, int commandBytes)
     {
         _metrics?.Proposed(ProposalOutcome.Busy, TimeSpan.Zero);
+        Volatile.Write(ref _refusedAt, _time.GetTimestamp());
         var (commands, bytes) = (_space.Commands, _space.Bytes);
         return _refusals.RefuseAsync<T>(() => toError(DescribeBusy(commands, bytes)), commandBytes);
     }
@@ -290,6 +301,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     {
         if (!TryRemove(pending))
             return;
+
+        Volatile.Write(ref _refusedAt, _time.GetTimestamp());
 
         // Another attempt may have begun since the caller has checked.
         pending.TrySetException(pending.InDoubt == 0 ? Busy() : Unknown(pending, "the group is too busy to finish it in time"));

@@ -205,7 +205,7 @@ public static partial class RaftReplicationExtensions
             ? ActivatorUtilities.CreateInstance<ShardGroupClient>(provider, name!)
             : new LocalGroupClient(provider.GetRequiredService<IReplicationHost>().GetGroup((string)name!)));
         services.AddStates();
-        SubscriptionFilter.AddTo(services);
+        StreamFilters.AddTo(services);
         services.AddSingleton<GrainGroups>();
         services.TryAddSingleton<IReplicaLocator, ReplicaLocator>();
         services.TryAddSingleton<LifecycleLoops>();

@@ -73,8 +73,10 @@ internal sealed partial class PackageLayers
     public IEnumerable<string> FoldersWithoutLayer() => _files.Select(file => file.Layer).Where(layer => Rank(layer) < 0).Distinct();
 
     /// <summary>The references in the compiled code that lead to a higher layer, or to one beside it, as "From -> To".</summary>
-    public IEnumerable<string> UpwardReferences() =>
+    /// <param name="within">Counts only the references from this folder to itself, with its subfolders.</param>
+    public IEnumerable<string> UpwardReferences(string within = "") =>
         _uses.Where(use => use.ToLayer is not null && !MayUse(use.FromLayer, use.ToLayer))
+            .Where(use => use.FromLayer.StartsWith(within, StringComparison.Ordinal) && use.ToLayer!.StartsWith(within, StringComparison.Ordinal))
             .Select(use => $"{NameOf(use.From)} -> {NameOf(use.To)}").Distinct().Order();
 
     /// <summary>The using lines that name such a layer. They also show the use of constants, which the compiler inlines.</summary>

@@ -7,6 +7,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Releases.Tests.Data;
 using Orleans.Streams;

@@ -26,9 +26,10 @@ internal sealed class ApplicationWorld
         sim.Network.FailsFast = sim.Chance(0.5);
         sim.Description = $"{settings}";
         var (machines, data, places, stores) = (new MachineActs(this), new DataActs(this), new PlaceActs(this), new StoreActs(this));
+        var streams = new StreamActs(this);
         _acts = () => Users.Version < 3 ? machines.All
             : Settings.Store is StorePhase.Before or StorePhase.Left ? [.. machines.All, .. stores.All]
-            : [.. machines.All, .. data.All, .. places.All, .. stores.All];
+            : [.. machines.All, .. data.All, .. places.All, .. stores.All, .. streams.All];
     }
 
     public Simulation Sim { get; }

@@ -26,6 +26,16 @@ public sealed class SiloLayerTests
         "DataKinds -> BuiltInKinds"); // The list of the kinds. The tool reads it too, and has no services.
 
     [Fact]
+    public void The_rooms_of_streams_use_only_lower_ones()
+    {
+        const string Streams = "Providers/Streams";
+        var rooms = new PackageLayers(
+            typeof(IReplicationHost).Assembly,
+            $"{Streams}/Logs", $"{Streams}/Publishing", $"{Streams}/Reading", $"{Streams}/Delivering", Streams);
+        AssertOnly(rooms.UpwardReferences(within: Streams));
+    }
+
+    [Fact]
     public void Using_lines_name_no_higher_layer_and_no_other_provider() => AssertOnly(Layers.UpwardUsings());
 
     [Fact]

@@ -4,6 +4,7 @@ using Orleans.Hosting;
 using Orleans.Providers.Streams.Common;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Runtime;
 using Orleans.Storage;
 

@@ -17,6 +17,7 @@ using Orleans.Replication.Providers.Reminders;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.Storage;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Replication.Providers.Transactions;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Tests.Cluster;

@@ -112,6 +112,9 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <summary>True once a silo has reported cluster version 3 or later.</summary>
     public bool HasVersion3 => Watches.IsWide;
 
+    /// <summary>True if this process has as many open requests as it may.</summary>
+    public bool IsBusy => _requests.CurrentCount == 0;
+
     /// <summary>The writes of this process, by group.</summary>
     public IReadOnlyDictionary<string, RemoteWrites> Writes => _writes;
 

@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Streams;

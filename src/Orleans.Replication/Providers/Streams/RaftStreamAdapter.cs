@@ -5,6 +5,10 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
+using Orleans.Replication.Providers.Streams.Delivering;
+using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Replication.Providers.Streams.Publishing;
+using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 using Orleans.Serialization;
@@ -22,6 +26,7 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
 
     /// <summary>Null on a client.</summary>
     private readonly EventLogs? _logs = services.GetKeyedService<EventLogs>(name);
+    private readonly EventPublisher? _publisher = services.GetKeyedService<EventPublisher>(name);
     private readonly ILogger _logger = services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RaftStreamAdapter);
 
     /// <inheritdoc/>
@@ -74,7 +79,7 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
     {
         ArgumentNullException.ThrowIfNull(events);
         var item = EventBatch.Encode(streamId, events, requestContext, _serializer);
-        return _logs?.PublishAsync(streamId, item)
+        return _publisher?.PublishAsync(streamId, item)
             ?? services.GetRequiredService<IGrainFactory>().GetGrain<IStreamPublisherGrain>(name).PublishAsync(item);
     }
 
@@ -82,7 +87,7 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
     public IQueueCache CreateQueueCache(QueueId queueId)
     {
         var logs = _logs!;
-        var queue = new StreamQueue(queueId, logs, logs.HasStates ? CreateHistory(queueId, logs.Time) : null, services, _logger);
+        var queue = new StreamQueue(queueId, logs, logs.HasStates ? CreateHistory(queueId, logs) : null, services, _logger);
 
         // This is a turn of the agent. The DeliveryFilter recognizes its calls by the component.
         services.GetRequiredService<IGrainContextAccessor>().GrainContext.SetComponent(queue);
@@ -94,11 +99,16 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
     public IQueueAdapterReceiver CreateReceiver(QueueId queueId) =>
         _queues.TryRemove(queueId, out var queue) ? queue : throw new InvalidOperationException($"Queue {queueId} has no cache.");
 
-    private (HistoryCache, HistoryReceiver) CreateHistory(QueueId queueId, TimeProvider time)
+    private (HistoryCache, HistoryReceiver) CreateHistory(QueueId queueId, EventLogs logs)
     {
         var cache = new HistoryCache(Group, services);
         var logger = services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.HistoryReceiver);
-        return (cache, new(name, queueId, mapper, Group, cache, options, time, logger));
+
+        // Another number of queues divides the states in another way.
+        var leads = logs.Open(FormattableString.Invariant($"lead-of-states-{queueId.GetNumericId()}-of-{options.Queues}"));
+        var status = services.GetRequiredKeyedService<DeliveryStatus>(name);
+        var progress = new Progress(new(leads), rewinds: null, status, options.CheckpointInterval, logs.Time, logger);
+        return (cache, new(name, queueId, mapper, Group, cache, progress, options, logger));
     }
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "The streams of provider '{Provider}' cannot start yet, because group '{Group}' is unavailable. Retrying.")]
@@ -110,7 +120,7 @@ internal sealed class RaftStreamAdapterFactory : IQueueAdapterFactory
 {
     private readonly HashRingBasedStreamQueueMapper _mapper;
     private readonly RaftStreamAdapter _adapter;
-    private readonly DeliveryFilter _failures;
+    private readonly DeliveryFailures _failures;
 
     private RaftStreamAdapterFactory(string name, RaftStreamOptions options, IServiceProvider services)
     {

@@ -5,6 +5,8 @@ using Orleans.Configuration;
 using Orleans.Replication;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Replication.Providers.Streams.Publishing;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 using Orleans.Streams;
@@ -42,7 +44,8 @@ public static partial class RaftReplicationExtensions
         ProviderClaim.Add<RaftStreamOptions>(builder.Services, DataNames.Streams, name, options => options.Group);
         builder.Services.AddKeyedSingleton<EventLogs>(name, (services, _) => new EventLogs(name, services));
         StreamAdministration.AddTo(builder.Services, name);
-        SubscriptionFilter.AddTo(builder.Services);
+        EventPublisher.AddTo(builder.Services, name);
+        StreamFilters.AddTo(builder.Services.AddSingleton(new RaftStreamProvider(name)));
         builder.Services.AddTransient<IConfigurationValidator>(services =>
         {
             var group = services.GetRequiredService<IOptionsMonitor<RaftStreamOptions>>().Get(name).Group;

@@ -6,6 +6,8 @@ using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Providers.Streams.Delivering;
+using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Streams;

@@ -5,6 +5,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Providers.Streams;

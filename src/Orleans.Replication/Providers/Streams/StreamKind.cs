@@ -1,5 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Streams;

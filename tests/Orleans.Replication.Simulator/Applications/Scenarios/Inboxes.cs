@@ -29,6 +29,15 @@ internal sealed class Inboxes
     /// <summary>True if explicit subscribers start with the oldest event, and then resume without a token.</summary>
     public bool Rewinds { get; init; }
 
+    /// <summary>True if subscribers resume without a token, so that they notice each event that comes again.</summary>
+    public bool ForgetsTokens { get; init; }
+
+    /// <summary>The tokens with which subscribers resume, by their keys, in place of their own.</summary>
+    public Dictionary<string, StreamSequenceToken> Starts { get; set; } = [];
+
+    /// <summary>The classes that a silo lacks if it starts now.</summary>
+    public IEnumerable<Type> Absent { get; set; } = [];
+
     public bool SleepsAfterEachEvent { get; init; }
 
     /// <summary>If set, subscribers keep their highest sequence numbers here, and skip all events up to them.</summary>
@@ -41,6 +50,9 @@ internal sealed class Inboxes
 
     public static IAsyncStream<int> StreamOf(IServiceProvider services, string space, string key) =>
         services.GetRequiredService<IClusterClient>().GetStreamProvider(Settings.Streams).GetStream<int>(space, key);
+
+    public static IInbox GrainOf(IServiceProvider services, string type, string key) =>
+        services.GetRequiredService<IGrainFactory>().GetGrain<IInbox>(GrainId.Create(type, key));
 
     public static Task ForEachKeyAsync(Node node, Func<IServiceProvider, string, Task> call) =>
         node.CallAsync(async services =>
@@ -55,12 +67,14 @@ internal sealed class Inboxes
     public Task PublishAsync(string space, params int[] numbers) =>
         ForEachKeyAsync(Cluster.Silos[^1], (services, key) => StreamOf(services, space, key).OnNextBatchAsync(numbers));
 
-    public Task SubscribeAsync(string type, string space) => ForEachKeyAsync(Cluster.Silos[^1], (services, key) =>
-        services.GetRequiredService<IGrainFactory>().GetGrain<IInbox>(GrainId.Create(type, key)).Subscribe(space));
+    public Task SubscribeAsync(string type, string space) =>
+        ForEachKeyAsync(Cluster.Silos[^1], (services, key) => GrainOf(services, type, key).Subscribe(space));
 
     public Task ResumeAsync(string type, string space, StreamSequenceToken? from = null) =>
-        ForEachKeyAsync(Cluster.Silos[^1], (services, key) =>
-            services.GetRequiredService<IGrainFactory>().GetGrain<IInbox>(GrainId.Create(type, key)).Resume(space, from));
+        ForEachKeyAsync(Cluster.Silos[^1], (services, key) => GrainOf(services, type, key).Resume(space, from));
+
+    /// <summary>Returns how many events the grains of a type have stored, with all repeats.</summary>
+    public int Count(string type) => _received.Count(one => one.Type == type);
 
     /// <summary>Requires that each grain of a type has got these numbers first, in this order.</summary>
     public async Task RequireAsync(string type, int[] numbers, double seconds = 90)
@@ -77,6 +91,7 @@ internal sealed class Inboxes
     private void AddTo(ISiloBuilder silo) => silo
         .AddOutgoingGrainCallFilter(call => call.MethodName == Refuses ? throw new SiloUnavailableException() : call.Invoke())
         .Services.AddSingleton(this)
+        .PostConfigure<GrainTypeOptions>(types => types.Classes.ExceptWith(Absent))
         .Configure<RaftStreamOptions>(Settings.Streams, options => (options.Queues, options.CheckpointInterval) = (4, Seconds(1)))
         .Configure<StreamPullingAgentOptions>(Settings.Streams, options => options.MaxEventDeliveryTime = Seconds(10));
 }
@@ -84,6 +99,8 @@ internal sealed class Inboxes
 internal interface IInbox : IGrainWithStringKey
 {
     Task Subscribe(string space);
+
+    Task Unsubscribe(string space);
 
     Task Resume(string space, StreamSequenceToken? from);
 }
@@ -105,6 +122,12 @@ internal abstract class Inbox : Grain<InboxState>, IInbox, IStreamSubscriptionOb
         .GetStream<int>(space, this.GetPrimaryKeyString())
         .SubscribeAsync((number, token) => ReceiveAsync(space, number, token), FailAsync, Inboxes.Rewinds ? new EventSequenceTokenV2(0) : null!);
 
+    public async Task Unsubscribe(string space)
+    {
+        var stream = this.GetStreamProvider(Settings.Streams).GetStream<int>(space, this.GetPrimaryKeyString());
+        await (await stream.GetAllSubscriptionHandles()).Single().UnsubscribeAsync();
+    }
+
     public async Task Resume(string space, StreamSequenceToken? from)
     {
         var stream = this.GetStreamProvider(Settings.Streams).GetStream<int>(space, this.GetPrimaryKeyString());
@@ -115,7 +138,8 @@ internal abstract class Inbox : Grain<InboxState>, IInbox, IStreamSubscriptionOb
     public Task OnSubscribed(IStreamSubscriptionHandleFactory handleFactory)
     {
         var space = handleFactory.StreamId.GetNamespace()!;
-        var last = Inboxes.Rewinds ? null : State.Tokens.GetValueOrDefault(space);
+        var last = Inboxes.Starts.GetValueOrDefault(this.GetPrimaryKeyString())
+            ?? (Inboxes.Rewinds || Inboxes.ForgetsTokens ? null : State.Tokens.GetValueOrDefault(space));
         return handleFactory.Create<int>().ResumeAsync((number, token) => ReceiveAsync(space, number, token), FailAsync, last);
     }
 

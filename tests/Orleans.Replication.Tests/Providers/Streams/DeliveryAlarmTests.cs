@@ -11,6 +11,7 @@ using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Tests.Groups.Access;
 using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;

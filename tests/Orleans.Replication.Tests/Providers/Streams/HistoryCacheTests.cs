@@ -1,5 +1,7 @@
 using Orleans.Providers.Streams.Common;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Replication.Tests.Grains;
 using Orleans.Replication.Tests.Groups;
 using Orleans.Runtime;

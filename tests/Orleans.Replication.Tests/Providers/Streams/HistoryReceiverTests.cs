@@ -1,7 +1,10 @@
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using Orleans.Configuration;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Tests.Cluster;
 using Orleans.Replication.Tests.Grains;
@@ -38,7 +41,10 @@ public sealed class HistoryReceiverTests : IAsyncLifetime
         _group = await TestGroup.StartAsync(1, new() { HistoryChanges = 10 });
         await Positions.BeginAsync([Queue], Cancelled);
         _cache = new HistoryCache(Group, SiloServices.Provider);
-        _receiver = new HistoryReceiver("p", Queue, _mapper, Group, _cache, _options, _time, NullLogger.Instance);
+        var leads = new LeadStore(EventLogs.Open("p", "lead", _ => new LocalGroupClient(Group), _time));
+        var status = new DeliveryStatus("p", _time, NullLogger.Instance);
+        var progress = new Progress(leads, rewinds: null, status, _options.CheckpointInterval, _time, NullLogger.Instance);
+        _receiver = new HistoryReceiver("p", Queue, _mapper, Group, _cache, progress, _options, NullLogger.Instance);
     }
 
     public ValueTask DisposeAsync() => _group.DisposeAsync();

@@ -6,6 +6,7 @@ using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Providers.Streams.Common;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tests.Groups.Access;
 using Orleans.Replication.Tests.Providers.Clustering;

@@ -6,6 +6,8 @@ using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Data;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 using Orleans.Streams;
@@ -106,7 +108,7 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
 
         // The agent has taken two batches. Unless it takes several at once, it has delivered the first.
         for (var round = 0; round < 4; round++)
-            await reader.ReadAsync([], EventCursor.None, Cancelled);
+            await reader.ReadAsync([], Cancelled);
         Assert.Equal(EventPack.PositionOf(takesSeveral ? 0 : 1), cursor.Undelivered);
         Assert.InRange(await CheckpointAsync(), 0, takesSeveral ? 0 : 1);
 
@@ -117,7 +119,7 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
 
         async Task<long> CheckpointAsync()
         {
-            await reader.ReadAsync([], EventCursor.None, Cancelled);
+            await reader.ReadAsync([], Cancelled);
             return (await log.ReadAsync(0, 0, 1, ReadConsistency.Linearizable, Cancelled)).Consumed;
         }
     }
@@ -130,12 +132,12 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
         foreach (var batch in Enumerable.Repeat(other, 20).Append(EventBatch.Encode<int>(stream, [1], null, Serializer)))
         {
             await log.AppendAsync([EventPack.Encode([batch])], null, Cancelled);
-            await reader.ReadAsync([], EventCursor.None, Cancelled);
+            await reader.ReadAsync([], Cancelled);
         }
 
         // One round reads about 1 MiB.
         using var cursor = reader.Open(stream, StreamNews.TokenAt(0));
-        await reader.ReadAsync([], EventCursor.None, Cancelled);
+        await reader.ReadAsync([], Cancelled);
         Assert.True(cursor.MoveNext() && cursor.MoveNext());
         Assert.Equal(1, cursor.GetCurrent(out _)!.GetEvents<int>().Single().Item1);
     }
@@ -148,7 +150,7 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
 
         // Orleans would skip what it finds at once.
         Assert.False(cursor.MoveNext());
-        await reader.ReadAsync([], EventCursor.None, Cancelled);
+        await reader.ReadAsync([], Cancelled);
         Assert.True(cursor.MoveNext());
         Assert.Equal(0, cursor.GetCurrent(out _)!.GetEvents<int>().Single().Item1);
     }
@@ -204,11 +206,11 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
         var second = new Orleans.Providers.Streams.Common.EventSequenceTokenV2(EventPack.PositionOf(1));
         var other = EventBatch.Encode<int>(StreamId.Create("orders", "other"), [0], null, Serializer);
         await log.AppendAsync([EventPack.Encode([other])], null, Cancelled);
-        await reader.ReadAsync([], EventCursor.None, Cancelled);
+        await reader.ReadAsync([], Cancelled);
         reader.Open(stream, second).Dispose();
 
         var news = new List<StreamNews>();
-        await reader.ReadAsync(news, EventCursor.None, Cancelled);
+        await reader.ReadAsync(news, Cancelled);
         Assert.Equal((stream, second.SequenceNumber), (Assert.Single(news).StreamId, news[0].SequenceToken.SequenceNumber));
     }
 
@@ -254,10 +256,14 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
         for (var i = 0; i < events; i++)
             await log.AppendAsync([EventPack.Encode([EventBatch.Encode<int>(stream, [i], null, Serializer)])], null, Cancelled);
         var logger = Microsoft.Extensions.Logging.Abstractions.NullLogger.Instance;
-        var pages = new EventPages(log, Serializer, silo.Services(0).GetRequiredKeyedService<DeliveryStatus>("events"));
-        var rewinds = new Rewinds(new EventLogs(_key, silo.Services(0)).Open("rewinds"), new(TimeSpan.Zero, TimeProvider.System));
-        var reader = new EventReader(_key, pages, rewinds, TimeSpan.Zero, TimeProvider.System, logger) { TakesSeveral = takesSeveral };
-        await reader.ReadAsync([], EventCursor.None, Cancelled);
+        var status = silo.Services(0).GetRequiredKeyedService<DeliveryStatus>("events");
+        var leads = new LeadStore(new EventLogs(_key, silo.Services(0)).Open("lead"));
+        var progress = new Progress(leads, rewinds: null, status, TimeSpan.Zero, TimeProvider.System, logger);
+        var reader = new EventReader(_key, new(log, Serializer, status), progress, TimeSpan.Zero, TimeProvider.System, logger)
+        {
+            TakesSeveral = takesSeveral,
+        };
+        await reader.ReadAsync([], Cancelled);
         return (log, reader, stream);
     }
 

@@ -5,6 +5,7 @@ using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Providers;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 using Orleans.Streams;

@@ -2,6 +2,7 @@ using System.Text;
 using CsCheck;
 using Orleans.Hosting;
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Tests.Grains;
 using Orleans.Replication.Tests.Groups;
 using Orleans.Runtime;

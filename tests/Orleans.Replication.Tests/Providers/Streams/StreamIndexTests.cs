@@ -1,4 +1,5 @@
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Logs;
 
 namespace Orleans.Replication.Tests.Providers.Streams;
 

@@ -1,4 +1,5 @@
 using Orleans.Replication.Providers.Streams;
+using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Tests.Groups;
 using Orleans.Streams;

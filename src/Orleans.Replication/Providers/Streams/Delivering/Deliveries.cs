@@ -1,0 +1,215 @@
+using System.Runtime.CompilerServices;
+using Orleans.Configuration;
+using Orleans.Providers.Streams.Common;
+using Orleans.Replication.Internals;
+using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Replication.Providers.Streams.Reading;
+using Orleans.Replication.Raft.Time;
+using Orleans.Runtime;
+using Orleans.Streams;
+
+namespace Orleans.Replication.Providers.Streams.Delivering;
+
+/// <summary>
+/// Runs the calls with which one pulling agent delivers batches. Orleans skips a batch whose calls have failed for
+/// <see cref="StreamPullingAgentOptions.MaxEventDeliveryTime"/>. So a call does not return while the subscriber is away, or a
+/// group is unavailable. Used only by the agent, one turn at a time.
+/// </summary>
+internal sealed class Deliveries(
+    StreamInternals internals, SubscriberClasses classes, MissedClasses missed, DeliveryStatus status, Outages outages,
+    TimeSpan maxTime, TimeProvider time)
+{
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(250), TimeSpan.FromSeconds(4));
+
+    /// <summary>The last failed call of each subscription. Orleans does not tell when it forgets a subscription.</summary>
+    private readonly ConditionalWeakTable<GuidId, Failure> _failures = [];
+
+    /// <summary>Cancelled when the agent stops. It waits for its calls, and the next agent repeats them.</summary>
+    public CancellationToken Stopping { get; set; }
+
+    /// <inheritdoc cref="RaftStreamOptions.ImplicitSubscribersStartAtToken"/>
+    public bool StartsAtToken { get; init; }
+
+    /// <param name="reader">Null for the changes of a state.</param>
+    /// <param name="mayRewind">True if the unread part of the log may have the start of the subscription.</param>
+    public async Task RunAsync(IOutgoingGrainCallContext call, StreamCall request, Progress progress, EventReader? reader, bool mayRewind)
+    {
+        // Orleans starts some deliveries without the flow of the execution context. A wait then drops the request context.
+        var delivery = new Delivery(call, request) { LosesContext = ExecutionContext.IsFlowSuppressed() };
+        if (mayRewind && reader is not null)
+        {
+            var began = time.GetTimestamp();
+            await reader.WaitForEndAsync(Stopping).ConfigureAwait(true);
+            delivery.ExcusedAt = time.GetElapsedTime(began) > Pauses.First ? time.GetTimestamp() : null;
+        }
+
+        var (id, type) = (delivery.Subscription.Guid, ClassView.ClassOf(call.TargetId.Type));
+        if (DropRepeats(delivery.Batch, batch => progress.IsRepeat(id, type, batch)) is not { } first)
+        {
+            call.Result = null;
+            return;
+        }
+
+        var subscription = new Subscription(id, first.StreamId, internals.IsImplicit(delivery.Subscription));
+        if (first is EventBatch events)
+        {
+            if (progress.BeginDelivery(subscription, type, events) is { } left)
+                delivery.Rewind = reader!.Empty(events.StreamId, left - 1);
+
+            // In Orleans, an explicit subscription starts with the event of its token, and an implicit one after it.
+            if (events.StartsAtToken && subscription.IsImplicit && !StartsAtToken)
+                events.StartAfterToken();
+        }
+
+        while (progress.Rewinds?.IsUnsaved(id) == true)
+        {
+            await Task.Delay(Pauses.First, time, Stopping).ConfigureAwait(true);
+            delivery.ExcusedAt = time.GetTimestamp();
+        }
+
+        if (await SendAsync(delivery, first.Recipient!).ConfigureAwait(true) && delivery.Rewind is { } empty)
+            progress.Rewinds!.Move(subscription, empty.Position + 1);
+    }
+
+    /// <summary>Reports the events that Orleans has given up.</summary>
+    public void OnSkipped(GuidId subscription, StreamId stream, StreamSequenceToken token)
+    {
+        if (Stopping.IsCancellationRequested)
+            return;
+        if (!_failures.TryGetValue(subscription, out var failure) || failure.Token.SequenceNumber != token.SequenceNumber)
+            failure = new(default, token, [token], new OrleansException("The agent could not send the event. Its log has the cause."));
+        failure.Tokens.ForEach(skipped => status.Skipped(stream, skipped, failure.Subscriber, failure.Error));
+    }
+
+    /// <returns>The first batch that remains; null if all were repeats.</returns>
+    private static IAddressedBatch? DropRepeats(IBatchContainer batch, Func<IAddressedBatch, bool> isRepeat)
+    {
+        if (batch is not IBatchContainerBatch { BatchContainers: var several })
+            return isRepeat((IAddressedBatch)batch) ? null : (IAddressedBatch)batch;
+        var first = several.FindIndex(one => !isRepeat((IAddressedBatch)one));
+        if (first < 0)
+            return null;
+        several.RemoveRange(0, first);
+        return (IAddressedBatch)several[0];
+    }
+
+    /// <summary>Calls the subscriber until it succeeds, or until it has failed by its own fault for long enough.</summary>
+    /// <returns>False if an operator has released its class.</returns>
+    private async Task<bool> SendAsync(Delivery delivery, Recipient recipient)
+    {
+        var type = delivery.Call.TargetId.Type;
+        var wasLong = false;
+        for (var pause = Pauses.First; ; pause = Pauses.After(pause))
+        {
+            if (IsAway(type))
+            {
+                if (!await WaitForClassAsync(type, recipient).ConfigureAwait(true))
+                {
+                    delivery.Call.Result = null;
+                    return false;
+                }
+
+                delivery.ExcusedAt = time.GetTimestamp();
+            }
+
+            var (silos, calledAt, wasBusy) = (classes.Current.Version, time.GetTimestamp(), false);
+            try
+            {
+                await delivery.SendAsync().ConfigureAwait(true);
+                return true;
+            }
+            catch (Exception error) when (error is not ClientNotAvailableException)
+            {
+                var isOutage = await outages.ExplainAsync(error).ConfigureAwait(true) || silos != classes.Current.Version;
+                var took = time.GetElapsedTime(calledAt);
+                if (!isOutage && (wasBusy = Outages.WasBusy(error)))
+                {
+                    // The next attempt follows as soon as the group has room. Orleans' own pause might miss that moment.
+                    await Task.Delay(pause, time, Stopping).ConfigureAwait(true);
+                    isOutage = await outages.StaysBusyAsync().WaitAsync(Stopping).ConfigureAwait(true);
+                    delivery.ExcusedAt ??= calledAt;
+                }
+
+                if (isOutage)
+                {
+                    (delivery.ExcusedAt, wasLong) = (time.GetTimestamp(), false);
+                }
+                else if (!wasLong && took > maxTime / 2)
+                {
+                    // An outage, or a pause of this silo, may have begun and ended within the call. So it is never the last one.
+                    wasLong = true;
+                }
+                else if (delivery.ExcusedAt is not { } since || time.GetElapsedTime(since) > maxTime + pause)
+                {
+                    var failure = new Failure(delivery.Call.TargetId, delivery.Batch.SequenceToken, TokensOf(delivery.Batch), error);
+                    _failures.AddOrUpdate(delivery.Subscription, failure);
+                    throw;
+                }
+            }
+
+            if (!wasBusy)
+                await Task.Delay(pause, time, Stopping).ConfigureAwait(true);
+        }
+    }
+
+    private static List<StreamSequenceToken> TokensOf(IBatchContainer batch) => batch is IBatchContainerBatch several
+        ? [.. several.BatchContainers.SelectMany(TokensOf)]
+        : [new EventSequenceTokenV2(batch.SequenceToken.SequenceNumber)];
+
+    /// <remarks>A missed class gets nothing from this agent. It would tell the next one that it has the earlier events too.</remarks>
+    private bool IsAway(GrainType type) => classes.Current.IsAbsent(type) || missed.Contains(type);
+
+    /// <returns>False if an operator has released the class.</returns>
+    private async Task<bool> WaitForClassAsync(GrainType type, Recipient recipient)
+    {
+        recipient.Awaited = ClassView.ClassOf(type);
+        using var waiting = status.Await(ClassView.ClassOf(type));
+        while (IsAway(type) && !classes.Current.Released.Contains(ClassView.ClassOf(type)))
+            await Task.Delay(Pauses.Longest / 2, time, Stopping).ConfigureAwait(true);
+        recipient.Awaited = null;
+        return !IsAway(type);
+    }
+
+    /// <param name="Token">The token by which Orleans knows the call.</param>
+    private sealed record Failure(GrainId Subscriber, StreamSequenceToken Token, List<StreamSequenceToken> Tokens, Exception Error);
+
+    /// <summary>One call of the agent, which can be sent several times.</summary>
+    private sealed class Delivery(IOutgoingGrainCallContext call, StreamCall request)
+    {
+        private const int MaxRewindAttempts = 5;
+
+        private readonly RepeatableCall _repeatable = new(call);
+
+        public IOutgoingGrainCallContext Call => call;
+
+        public GuidId Subscription { get; } = request.Subscription;
+
+        public IBatchContainer Batch { get; } = request.Batch;
+
+        public bool LosesContext { get; init; }
+
+        /// <summary>An empty batch before the position at which an earlier agent has left the subscription; mostly null.</summary>
+        public EventBatch? Rewind { get; set; }
+
+        /// <summary>When the subscriber's own time began; null if Orleans' clock is right.</summary>
+        public long? ExcusedAt { get; set; }
+
+        /// <remarks>
+        /// For a rewind, it sends the empty batch without a handshake, until the subscriber refuses it. One without a token accepts it
+        /// once. So its refusal names this batch or its own token, and the agent continues there. One without an observer never refuses.
+        /// </remarks>
+        public async Task SendAsync()
+        {
+            if (LosesContext)
+                Batch.ImportRequestContext();
+            for (var attempt = 0; Rewind is { } empty && attempt < MaxRewindAttempts; attempt++)
+            {
+                await _repeatable.InvokeAsync(() => request.ReplaceBatch(empty)).ConfigureAwait(true);
+                if (call.Result is not null)
+                    return;
+            }
+
+            await _repeatable.InvokeAsync().ConfigureAwait(true);
+        }
+    }
+}

@@ -1,0 +1,31 @@
+using Orleans.Replication.Providers.Streams.Delivering;
+using Orleans.Runtime;
+using Orleans.Services;
+
+namespace Orleans.Replication.Providers.Streams;
+
+/// <summary>Answers <see cref="StreamSilos"/> of other silos. Its full name is its address, so it must not change.</summary>
+[Alias("Orleans.Replication.IStreamSilo")]
+internal interface IStreamSilo : IGrainService
+{
+    /// <summary>Returns the encoded result of <see cref="StreamAdministration.DescribeLocal"/>.</summary>
+    [Alias("Report")]
+    Task<byte[]> Report();
+
+    /// <inheritdoc cref="Outages.RefusesWrites"/>
+    [Alias("RefusesWrites")]
+    Task<bool> RefusesWrites();
+
+    /// <inheritdoc cref="Outages.IsBusy"/>
+    /// <remarks>Only for silos that announce <see cref="StreamSilos.ReportsLoad"/>.</remarks>
+    [Alias("IsBusy")]
+    Task<bool> IsBusy();
+
+    /// <inheritdoc cref="ReplicatedSubscribers.Owns"/>
+    [Alias("Owns")]
+    Task<bool> Owns(GrainId grain, GuidId subscription);
+
+    /// <summary>Repeats the request of an agent on this silo, if the activation there still owns the subscription.</summary>
+    [Alias("Forward")]
+    Task<(bool IsOwner, object? Result)> Forward(GrainId grain, GuidId subscription, object request);
+}

@@ -1,0 +1,43 @@
+using Orleans.Replication.Lifecycle;
+using Orleans.Runtime;
+using Orleans.Runtime.Services;
+
+namespace Orleans.Replication.Providers.Streams.Delivering;
+
+/// <summary>Calls the other silos about streams. It uses Orleans' connections, so it reaches those without a replica.</summary>
+internal sealed class StreamSilos(
+    IServiceProvider services, ISiloStatusOracle silos, IClusterManifestProvider manifests, TimeProvider time)
+    : GrainServiceClient<IStreamSilo>(services)
+{
+    public static readonly Announcement Answers = new("replication-stream-silo");
+    public static readonly Announcement ReportsLoad = new("replication-stream-load");
+
+    /// <summary>True if the cluster has another silo, running or not.</summary>
+    public bool HasHadOthers => silos.GetApproximateSiloStatuses().Keys.Any(silo => !silo.Endpoint.Equals(silos.SiloAddress.Endpoint));
+
+    /// <summary>False while an active silo runs a release without <see cref="IStreamSilo.IsBusy"/>.</summary>
+    public bool AllReportLoad => silos.GetApproximateSiloStatuses(onlyActive: true).Keys.All(silo => ReportsLoad.MayBeMadeBy(silo, manifests));
+
+    public IStreamSilo Of(SiloAddress silo) => GetGrainService(silo);
+
+    public bool IsActive(SiloAddress silo) => silos.GetApproximateSiloStatus(silo) == SiloStatus.Active;
+
+    /// <summary>Asks all at once, and never fails. Leaves out silos of earlier releases.</summary>
+    public Task<(SiloAddress Silo, bool HasAnswered, T? Answer)[]> AskOthersAsync<T>(Func<IStreamSilo, Task<T>> ask, TimeSpan patience)
+    {
+        return Task.WhenAll(silos.GetApproximateSiloStatuses(onlyActive: true).Keys.Where(IsAsked).Select(AskAsync));
+
+        async Task<(SiloAddress, bool, T?)> AskAsync(SiloAddress silo)
+        {
+            var asking = ask(Of(silo));
+            asking.Ignore();
+            await ((Task)asking).WaitAsync(patience, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            return asking.IsCompletedSuccessfully ? (silo, true, await asking.ConfigureAwait(false)) : (silo, false, default);
+        }
+    }
+
+    /// <summary>False for a silo that is known to run an earlier release.</summary>
+    public bool CanAnswer(SiloAddress silo) => Answers.MayBeMadeBy(silo, manifests);
+
+    private bool IsAsked(SiloAddress silo) => !silo.Equals(silos.SiloAddress) && CanAnswer(silo);
+}

@@ -1,0 +1,56 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Internals;
+using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Replication.Providers.Streams.Publishing;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.Streams.Delivering;
+
+/// <summary>
+/// Passes Orleans' calls about subscriptions to <see cref="SubscriptionStarter"/>, <see cref="MissedSubscriptions"/> and
+/// <see cref="ReplicatedSubscribers"/>. All other calls cost one comparison.
+/// </summary>
+internal sealed class SubscriptionFilter(
+    InternalParts parts, StreamInternals internals, SubscriptionStarter starter, ReplicatedSubscribers replicated, IServiceProvider services)
+    : IIncomingGrainCallFilter
+{
+    private readonly bool _servesReplicated = parts.Has(StreamParts.ForReplicatedSubscribers);
+
+    /// <inheritdoc/>
+    public Task Invoke(IIncomingGrainCallContext context) => internals.Recognize(context.Request) switch
+    {
+        { Method: StreamMethod.Subscribe } call => RegisterAsync(context, call.Stream),
+        { Method: StreamMethod.List } call when services.GetKeyedService<EventLogs>(call.Stream.ProviderName) is not null =>
+            MissedSubscriptions.SendAsync(internals, context, call.Stream),
+        { Method: StreamMethod.RemoveSubscriber } call when StreamQueue.Of(context.TargetContext) is { } queue =>
+            queue.MissedSubscriptions.ReceiveAsync(context, call),
+        { IsToSubscriber: true } call when _servesReplicated && replicated.IsReplicated(context.TargetContext) =>
+            replicated.ReceiveAsync(context, call),
+        _ => context.Invoke(),
+    };
+
+    /// <summary>Runs within the <see cref="DeliveryFilter"/>, because each further filter slows all calls.</summary>
+    /// <exception cref="NotSupportedException">A replicated grain cannot subscribe with this version of Orleans.</exception>
+    public Task CallRegistryAsync(IOutgoingGrainCallContext context, StreamCall call)
+    {
+        if (context.SourceContext is { } source && replicated.IsReplicated(source))
+        {
+            if (!_servesReplicated)
+                parts.Require($"The subscription of the [Replicated] grain {source.GrainId}", StreamParts.ForReplicatedSubscribers);
+            if (call.Method == StreamMethod.Subscribe && call.Subscriber == source.GrainId)
+                replicated.OnSubscribing(source, call.Subscription);
+            else if (call.Method == StreamMethod.List && call.Subscriber == source.GrainId)
+                replicated.OnListing(source);
+            else if (call.Method == StreamMethod.Unsubscribe)
+                replicated.OnUnsubscribing(source, call.Subscription);
+        }
+
+        return call.Method == StreamMethod.Subscribe ? starter.SubscribeAsync(context, call.Subscription, call.Stream) : context.Invoke();
+    }
+
+    private async Task RegisterAsync(IIncomingGrainCallContext context, QualifiedStreamId stream)
+    {
+        await context.Invoke().ConfigureAwait(true);
+        starter.Start(stream);
+    }
+}

@@ -1,0 +1,113 @@
+using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Runtime;
+using Orleans.Streams;
+
+namespace Orleans.Replication.Providers.Streams.Reading;
+
+/// <summary>
+/// The next events of one subscriber. When its buffer is full, it notes where it must read the log again. So a slow subscriber
+/// delays no other. Used only by the pulling agent, one turn at a time.
+/// </summary>
+/// <param name="position">The position of the first batch.</param>
+/// <param name="index">The index of the first event in that batch, or a negative number for all.</param>
+internal sealed class EventCursor(EventReader reader, StreamId stream, Recipient recipient, long position, int index) : IQueueCacheCursor
+{
+    public const long None = Progress.None;
+
+    /// <summary>After a failure, Orleans continues or drops the subscriber within a few calls. It may leave the cursor open.</summary>
+    private static readonly TimeSpan AbandonedAfter = TimeSpan.FromMinutes(10);
+
+    private readonly Queue<EventBatch> _buffer = [];
+
+    /// <summary>The batches that the agent has taken and may not have delivered.</summary>
+    private readonly List<EventBatch> _taken = [];
+    private EventBatch? _current;
+    private long _bytes;
+    private long _round;
+    private long? _failedAt;
+    private bool _hasBegun;
+
+    public StreamId Stream => stream;
+
+    public Recipient Recipient => recipient;
+
+    public int Hash { get; } = StreamIndex.HashOf(stream.Namespace.Span, stream.Key.Span);
+
+    /// <summary>The position from which the buffer lacks events; <see cref="None"/> if it has all that the reader has read.</summary>
+    public long Missing { get; set; } = None;
+
+    /// <summary>The batch before the cursor's position. Orleans has named it, and expects to find it first.</summary>
+    public EventBatch? First { get; set; }
+
+    /// <summary>True if it is worth reading the log again.</summary>
+    public bool IsHungry => Missing != None && _bytes < reader.CursorBytes / 2;
+
+    /// <summary>True if the subscriber only waits for the reader.</summary>
+    public bool IsStarved => Missing != None && _buffer.Count == 0;
+
+    /// <summary>The first position that the subscriber may still need; <see cref="None"/> if it has received everything.</summary>
+    public long Undelivered => _failedAt is { } failed && reader.Time.GetElapsedTime(failed) > AbandonedAfter
+        ? None
+        : (_taken.FirstOrDefault() ?? First)?.Position ?? (_buffer.TryPeek(out var next) ? next.Position : Missing);
+
+    public EventBatch? FindTaken(long at) => _taken.Find(batch => batch.Position == at && !batch.IsEmpty);
+
+    /// <summary>Adds the next batch of the stream, unless earlier ones are missing.</summary>
+    /// <remarks>An empty batch is worth a call only as the first one: the subscriber may not have named its start yet.</remarks>
+    public void Offer(EventBatch batch)
+    {
+        if (Missing != None || batch.Position < position || (batch.IsEmpty && _hasBegun))
+            return;
+        if (_bytes >= reader.CursorBytes)
+        {
+            Missing = batch.Position;
+            return;
+        }
+
+        _hasBegun |= recipient.HasNamedStart || !reader.Progress.MayRepeat(batch.Position);
+        _buffer.Enqueue(batch.For(recipient, batch.Position == position ? index : EventBatch.NoEvent));
+        Account(batch.Bytes);
+    }
+
+    /// <inheritdoc/>
+    public IBatchContainer? GetCurrent(out Exception? exception)
+    {
+        exception = null;
+        return _current;
+    }
+
+    /// <inheritdoc/>
+    /// <remarks>
+    /// The agent asks for a batch when it has delivered the previous one. With <c>BatchContainerBatchSize</c>, it takes several
+    /// in one turn. Then only a call in a later round of the reader proves the delivery.
+    /// </remarks>
+    public bool MoveNext()
+    {
+        if (!reader.TakesSeveral || _round != reader.Round)
+            _taken.Clear();
+        (_round, _failedAt, _current, First) = (reader.Round, null, First, null);
+        if (_current is null && _buffer.TryDequeue(out _current))
+            Account(-_current.Bytes);
+        if (_current is not null)
+            _taken.Add(_current);
+        return _current is not null;
+    }
+
+    /// <inheritdoc/>
+    public void Refresh(StreamSequenceToken token)
+    {
+    }
+
+    /// <inheritdoc/>
+    public void RecordDeliveryFailure() => _failedAt = reader.Time.GetTimestamp();
+
+    /// <inheritdoc/>
+    public void Dispose()
+    {
+        reader.Remove(this);
+        _buffer.Clear();
+        Account(-_bytes);
+    }
+
+    private void Account(long bytes) => (_bytes, reader.BufferedBytes) = (_bytes + bytes, reader.BufferedBytes + bytes);
+}
