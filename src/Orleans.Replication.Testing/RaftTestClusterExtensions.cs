@@ -1,6 +1,7 @@
-using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging.Abstractions;
 using Orleans.Configuration;
+using Orleans.Replication.Internals;
 using Orleans.Replication.Testing;
 using Orleans.Replication.Testing.Silos;
 
@@ -25,19 +26,8 @@ public static class RaftTestClusterExtensions
         this InProcessTestClusterBuilder builder, Action<RaftReplicationOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
-        if (SiloGroup.Find(builder.PortAllocator) is not { } group)
-        {
-            group = new SiloGroup(() => builder.Options.InitialSilosCount);
-
-            // The property has no setter. If Orleans renames the field, the folders are deleted when the process ends.
-            typeof(InProcessTestClusterBuilder)
-                .GetField($"<{nameof(builder.PortAllocator)}>k__BackingField", BindingFlags.Instance | BindingFlags.NonPublic)?
-                .SetValue(builder, new ClusterLifetime(builder.PortAllocator, group.CleanUp));
-            group.BelongTo(builder.PortAllocator);
-            builder.ConfigureSilo((_, silo) => TestSetup.AddTo(silo, group));
-            builder.ConfigureClientHost(client => TestSetup.AddToClient(client.Services, group));
-        }
-
+        if (SiloGroup.Find(builder.PortAllocator) is null)
+            AddGroup(builder, new(NullLoggerFactory.Instance));
         return configure is null ? builder : builder.ConfigureSilo((_, silo) => silo.Services.Configure(configure));
     }
 
@@ -77,6 +67,21 @@ public static class RaftTestClusterExtensions
             () => cluster.Silos.OfType<InProcessSiloHandle>(),
             silo => cluster.KillSiloAsync(silo),
             async silo => (InProcessSiloHandle)(await cluster.RestartSiloAsync(silo).ConfigureAwait(false))!);
+    }
+
+    /// <param name="builder">The builder.</param>
+    /// <param name="parts">Has no log. Each silo reports a missing part in its own.</param>
+    internal static void AddGroup(InProcessTestClusterBuilder builder, InternalParts parts)
+    {
+        var group = new SiloGroup(() => builder.Options.InitialSilosCount);
+        TestClusterPorts.TrySet(parts, builder, new ClusterLifetime(builder.PortAllocator, group.CleanUp));
+        group.BelongTo(builder.PortAllocator);
+        builder.ConfigureSilo((_, silo) =>
+        {
+            TestSetup.AddTo(silo, group);
+            StartCheck.AddTo(silo.Services, TestClusterPorts.Check);
+        });
+        builder.ConfigureClientHost(client => TestSetup.AddToClient(client.Services, group));
     }
 
     private static SiloGroup GroupOf(ITestClusterPortAllocator ports) => SiloGroup.Find(ports)

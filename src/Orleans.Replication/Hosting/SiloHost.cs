@@ -1,7 +1,7 @@
-using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Internals;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
 
@@ -12,8 +12,8 @@ namespace Orleans.Replication.Hosting;
 /// disposed. The host itself stops nothing after a failed start. Orleans then stops only a silo that was already active,
 /// and only while the container is being disposed, when the silo can no longer record its end.
 /// </summary>
-internal sealed partial class SiloHost(IHost inner, SiloHost.Progress progress, TimeProvider time, ILoggerFactory loggers)
-    : IHost, IAsyncDisposable
+internal sealed partial class SiloHost(
+    IHost inner, SiloHost.Progress progress, InternalParts parts, TimeProvider time, ILoggerFactory loggers) : IHost, IAsyncDisposable
 {
     /// <summary>The time to deactivate grains, and to hand over leases and leadership, after a failed start.</summary>
     private static readonly TimeSpan Grace = TimeSpan.FromSeconds(5);
@@ -34,6 +34,7 @@ internal sealed partial class SiloHost(IHost inner, SiloHost.Progress progress, 
         var host = services.LastOrDefault(service => service.ServiceType == typeof(IHost) && !service.IsKeyedService);
         if (host?.ImplementationFactory is not { } create)
             return;
+        StartCheck.AddTo(services, SiloEnd.Check);
         var progress = new Progress();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(progress);
         services[services.IndexOf(host)] = ServiceDescriptor.Singleton<IHost>(
@@ -95,17 +96,13 @@ internal sealed partial class SiloHost(IHost inner, SiloHost.Progress progress, 
         {
             await silo.StopAsync(grace).ConfigureAwait(false);
         }
-        catch (InvalidOperationException) when (FindEnd(silo) is { } end)
+        catch (InvalidOperationException) when (SiloEnd.Find(parts, silo) is { } end)
         {
             // Orleans refuses to stop a silo that was not active yet. Its lifecycle stops the stages that have begun.
             await Services.GetRequiredService<ISiloLifecycleSubject>().OnStop(grace).ConfigureAwait(false);
             end.TrySetResult(0);
         }
     }
-
-    /// <summary>Returns the source of <see cref="Silo.SiloTerminated"/>. Disposing a stopped silo waits for that task.</summary>
-    private static TaskCompletionSource<int>? FindEnd(Silo silo) => typeof(Silo)
-        .GetField("siloTerminatedTask", BindingFlags.Instance | BindingFlags.NonPublic)?.GetValue(silo) as TaskCompletionSource<int>;
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "The silo could not be stopped completely. The other silos will detect its end.")]
     private partial void LogNotStopped(Exception exception);

@@ -12,8 +12,9 @@ using Orleans.Providers;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Internals;
 using Orleans.Replication.ProviderSupport;
+using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Runtime;
 using Orleans.Storage;
 using Orleans.Transactions;
@@ -21,16 +22,9 @@ using Orleans.Transactions;
 namespace Orleans.Replication.Hosting;
 
 /// <summary>Finds what Orleans keeps in grain storage for each grain class, and publishes that in the grain manifest.</summary>
-internal sealed class StateDeclarations(IServiceProvider services) : IStateDeclarations, IGrainPropertiesProvider
+internal sealed class StateDeclarations(IServiceProvider services, SystemStates system) : IStateDeclarations, IGrainPropertiesProvider
 {
     private const string Property = "replication-rows";
-
-    // This grain of Orleans opens its state in code, and both classes are internal.
-    private const string Subscriptions = "Orleans.Streams.PubSubRendezvousGrain";
-    private const string SubscriptionsState = "Orleans.Streams.PubSubGrainState";
-
-    // Every silo has this class. With any key, it would fit each row of a database that has the state name "state".
-    private const string Versions = "Orleans.Runtime.Versions.VersionStoreGrain";
 
     private readonly ConcurrentDictionary<Type, List<(StateMapping State, Type Declared)>> _classes = [];
     private Tuple<ClusterManifest, IReadOnlyList<StateMapping>>? _all;
@@ -58,11 +52,16 @@ internal sealed class StateDeclarations(IServiceProvider services) : IStateDecla
         services.GetServices<ProviderClaim>().Select(provider => provider.Name).ToHashSet(),
         services.GetRequiredService<IServiceProviderIsKeyedService>());
 
-    public static void AddTo(IServiceCollection services) => services
-        .AddSingleton<GrainClasses>()
-        .AddSingleton<StateDeclarations>()
-        .AddSingleton<IStateDeclarations>(provider => provider.GetRequiredService<StateDeclarations>())
-        .AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<StateDeclarations>());
+    public static void AddTo(IServiceCollection services)
+    {
+        StartCheck.AddTo(services, SystemStates.Check);
+        services
+            .AddSingleton<GrainClasses>()
+            .AddSingleton<SystemStates>()
+            .AddSingleton<StateDeclarations>()
+            .AddSingleton<IStateDeclarations>(provider => provider.GetRequiredService<StateDeclarations>())
+            .AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<StateDeclarations>());
+    }
 
     public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
     {
@@ -74,9 +73,7 @@ internal sealed class StateDeclarations(IServiceProvider services) : IStateDecla
 
     /// <remarks>Subscriptions are in the storage provider with the name of their stream provider, if there is one.</remarks>
     public string? PlaceOf(StateMapping declared, GrainId grain) =>
-        declared.Class == Subscriptions && grain.Key.ToString().Split('/') is [{ Length: > 0 } streams, _, ..]
-            ? StorageOf(streams) ?? declared.Place
-            : declared.Place;
+        system.FindStreamProvider(declared.Class, grain) is { } streams ? StorageOf(streams) ?? declared.Place : declared.Place;
 
     public Type? TypeOf(string? provider, StateId state)
     {
@@ -99,13 +96,14 @@ internal sealed class StateDeclarations(IServiceProvider services) : IStateDecla
 
     private IEnumerable<(StateMapping, Type)> Read(Type grainClass)
     {
-        if (grainClass.FullName == Subscriptions && grainClass.Assembly.GetType(SubscriptionsState) is { } state)
+        if (system.FindSubscriptionsState(grainClass) is { } state)
             yield return (Map(grainClass.Name, StorageOf(ProviderConstants.DEFAULT_PUBSUB_PROVIDER_NAME)), state);
         foreach (var (name, place, declared) in Claims.StatesOf(grainClass))
         {
             if (Is(DataNames.Storage, declared))
             {
-                var only = grainClass.FullName == Versions ? services.GetRequiredService<IOptions<ClusterOptions>>().Value.ClusterId : null;
+                // Every silo has this class. With any key, it would fit each row of a database that has the state name "state".
+                var only = system.IsVersionStore(grainClass) ? services.GetRequiredService<IOptions<ClusterOptions>>().Value.ClusterId : null;
                 yield return (Map(name, place) with { OnlyKey = only }, declared);
             }
             else if (Is(DataNames.Transactions, declared))

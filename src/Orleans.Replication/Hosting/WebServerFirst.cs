@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Orleans.Replication.Hosting;
+using Orleans.Replication.Internals;
 
 namespace Orleans.Hosting;
 
@@ -21,8 +22,13 @@ public static partial class RaftReplicationExtensions
         ArgumentNullException.ThrowIfNull(builder);
 
         var atStart = ServiceDescriptor.Singleton<IHostedService>(
-            provider => new WebServerOrder.WebServerMover(Unwrap(provider.GetRequiredService<IHost>())));
-        builder.ConfigureServices((_, services) => services.Add(atStart));
+            provider => new WebServerOrder.WebServerMover(
+                Unwrap(provider.GetRequiredService<IHost>()), provider.GetRequiredService<InternalParts>()));
+        builder.ConfigureServices((_, services) =>
+        {
+            InternalParts.AddTo(services);
+            services.Add(atStart);
+        });
 
         // WebApplicationBuilder adds the web server when it builds the application. Only these callbacks run later.
         return builder.ConfigureContainer<object>((_, container) =>

@@ -1,25 +1,26 @@
-using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging.Abstractions;
 using Orleans.Hosting;
+using Orleans.Replication.Internals;
 
 namespace Orleans.Replication.Hosting;
 
 /// <summary>Makes the web server the first hosted service to start, and the first to stop.</summary>
 internal static class WebServerOrder
 {
-    /// <summary>The service that runs the web server. ASP.NET Core has no public name for it.</summary>
-    private const string WebServerService = "Microsoft.AspNetCore.Hosting.GenericWebHostService";
+    private const string Feature = $"{nameof(RaftReplicationExtensions.StartWebServerFirst)}()";
 
     private static InvalidOperationException NoWebServer() =>
         new($"{nameof(RaftReplicationExtensions.StartWebServerFirst)} found no web server in this application. Remove the call.");
 
     public static void MoveWebServer(IServiceCollection services)
     {
-        var descriptor = services.LastOrDefault(
-            service => service.ServiceType == typeof(IHostedService) && service.ImplementationType?.FullName == WebServerService)
+        // The container does not exist yet. A refusal needs no log.
+        var parts = services.LastOrDefault(service => service.ServiceType == typeof(InternalParts))?.ImplementationInstance as InternalParts;
+        var type = new HostedServices(parts ?? new(NullLoggerFactory.Instance), Feature).FindWebServerType() ?? throw NoWebServer();
+        var descriptor = services.LastOrDefault(service => service.ServiceType == typeof(IHostedService) && service.ImplementationType == type)
             ?? throw NoWebServer();
-        var type = descriptor.ImplementationType!;
         services.Remove(descriptor);
         services.AddSingleton(type);
 
@@ -33,24 +34,26 @@ internal static class WebServerOrder
     /// Changes the order when the host starts. Another container, such as Autofac, has copied the registrations before
     /// any callback sees the web server. Only the host's own list can still be changed, and it is private.
     /// </summary>
-    public sealed class WebServerMover(IHost host) : IHostedLifecycleService
+    public sealed class WebServerMover(IHost host, InternalParts parts) : IHostedLifecycleService
     {
         public Task StartingAsync(CancellationToken cancellationToken)
         {
-            var field = host.GetType().GetField("_hostedServices", BindingFlags.Instance | BindingFlags.NonPublic);
-            if (field?.FieldType != typeof(IEnumerable<IHostedService>)
-                || field.GetValue(host) is not IEnumerable<IHostedService> services)
+            var hosted = new HostedServices(parts, Feature);
+            if (!hosted.TryChange(host, Reorder))
             {
                 throw new InvalidOperationException(
                     $"{nameof(RaftReplicationExtensions.StartWebServerFirst)} cannot change the order of the hosted services of {host.GetType()}. "
                     + "Use the default service provider, or remove the call.");
             }
 
-            var server = services.LastOrDefault(service => service.GetType().FullName == WebServerService) ?? throw NoWebServer();
-            IHostedService[] ordered =
-                [new FirstToStart(server), .. services.Where(service => service != server), new FirstToStop(server)];
-            field.SetValue(host, ordered);
             return Task.CompletedTask;
+
+            IEnumerable<IHostedService> Reorder(IEnumerable<IHostedService> services)
+            {
+                var type = hosted.FindWebServerType();
+                var server = services.LastOrDefault(service => service.GetType() == type) ?? throw NoWebServer();
+                return [new FirstToStart(server), .. services.Where(service => service != server), new FirstToStop(server)];
+            }
         }
 
         public Task StartAsync(CancellationToken cancellationToken) => Task.CompletedTask;

@@ -60,6 +60,29 @@ public sealed class WebServerFirstTests : IDisposable
         }
     }
 
+    [Theory]
+    [InlineData("GenericWebHostService", false)]
+    [InlineData("GenericWebHostService", true)]
+    [InlineData("Host._hostedServices", true)]
+    public Task Without_an_internal_part_it_refuses(string part, bool otherContainer)
+    {
+        var missing = new MissingPart(part);
+        return missing.AssertRefusesAsync(async () =>
+        {
+            await using var app = Build([], missing.AddTo, otherContainer).App;
+            await app.StartInTimeAsync(TestContext.Current.CancellationToken);
+        });
+    }
+
+    [Fact]
+    public async Task The_default_container_needs_no_list_of_the_host()
+    {
+        await using var app = Build([], new MissingPart("Host._hostedServices").AddTo).App;
+        await app.StartInTimeAsync(TestContext.Current.CancellationToken);
+        Assert.True(app.Lifetime.ApplicationStarted.IsCancellationRequested);
+        await app.StopInTimeAsync();
+    }
+
     private static string MissingPeer()
     {
         using var identity = PeerIdentity.Generate();

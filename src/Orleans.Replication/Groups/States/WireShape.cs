@@ -2,6 +2,7 @@ using System.Collections.ObjectModel;
 using System.Globalization;
 using System.Runtime.CompilerServices;
 using System.Text;
+using Orleans.Serialization.Codecs;
 using Orleans.Serialization.Serializers;
 
 namespace Orleans.Replication.Groups.States;
@@ -38,6 +39,12 @@ internal sealed class WireShape(WireKind kind)
 
     private static readonly Type[] Lists =
         [typeof(List<>), typeof(Queue<>), typeof(Stack<>), typeof(Collection<>), typeof(Memory<>), typeof(ReadOnlyMemory<>)];
+
+    private static readonly Type[] SurrogateCodecs =
+    [
+        typeof(SurrogateCodec<,,>), typeof(ValueTypeSurrogateCodec<,,>), typeof(ReferenceTypeSurrogateCodec<,>),
+        typeof(GeneralizedReferenceTypeSurrogateCodec<,>), typeof(GeneralizedValueTypeSurrogateCodec<,>),
+    ];
 
     public WireKind Kind => kind;
 
@@ -121,9 +128,7 @@ internal sealed class WireShape(WireKind kind)
     {
         for (var codec = codecs.TryGetCodec(type)?.GetType(); codec is not null; codec = codec.BaseType)
         {
-            if (codec.Name.Contains("SurrogateCodec", StringComparison.Ordinal)
-                && codec.Assembly == typeof(IFieldCodecProvider).Assembly
-                && codec.GenericTypeArguments is [_, var surrogate, ..])
+            if (codec.GenericTypeArguments is [_, var surrogate, ..] && SurrogateCodecs.Contains(codec.GetGenericTypeDefinition()))
                 return surrogate;
         }
 

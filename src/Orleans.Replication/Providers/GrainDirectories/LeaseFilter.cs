@@ -1,3 +1,5 @@
+using Orleans.Replication.Internals;
+
 namespace Orleans.Replication.Providers.GrainDirectories;
 
 /// <summary>
@@ -6,8 +8,6 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 /// </summary>
 internal sealed class LeaseFilter(LeasedActivations activations, SiloLease lease) : IIncomingGrainCallFilter
 {
-    private const string TimerInterface = "IGrainTimerInvoker";
-
     /// <inheritdoc/>
     /// <remarks>Runs for each call on this silo. With a valid lease, a call that completes at once allocates nothing.</remarks>
     public Task Invoke(IIncomingGrainCallContext context)
@@ -53,7 +53,7 @@ internal sealed class LeaseFilter(LeasedActivations activations, SiloLease lease
     /// <returns>False if the call must fail.</returns>
     private async Task<bool> WaitAsync(IIncomingGrainCallContext call, LeasedActivation activation)
     {
-        var (number, isTimer) = (activation.Lease, call.InterfaceName.EndsWith(TimerInterface, StringComparison.Ordinal));
+        var (number, isTimer) = (activation.Lease, TimerTicks.IsTick(call));
         var limit = isTimer ? Timeout.InfiniteTimeSpan : call.Request.GetDefaultResponseTimeout();
         if (!await lease.WaitForVerdictAsync(number, limit, CancellationToken.None).ConfigureAwait(false))
             return false;

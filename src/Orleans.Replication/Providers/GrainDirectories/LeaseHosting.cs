@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Internals;
 using Orleans.Replication.Lifecycle;
 using Orleans.Runtime;
 using Orleans.Runtime.GrainDirectory;
@@ -20,6 +21,7 @@ internal static class LeaseHosting
         services.TryAddSingleton<ILeaseClient, LeaseClient>();
         services.AddSingleton<SiloLease>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<SiloLease>());
+        InternalParts.AddTo(services);
         services.AddSingleton<IConfigurationValidator, Validator>();
         services.AddSingleton<LeasedActivations>();
         services.AddSingleton<IFencingTokens>(provider => provider.GetRequiredService<LeasedActivations>());
@@ -40,7 +42,7 @@ internal static class LeaseHosting
         });
     }
 
-    private sealed class Validator(IOptions<RaftReplicationOptions> options) : IConfigurationValidator
+    private sealed class Validator(IOptions<RaftReplicationOptions> options, InternalParts parts) : IConfigurationValidator
     {
         public void ValidateConfiguration()
         {
@@ -51,6 +53,9 @@ internal static class LeaseHosting
                     $"{nameof(RaftReplicationOptions)}.{nameof(RaftReplicationOptions.ActivationLease)} is {length}. "
                     + "Set it to a time from 1 s to 10 minutes, or to 00:00:00 to switch the lease off.");
             }
+
+            if (length != TimeSpan.Zero)
+                TimerTicks.Require(parts, "The activation lease of a Raft grain directory");
         }
     }
 }

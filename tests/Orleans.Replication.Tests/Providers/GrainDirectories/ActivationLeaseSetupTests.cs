@@ -21,7 +21,7 @@ public sealed class ActivationLeaseSetupTests
     [InlineData("00:11:00")]
     public void A_length_outside_the_limits_is_refused(string length)
     {
-        var services = new ServiceCollection()
+        var services = new ServiceCollection().AddLogging()
             .Configure<RaftReplicationOptions>(options => options.ActivationLease = TimeSpan.Parse(length, null));
         LeaseHosting.AddTo(services);
         using var provider = services.BuildServiceProvider();

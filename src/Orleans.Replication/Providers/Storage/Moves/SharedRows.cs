@@ -14,6 +14,7 @@ internal sealed class SharedRows
     /// <summary>Whether several states have a row, by the hash of its key.</summary>
     private readonly Dictionary<ulong, bool> _values = [];
 
+    /// <remarks>The class is public, but in a package that this one does not reference.</remarks>
     public static bool AreCommonIn(IGrainStorage target) => target.GetType().Name == "AdoNetGrainStorage";
 
     public static async Task<SharedRows> FindAsync(MovedRows rows, IGrainStorage target, CancellationToken cancellationToken)

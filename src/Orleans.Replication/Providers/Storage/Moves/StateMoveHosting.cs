@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Internals;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Runtime;
 using Orleans.Storage;
@@ -31,6 +32,7 @@ public static partial class RaftReplicationExtensions
                 ? new StatesMoveOut(services, StateMoves.Of(services, name), target, options)
                 : throw new OrleansConfigurationException(
                     $"The states of '{name}' cannot move to '{target}'. Name another storage provider of this silo."));
+        StartCheck.AddTo(builder.Services, parts => SystemStates.Require(parts, $"The move of states out of '{name}'"));
         return builder;
     }
 }

@@ -5,6 +5,7 @@ using Orleans.Metadata;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Internals;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Storage.Moves;
@@ -86,6 +87,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         StoreMoves.Add(services, StateMoves.NameOf(DataNames.MoveIn, name), provider =>
             new StatesMoveIn(provider, name, StateMoves.Of(provider, name), provider.GetRequiredKeyedService<IOldStates>(name), options));
         services.AddKeyedSingleton(name, (provider, _) => create(provider, options));
+        StartCheck.AddTo(services, parts => SystemStates.Require(parts, $"The move of states into '{name}'"));
     }
 
     /// <summary>Begins the move. After a correction of the key format, waits until it has begun again.</summary>
