@@ -56,13 +56,15 @@ internal sealed class BuildCheck(SerializerSessionPool sessions, TypeConverter n
     /// For a collection without a serializer, such as a collection expression, Orleans names the codec of the declared
     /// interface. It writes the items like those of the class that this method returns. Other types are returned as they are.
     /// </summary>
-    private static Type WrittenAs(Type named) => named.Assembly != typeof(IFieldCodec).Assembly ? named : named.BaseType?.Name switch
-    {
-        "ListInterfaceCodec`2" => typeof(List<>).MakeGenericType(named.GenericTypeArguments),
-        "SetInterfaceCodec`2" => typeof(HashSet<>).MakeGenericType(named.GenericTypeArguments),
-        "DictionaryInterfaceCodec`3" => typeof(Dictionary<,>).MakeGenericType(named.GenericTypeArguments),
-        _ => named,
-    };
+    internal static Type WrittenAs(Type named) => named.Assembly != typeof(IFieldCodec).Assembly ? named : (
+        from contract in named.GetInterfaces()
+        where contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IFieldCodec<>)
+        let declared = contract.GenericTypeArguments[0]
+        from open in (Type[])[typeof(List<>), typeof(HashSet<>), typeof(Dictionary<,>)]
+        where declared.IsInterface && open.GetGenericArguments().Length == declared.GenericTypeArguments.Length
+        let collection = open.MakeGenericType(declared.GenericTypeArguments)
+        where collection.IsAssignableTo(declared)
+        select collection).FirstOrDefault() ?? named;
 
     private WireShape ShapeOf(Type type) =>
         _shapes.GetOrAdd(type, static (type, codecs) => WireShape.Of(WrittenAs(type), codecs), sessions.CodecProvider);
