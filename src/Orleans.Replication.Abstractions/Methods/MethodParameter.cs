@@ -65,7 +65,7 @@ internal sealed class MethodParameter
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Argument")]
 internal readonly record struct Argument([property: Id(0)] string Name, [property: Id(1)] object? Value, [property: Id(2)] bool IsDefault);
 
-/// <summary>A value of an enum, by its name. Orleans would send a number, which may mean something else in another build.</summary>
+/// <summary>A value of an enum, by its name. Orleans would send a number, which fits every enum and every integer.</summary>
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.EnumArgument")]
 internal sealed record EnumArgument([property: Id(0)] string Name);
 

@@ -40,6 +40,8 @@ public static class Older
 {
     public enum Speed { Slow, Fast }
 
+    public enum Outcome { Done, SoldOut }
+
     [GenerateSerializer]
     public sealed class Account
     {
@@ -68,6 +70,10 @@ public static class Older
         [Operation] public Order Last() => new("tea");
 
         [Operation] public Order? None() => null;
+
+        [Operation] public Outcome Sell() => Outcome.SoldOut;
+
+        [Operation] public int Report(List<Outcome> outcomes) => outcomes.Count;
 
         [Operation] public Fee Due() => new(100);
     }
@@ -117,7 +123,9 @@ public static class Older
 
 public static class Newer
 {
-    public enum Speed { Slow, Normal, Fast }
+    public enum Speed { Slow, Fast, Express }
+
+    public enum Outcome { Done, Blocked, SoldOut }
 
     public enum Level { Low, High }
 
@@ -151,6 +159,10 @@ public static class Newer
         [Operation] public Order Last() => new("tea", IsGift: true);
 
         [Operation] public Order? None() => null;
+
+        [Operation] public Outcome Sell() => Outcome.SoldOut;
+
+        [Operation] public int Report(List<Outcome> outcomes) => outcomes.Count;
 
         [Operation] public Fee Due() => new(100);
     }

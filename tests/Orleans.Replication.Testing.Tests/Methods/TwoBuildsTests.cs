@@ -65,10 +65,20 @@ public sealed class TwoBuildsTests(TwoBuilds builds) : IClassFixture<TwoBuilds>
         Assert.Equal("Account.Close", (await RefusedAsync(New, a => a.Close(), "no operation with this name")).Operation);
 
     [Fact]
-    public async Task An_enum_argument_keeps_its_name_and_an_unknown_name_is_refused()
+    public async Task An_appended_value_of_an_enum_is_refused_only_as_an_argument()
     {
         Assert.Equal("Fast", await Old.ApplyAsync(a => a.Ship(Older.Speed.Fast)));
-        await RefusedAsync(New, a => a.Ship(Newer.Speed.Normal), "parameter 'speed'");
+        Assert.Equal("Fast", await New.ApplyAsync(a => a.Ship(Newer.Speed.Fast)));
+        await RefusedAsync(New, a => a.Ship(Newer.Speed.Express), "parameter 'speed'");
+    }
+
+    [Fact]
+    public async Task An_enum_whose_numbers_have_changed_is_refused()
+    {
+        List<Newer.Outcome> outcomes = [Newer.Outcome.SoldOut];
+
+        await RefusedAsync(Old, a => a.Sell(), "Outcome.SoldOut has another number");
+        await RefusedAsync(New, a => a.Report(outcomes), "Outcome.SoldOut has another number");
     }
 
     [Fact]

@@ -75,6 +75,6 @@ internal sealed class BuildCheck(SerializerSessionPool sessions, TypeConverter n
         sessions.CodecProvider.GetCodec(method.StateType);
         sessions.CodecProvider.GetCodec(result);
         var arguments = method.Parameters.Where(parameter => !parameter.IsContext).Select(parameter => parameter.Type);
-        return new LayoutWriter(sessions, names, () => Serialized).Describe([method.StateType, result, .. arguments]);
+        return new LayoutWriter(sessions, names, () => Serialized).Describe(method.StateType, [result, .. arguments]);
     }
 }

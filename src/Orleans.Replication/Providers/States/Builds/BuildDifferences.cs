@@ -28,7 +28,7 @@ internal sealed class BuildDifferences
         {
             // A value of a type that this build lacks cannot be read at all.
             if (caller[i].Name.Length > 0 && Resolve(caller[i].Name, names) is { } type)
-                Conflict ??= Compare(i, shapeOf(type), type.Name, compared);
+                Conflict ??= Compare(i, shapeOf(type), type.Name, compared) ?? (type.IsEnum ? CompareValues(caller[i], type) : null);
         }
     }
 
@@ -44,6 +44,11 @@ internal sealed class BuildDifferences
     /// <summary>Returns why the caller must not get a result: this build has not set one of its members. Null if it may.</summary>
     public string? FindGap(Type declared, in ReadOnlySequence<byte> result) =>
         Find(declared, result, static (_, _) => true) is { } unset ? $"Its result does not have the member {unset}." : null;
+
+    /// <summary>Orleans sends a value of an enum as a number, so an inserted value changes the meaning of those after it.</summary>
+    private static string? CompareValues(TypeLayout theirs, Type own) =>
+        LayoutWriter.ValuesOf(own).Where(mine => theirs.Members.Any(value => value.Name == mine.Name && value.Place != mine.Place))
+            .Select(moved => $"Its {own.Name}.{moved.Name} has another number.").FirstOrDefault();
 
     /// <summary>Returns null if this build has no such type, or has it without a serializer.</summary>
     private Type? Resolve(string name, TypeConverter names)

@@ -1,4 +1,6 @@
 using System.Buffers;
+using System.Globalization;
+using System.Reflection;
 using Orleans.Replication.Groups.States;
 using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Codecs;
@@ -23,19 +25,22 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
     /// <summary>Returns the type of the items of an array, or the type arguments.</summary>
     public static Type[] PartsOf(Type type) => type.IsArray ? [type.GetElementType()!] : type.GenericTypeArguments;
 
-    public byte[] Describe(IEnumerable<Type> types)
-    {
-        foreach (var type in types)
-            Find(type);
-        while (_waiting.TryDequeue(out var type))
-        {
-            if (!IsOfFramework(type) && WireShape.Of(type, sessions.CodecProvider) is { Kind: WireKind.Object } shape)
-            {
-                var index = Add(shape);
-                _layouts[index] = _layouts[index] with { Name = names.Format(type, allowAllTypes: true) };
-            }
-        }
+    /// <summary>Returns the values of an enum as members, with the lower bits of each number as its id.</summary>
+    public static MemberLayout[] ValuesOf(Type type) =>
+    [
+        .. from value in type.GetFields(BindingFlags.Public | BindingFlags.Static)
+           let number = value.GetRawConstantValue()
+           let id = number is ulong large ? (uint)large : (uint)Convert.ToInt64(number, CultureInfo.InvariantCulture)
+           select new MemberLayout((0, id), value.Name, Type: 0, Blank: 0, IsObsolete: false),
+    ];
 
+    /// <param name="state">The type of the state.</param>
+    /// <param name="sent">The types of the arguments and of the result.</param>
+    public byte[] Describe(Type state, IEnumerable<Type> sent)
+    {
+        // The numbers of a stored enum can never change, so its values need not travel with each call.
+        Add(sent, withEnums: true);
+        Add([state], withEnums: false);
         return TypeLayout.Encode(_layouts);
     }
 
@@ -55,6 +60,27 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
         {
             foreach (var derived in serialized().Where(declared.IsAssignableFrom))
                 Find(derived);
+        }
+    }
+
+    private void Add(IEnumerable<Type> types, bool withEnums)
+    {
+        foreach (var type in types)
+            Find(type);
+        while (_waiting.TryDequeue(out var type))
+        {
+            if (IsOfFramework(type))
+                continue;
+            var shape = WireShape.Of(type, sessions.CodecProvider);
+            if (shape.Kind == WireKind.Object)
+            {
+                var index = Add(shape);
+                _layouts[index] = _layouts[index] with { Name = names.Format(type, allowAllTypes: true) };
+            }
+            else if (type.IsEnum && withEnums)
+            {
+                _layouts.Add(new(names.Format(type, allowAllTypes: true), shape.Kind, shape.Sections, ValuesOf(type)));
+            }
         }
     }
 
