@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using System.Security.Cryptography;
 using System.Text;
+using Orleans.Replication;
 
 namespace Bank.Grains;
 
@@ -27,7 +28,27 @@ public sealed record Branch
     [Id(1)]
     public ImmutableArray<NumberSet> Executed { get; init; } = [.. Enumerable.Repeat(NumberSet.Empty, Desks)];
 
-    /// <summary>A fingerprint of all the above: equal on two replicas when, and only when, their states are.</summary>
+    /// <summary>
+    /// The replicated operation of this sample: the leader runs it, and every replica stores the new state. It does not guard
+    /// against taking effect twice. The audit shows that it never does.
+    /// </summary>
+    [Operation]
+    public OperationResult<Branch, TransferReply> Execute(Transfer transfer)
+    {
+        var (desk, number, from, to, amount) = transfer;
+        if (Balances[from] < amount)
+            return (this, TransferReply.Declined);
+        var balances = Balances.SetItem(from, Balances[from] - amount);
+        return (
+            this with
+            {
+                Balances = balances.SetItem(to, balances[to] + amount),
+                Executed = Executed.SetItem(desk, Executed[desk].Add(number)),
+            },
+            TransferReply.Done);
+    }
+
+    /// <summary>A fingerprint of the members: equal on two replicas when, and only when, their states are.</summary>
     public byte[] ComputeDigest() =>
         SHA256.HashData(Encoding.UTF8.GetBytes($"{string.Join(',', Balances)};{string.Join(';', Executed)}"));
 }

@@ -7,7 +7,7 @@ namespace Bank.Grains;
 public sealed class BranchGrain([ReplicatedState("branch")] IReplicatedState<Branch> branch) : Grain, IBranchGrain
 {
     /// <inheritdoc/>
-    public ValueTask<TransferReply> Transfer(Transfer transfer) => branch.ApplyAsync(transfer);
+    public ValueTask<TransferReply> Transfer(Transfer transfer) => branch.ApplyAsync(b => b.Execute(transfer));
 
     /// <inheritdoc/>
     public ValueTask<Branch> Read() => branch.ReadAsync();
