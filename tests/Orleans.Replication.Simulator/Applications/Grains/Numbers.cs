@@ -23,6 +23,9 @@ internal sealed class Numbers
     /// <summary>The sequence number of the last event of a stream.</summary>
     [Id(1)]
     public long? Position { get; set; }
+
+    [Operation]
+    public void Add(int number) => All.Add(number);
 }
 
 [GenerateSerializer, Alias("Added")]

@@ -3,24 +3,33 @@ using Orleans.Replication.Recipes;
 
 namespace Orleans.Replication.Simulator.Applications;
 
-/// <summary>Changes a replicated state by an operation, a conditional write and a transaction, in turn.</summary>
+/// <summary>Changes a replicated state by a method, a class, an update, a conditional write and a transaction, in turn.</summary>
 [Replicated]
 internal sealed class ReplicatedGrain([ReplicatedState("numbers")] IReplicatedState<Numbers> state, IReplicationGroup group)
     : Grain, INumbers
 {
     public async Task<Receipt> Add(int number)
     {
-        if (number % 3 == 0)
+        switch (number % 6)
         {
-            await state.ApplyAsync(new Added(number));
-            return default;
+            case 0:
+                await state.ApplyAsync(new Added(number));
+                return default;
+            case 1:
+                await state.ApplyAsync(s => s.Add(number));
+                return default;
+            case 2:
+                await state.UpdateAsync(before => new Numbers { All = [.. before.All, number] });
+                return default;
         }
 
         var (numbers, version) = await state.ReadVersionedAsync();
-        if (number % 3 == 1)
+        if (number % 6 == 3)
             return new(await state.WriteAsync(new() { All = [.. numbers.All, number] }, version));
-        var result = await group.TransactAsync(
-            new GroupTransaction().Require(state.Reference, version).Apply(state.Reference, new Added(number)));
+        var transaction = new GroupTransaction().Require(state.Reference, version);
+        var result = await group.TransactAsync(number % 6 == 4
+            ? transaction.Apply(state.Reference, new Added(number))
+            : transaction.Apply(state.Reference, s => s.Add(number)));
         return result.Committed ? new(result.Version) : throw new ReplicationUnavailableException("The state has changed.");
     }
 
