@@ -27,7 +27,8 @@ public sealed class OperationCallAnalyzer : DiagnosticAnalyzer
         if (!call.TargetMethod.IsOperation())
             return;
         var body = Ancestors(call).Last();
-        if (Ancestors(call).OfType<IAnonymousFunctionOperation>().Select(ReceiverOf).Any(method => method?.Name == "ReadAsync" && method.IsMemberOfState()))
+        var receivers = Ancestors(call).OfType<IAnonymousFunctionOperation>().Select(ReceiverOf);
+        if (receivers.Any(method => method?.Name == "ReadAsync" && method.IsMemberOfState()))
             context.ReportDiagnostic(Diagnostic.Create(Rules.CallInRead, call.Syntax.GetLocation(), call.TargetMethod.Name));
         else if (IsRead(call.Instance, body, []) && !body.Descendants().OfType<IInvocationOperation>().Any(IsWrite))
             context.ReportDiagnostic(Diagnostic.Create(Rules.CallOnCopy, call.Syntax.GetLocation(), call.TargetMethod.Name));
@@ -40,7 +41,7 @@ public sealed class OperationCallAnalyzer : DiagnosticAnalyzer
             return;
         var body = lambda.Body.Operations.FirstOrDefault()?.ChildOperations.FirstOrDefault();
         if (body is not IInvocationOperation call || !IsState(call.Instance))
-            Report(lambda, "Write exactly one call of an operation, such as 's => s.Reserve(count)', and move other code into the method or before the call");
+            Report(lambda, "Write exactly one call of an operation, such as 's => s.Reserve(count)', and move other code into the method");
         else if (!call.TargetMethod.IsOperation())
             Report(call, $"Add [Operation] to '{call.TargetMethod.Name}', because the leader runs no other methods");
         else if (call.Arguments.FirstOrDefault(argument => argument.Descendants().Any(IsState)) is { } argument)
@@ -64,7 +65,8 @@ public sealed class OperationCallAnalyzer : DiagnosticAnalyzer
             is IArgumentOperation { Parent: IInvocationOperation call } ? call.TargetMethod : null;
 
     private static bool IsWrite(IInvocationOperation call) => call.TargetMethod is var method
-        && ((method.Name == "WriteAsync" && method.IsMemberOfState()) || (method.Name == "Write" && method.ContainingType.Is(Symbols.Library, "GroupTransaction")));
+        && ((method.Name == "WriteAsync" && method.IsMemberOfState())
+            || (method.Name == "Write" && method.ContainingType.Is(Symbols.Library, "GroupTransaction")));
 
     /// <summary>True if a value comes from <c>Value</c> or from a read, directly or through local variables.</summary>
     private static bool IsRead(IOperation? value, IOperation body, List<ILocalSymbol> followed)
@@ -80,7 +82,8 @@ public sealed class OperationCallAnalyzer : DiagnosticAnalyzer
         return value switch
         {
             IPropertyReferenceOperation { Property: { Name: "Value" } property } when property.IsMemberOfState() => true,
-            IInvocationOperation { TargetMethod: var method } when method.IsMemberOfState() => method.Name.StartsWith("Read", StringComparison.Ordinal),
+            IInvocationOperation { TargetMethod: var method } when method.IsMemberOfState() =>
+                method.Name.StartsWith("Read", StringComparison.Ordinal),
             IInvocationOperation { TargetMethod.Name: "ConfigureAwait" or "AsTask" } call => IsRead(call.Instance, body, followed),
             IMemberReferenceOperation member => IsRead(member.Instance, body, followed),
             IAwaitOperation or IConversionOperation => IsRead(value.ChildOperations.First(), body, followed),

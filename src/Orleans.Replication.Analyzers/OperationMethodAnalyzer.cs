@@ -58,14 +58,16 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
         var isRight = parts.IsDefault
             ? !Contains(returned, state) && state.FindAttribute("Orleans", "ImmutableAttribute") is null
             : parts[0].IsSame(state) || !state.IsSealed;
-        return isRight ? null : $"must return an OperationResult<{state.Name}, TResult>, or else change a state without [Immutable] and not return it";
+        return isRight ? null
+            : $"must return an OperationResult<{state.Name}, TResult>, or else change a state without [Immutable] and not return it";
     }
 
     private static bool HasNamesake(IMethodSymbol method)
     {
         for (var type = method.ContainingType; type is not null; type = type.BaseType)
         {
-            if (type.GetMembers().OfType<IMethodSymbol>().Any(other => other.OperationName() == method.OperationName() && !First(other).IsSame(First(method))))
+            if (type.GetMembers().OfType<IMethodSymbol>()
+                .Any(other => other.OperationName() == method.OperationName() && !First(other).IsSame(First(method))))
                 return true;
         }
 
@@ -88,7 +90,8 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
         {
             IInvocationOperation { TargetMethod: var method } when Blocks(method) => "block",
             IPropertyReferenceOperation { Property: { Name: "Result" } result } when IsIn(result, "System.Threading.Tasks") => "block",
-            IInvocationOperation { TargetMethod.ContainingType: var type } when type.IsOrImplements("Orleans.Runtime", "IAddressable") => "call a grain",
+            IInvocationOperation { TargetMethod.ContainingType: var type }
+                when type.IsOrImplements("Orleans.Runtime", "IAddressable") => "call a grain",
             _ => changed is { IsStatic: true } ? "change a static member" : null,
         };
         return effect is not null ? Diagnostic.Create(Rules.SideEffect, step.Syntax.GetLocation(), effect)

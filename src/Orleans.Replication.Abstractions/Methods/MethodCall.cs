@@ -70,8 +70,10 @@ internal sealed class MethodCall<TState, TResult>(string name, Argument[] argume
         {
             if (parameter.IsContext)
                 values[parameter.Position] = context;
+            else if (!isSent[parameter.Position] && !parameter.IsOptional)
+                throw Refusal($"Its method needs the argument '{parameter.Name}'.");
             else if (!isSent[parameter.Position])
-                values[parameter.Position] = parameter.IsOptional ? parameter.Default : throw Refusal($"Its method needs the argument '{parameter.Name}'.");
+                values[parameter.Position] = parameter.Default;
         }
 
         return values;

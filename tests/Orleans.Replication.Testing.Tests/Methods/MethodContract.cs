@@ -128,7 +128,11 @@ public abstract class MethodContract(IReplicationGroup group)
         ];
 
         foreach (var call in calls)
-            Assert.Contains("[GenerateSerializer]", (await Assert.ThrowsAsync<ReplicationConfigurationException>(call)).Message, StringComparison.Ordinal);
+        {
+            var error = await Assert.ThrowsAsync<ReplicationConfigurationException>(call);
+            Assert.Contains("[GenerateSerializer]", error.Message, StringComparison.Ordinal);
+        }
+
         Assert.False((await Apples.ReadVersionedAsync()).Exists);
     }
 

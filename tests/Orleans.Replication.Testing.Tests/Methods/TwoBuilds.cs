@@ -112,6 +112,18 @@ public static class Older
 
     [GenerateSerializer] public sealed class Card : Payment;
 
+    [GenerateSerializer] public class Label;
+
+    [GenerateSerializer]
+    public sealed class Parcel
+    {
+        [Id(0)] public int Weight { get; set; }
+
+        [Id(1)] public Label? Label { get; set; }
+
+        [Operation] public int Pack(Label[] labels) => Weight += labels.Length;
+    }
+
     [GenerateSerializer]
     public sealed class Wallet
     {
@@ -205,12 +217,26 @@ public static class Newer
 
     [GenerateSerializer] public sealed record Address(string City);
 
+    [GenerateSerializer] public sealed class Fragile : Label;
+
     [GenerateSerializer] public abstract class Payment;
 
     [GenerateSerializer]
     public sealed class Card : Payment
     {
         [Id(0)] public bool IsVerified { get; set; }
+    }
+
+    [GenerateSerializer] public class Label;
+
+    [GenerateSerializer]
+    public sealed class Parcel
+    {
+        [Id(0)] public int Weight { get; set; }
+
+        [Id(1)] public Label? Label { get; set; }
+
+        [Operation] public int Pack(Label[] labels) => Weight += labels.Length;
     }
 
     [GenerateSerializer]

@@ -157,6 +157,18 @@ public sealed class TwoBuildsTests(TwoBuilds builds) : IClassFixture<TwoBuilds>
     }
 
     [Fact]
+    public async Task A_new_subclass_is_not_read_as_its_base_class()
+    {
+        var parcel = State<Newer.Parcel>();
+        Newer.Label[] plain = [new()], fragile = [new Newer.Fragile()];
+        Assert.Equal(1, await parcel.ApplyAsync(p => p.Pack(plain)));
+
+        await RefusedAsync(parcel, p => p.Pack(fragile), "does not have the class");
+        await parcel.WriteAsync(new() { Label = fragile[0] });
+        await RefusedAsync(parcel, p => p.Pack(plain), "does not have the class");
+    }
+
+    [Fact]
     public async Task An_old_caller_works_on_a_new_leader_and_may_lose_an_obsolete_member()
     {
         var cart = State<Older.Cart>();

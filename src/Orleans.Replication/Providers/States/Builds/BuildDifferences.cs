@@ -20,30 +20,35 @@ internal sealed class BuildDifferences
     /// <summary>For each type of this build, the members that only the caller's build has.</summary>
     private readonly Dictionary<Type, List<MemberLayout>> _missing = [];
 
+    /// <summary>True if the caller's build has a type that this build lacks.</summary>
+    private readonly bool _lacksTypes;
+
     public BuildDifferences(TypeLayout[] caller, SerializerSessionPool sessions, TypeConverter names, Func<Type, WireShape> shapeOf)
     {
         (_caller, _sessions, _shapeOf) = (caller, sessions, shapeOf);
         HashSet<(int, Type?)> compared = [];
-        for (var i = 0; i < caller.Length; i++)
+        foreach (var (index, theirs) in caller.Index().Where(layout => layout.Item.Name.Length > 0))
         {
-            // A value of a type that this build lacks cannot be read at all.
-            if (caller[i].Name.Length > 0 && Resolve(caller[i].Name, names) is { } type)
-                Conflict ??= Compare(i, shapeOf(type), type.Name, compared) ?? (type.IsEnum ? CompareValues(caller[i], type) : null);
+            if (Resolve(theirs.Name, names) is { } type)
+                Conflict ??= Compare(index, shapeOf(type), type.Name, compared) ?? (type.IsEnum ? CompareValues(theirs, type) : null);
+            else
+                _lacksTypes = true;
         }
     }
 
     /// <summary>Why one build would misread the values of the other; null if neither would.</summary>
     public string? Conflict { get; }
 
-    /// <summary>Returns why this build must not read a value: it would drop a member that is in use. Null if it may.</summary>
+    /// <summary>Returns why this build must not read a value: it would drop something that is in use. Null if it may.</summary>
     public string? FindLoss(Type declared, in ReadOnlySequence<byte> value) =>
-        Find(declared, value, static (member, field) => field.Members!.Exists(one => one.Place == member.Place && one.Digest != member.Blank)) is { } lost
-            ? $"It does not have the member {lost}, and would lose its value."
-            : null;
+        Find(declared, value, IsUsed) is { } lost ? $"It does not have {lost}, and would lose its value." : null;
 
     /// <summary>Returns why the caller must not get a result: this build has not set one of its members. Null if it may.</summary>
     public string? FindGap(Type declared, in ReadOnlySequence<byte> result) =>
-        Find(declared, result, static (_, _) => true) is { } unset ? $"Its result does not have the member {unset}." : null;
+        Find(declared, result, static (_, _) => true) is { } unset ? $"Its result does not have {unset}." : null;
+
+    private static bool IsUsed(MemberLayout member, WireField owner) =>
+        owner.Members!.Exists(field => field.Place == member.Place && field.Digest != member.Blank);
 
     /// <summary>Orleans sends a value of an enum as a number, so an inserted value changes the meaning of those after it.</summary>
     private static string? CompareValues(TypeLayout theirs, Type own) =>
@@ -95,33 +100,44 @@ internal sealed class BuildDifferences
     }
 
     private string? Find(Type declared, in ReadOnlySequence<byte> value, Func<MemberLayout, WireField, bool> matters) =>
-        _missing.Count == 0 ? null : Find(WireField.Read(value.Whole().Span, _sessions), _shapeOf(declared), matters);
+        _missing.Count > 0 || _lacksTypes ? Find(WireField.Read(value.Whole().Span, _sessions), _shapeOf(declared), matters) : null;
 
-    /// <returns>The name of the first missing member that matters, in this field or below it.</returns>
+    /// <returns>The first missing class, or missing member that matters, in this field or below it.</returns>
     private string? Find(WireField field, WireShape? shape, Func<MemberLayout, WireField, bool> matters)
     {
         if (field.Members is null)
             return null;
+
+        // Orleans would read such an object as its declared type.
+        if (field.HasUnknownType)
+            return "the class of an object";
         shape = field.Type is { } named ? _shapeOf(named) : shape;
         if (shape?.Type is { } type && _missing.TryGetValue(type, out var missing))
         {
             foreach (var member in missing.Where(member => matters(member, field)))
-                return $"{type.Name}.{member.Name}";
+                return Describe(type, member);
         }
 
         // The items of a collection with an unknown format, such as Cell[,], may have any missing member.
-        if (shape is { Kind: WireKind.Unknown, Type: { } opaque } && LayoutWriter.PartsOf(opaque).Any(part => !_shapeOf(part).IsScalar))
-            return _missing.Select(owner => $"{owner.Key.Name}.{owner.Value[0].Name}").First();
+        if (_missing.Count > 0 && shape is { Kind: WireKind.Unknown, Type: { } opaque }
+            && LayoutWriter.PartsOf(opaque).Any(part => !_shapeOf(part).IsScalar))
+            return _missing.Select(owner => Describe(owner.Key, owner.Value[0])).First();
 
         var items = 0u;
         foreach (var inner in field.Members)
         {
             var (section, id) = inner.Place;
             var place = (section, shape?.HasPairs == true && id == WireShape.PairId ? id + (items++ % 2) : id);
-            if (Find(inner, shape?.Members.GetValueOrDefault(place).Shape, matters) is { } found)
+            var known = shape?.Members.GetValueOrDefault(place).Shape;
+
+            // A member that a class lacks was judged above, as a whole.
+            var isSkipped = known is null && shape?.Type?.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) == true;
+            if (!isSkipped && Find(inner, known, matters) is { } found)
                 return found;
         }
 
         return null;
+
+        static string Describe(Type owner, MemberLayout member) => $"the member {owner.Name}.{member.Name}";
     }
 }

@@ -22,6 +22,9 @@ internal readonly record struct WireField((int Section, uint Id) Place, Type? Ty
     private const uint Null = 1;
     private const uint Cycle = 2;
 
+    /// <summary>True for an object that names a type that this build lacks.</summary>
+    public bool HasUnknownType { get; private init; }
+
     /// <summary>Reads the value at the start of some bytes.</summary>
     public static WireField Read(ReadOnlySpan<byte> value, SerializerSessionPool sessions)
     {
@@ -59,7 +62,10 @@ internal readonly record struct WireField((int Section, uint Id) Place, Type? Ty
             digest = Mix(digest, MemoryMarshal.AsBytes([(uint)section, id, members[^1].Digest]));
         }
 
-        return new(place, field.FieldType, digests[number] = digest, members);
+        return new(place, field.FieldType, digests[number] = digest, members)
+        {
+            HasUnknownType = field.SchemaType != SchemaType.Expected && field.FieldType is null,
+        };
     }
 
     private static uint Mix(uint before, ReadOnlySpan<byte> bytes) => Math.Max(Cycle + 1, XxHash32.HashToUInt32(bytes, unchecked((int)before)));
