@@ -210,6 +210,14 @@ public static class Newer
 
         [Id(11)] public Address? Address { get; set; }
 
+        [Id(12)] public IReadOnlyList<Address> Billing { get; set; } = [];
+
+        [Id(13)] public IReadOnlyList<Address> Shipping { get; set; } = new List<Address>();
+
+        [Id(14)] public IReadOnlyList<Address> Former { get; set; } = new List<Address>();
+
+        [Id(15)] public Label Label { get; set; } = new Fragile();
+
         [Operation] public int Add(int amount) => (int)(Sum += amount);
     }
 
@@ -218,6 +226,8 @@ public static class Newer
     [GenerateSerializer] public sealed record Address(string City);
 
     [GenerateSerializer] public sealed class Fragile : Label;
+
+    [GenerateSerializer] public sealed class Urgent : Label;
 
     [GenerateSerializer] public abstract class Payment;
 

@@ -13,6 +13,8 @@ public sealed class TwoBuildsTests(TwoBuilds builds) : IClassFixture<TwoBuilds>
         ["Cart.Tags"] = cart => cart.Tags.Add("gift"),
         ["Cart.Notes"] = cart => cart.Notes = ["urgent"],
         ["Cart.Address"] = cart => cart.Address = new("Oslo"),
+        ["Cart.Former"] = cart => cart.Former = new List<Newer.Address> { new("Oslo") },
+        ["Cart.Label"] = cart => cart.Label = new Newer.Urgent(),
         ["Entry.Note"] = cart => cart.Entries["b"] = new(1, "a"),
         ["Entry.Note in a surrogate"] = cart => cart.Saved = ImmutableDictionary<int, Newer.Entry>.Empty.Add(1, new(1, "a")),
         ["Entry.Note in an interface"] = cart => cart.Wished = new Dictionary<int, Newer.Entry> { [1] = new(1, "a") },

@@ -29,44 +29,74 @@ internal readonly record struct WireField((int Section, uint Id) Place, Type? Ty
     public static WireField Read(ReadOnlySpan<byte> value, SerializerSessionPool sessions)
     {
         using var session = sessions.GetSession();
-        var reader = Reader.Create(value, session);
-        return Read(ref reader, reader.ReadFieldHeader(), default, value, [Null]);
-    }
-
-    /// <param name="digests">What a reference to each field so far stands for. The reference 0 is null.</param>
-    private static WireField Read(ref Reader<SpanReaderInput> reader, Field field, (int, uint) place, ReadOnlySpan<byte> value, List<uint> digests)
-    {
-        RuntimeHelpers.EnsureSufficientExecutionStack();
-        var (number, start) = (digests.Count, (int)reader.Position);
-        digests.Add(Cycle);
-        if (field.WireType == WireType.Reference)
-            return new(place, null, digests[(int)reader.ReadVarUInt32()], null);
-
-        var type = field.SchemaType == SchemaType.Expected || field.FieldType == typeof(string)
-            ? 0
-            : Mix(0, MemoryMarshal.AsBytes((field.FieldType?.ToString() ?? "").AsSpan()));
-        var digest = Mix(type, [(byte)field.WireType]);
-        if (field.WireType != WireType.TagDelimited)
-        {
-            Nesting.SkipValue(ref reader, field.WireType);
-            return new(place, field.FieldType, digests[number] = Mix(digest, value[start..(int)reader.Position]), null);
-        }
-
-        List<WireField> members = [];
-        for (var (section, id) = (0, 0u); reader.ReadFieldHeader() is { IsEndObject: false } next;)
-        {
-            (section, id) = next.IsEndBaseFields ? (section + 1, 0) : (section, id + next.FieldIdDelta);
-            if (next.IsEndBaseFields)
-                continue;
-            members.Add(Read(ref reader, next, (section, id), value, digests));
-            digest = Mix(digest, MemoryMarshal.AsBytes([(uint)section, id, members[^1].Digest]));
-        }
-
-        return new(place, field.FieldType, digests[number] = digest, members)
-        {
-            HasUnknownType = field.SchemaType != SchemaType.Expected && field.FieldType is null,
-        };
+        return new Parser(value, session).ReadValue();
     }
 
     private static uint Mix(uint before, ReadOnlySpan<byte> bytes) => Math.Max(Cycle + 1, XxHash32.HashToUInt32(bytes, unchecked((int)before)));
+
+    private ref struct Parser(ReadOnlySpan<byte> bytes, SerializerSession session)
+    {
+        private readonly ReadOnlySpan<byte> _bytes = bytes;
+
+        /// <summary>What a reference to each field so far stands for. The reference 0 is null.</summary>
+        private readonly List<uint> _digests = [Null];
+
+        /// <summary>The hashes of the type names so far. Orleans writes each name once, and then its number.</summary>
+        private readonly List<uint> _names = [0];
+
+        private Reader<SpanReaderInput> _reader = Reader.Create(bytes, session);
+
+        public WireField ReadValue() => Read(ReadHeader(), default);
+
+        /// <returns>The header, and a hash of the name of its type. It does not depend on whether this build has that type.</returns>
+        private (Field Field, uint Name) ReadHeader()
+        {
+            var start = (int)_reader.Position;
+            var field = _reader.ReadFieldHeader();
+            if (field.WireType == WireType.Extended || field.SchemaType == SchemaType.Expected)
+                return (field, 0);
+            var header = Reader.Create(_bytes[start..], _reader.Session);
+            if (new Tag(header.ReadByte()).HasExtendedFieldId)
+                header.ReadVarUInt32();
+            var name = field.SchemaType == SchemaType.Referenced
+                ? _names.ElementAtOrDefault((int)header.ReadVarUInt32())
+                : Mix(0, _bytes[(start + (int)header.Position)..(int)_reader.Position]);
+            if (field.SchemaType == SchemaType.Encoded)
+                _names.Add(name);
+
+            // Members of the types string and object can share one text.
+            return (field, field.FieldType == typeof(string) ? 0 : name);
+        }
+
+        private WireField Read((Field Field, uint Name) header, (int, uint) place)
+        {
+            RuntimeHelpers.EnsureSufficientExecutionStack();
+            var (field, number, start) = (header.Field, _digests.Count, (int)_reader.Position);
+            _digests.Add(Cycle);
+            if (field.WireType == WireType.Reference)
+                return new(place, null, _digests[(int)_reader.ReadVarUInt32()], null);
+
+            var digest = Mix(header.Name, [(byte)field.WireType]);
+            if (field.WireType != WireType.TagDelimited)
+            {
+                Nesting.SkipValue(ref _reader, field.WireType);
+                return new(place, field.FieldType, _digests[number] = Mix(digest, _bytes[start..(int)_reader.Position]), null);
+            }
+
+            List<WireField> members = [];
+            for (var (section, id) = (0, 0u); ReadHeader() is { Field.IsEndObject: false } next;)
+            {
+                (section, id) = next.Field.IsEndBaseFields ? (section + 1, 0) : (section, id + next.Field.FieldIdDelta);
+                if (next.Field.IsEndBaseFields)
+                    continue;
+                members.Add(Read(next, (section, id)));
+                digest = Mix(digest, MemoryMarshal.AsBytes([(uint)section, id, members[^1].Digest]));
+            }
+
+            return new(place, field.FieldType, _digests[number] = digest, members)
+            {
+                HasUnknownType = field.SchemaType != SchemaType.Expected && field.FieldType is null,
+            };
+        }
+    }
 }
