@@ -7,7 +7,7 @@ namespace Orleans.Replication.Internals;
 internal sealed class SystemStates(InternalParts parts)
 {
     /// <summary>This grain opens its state in code, so its constructor does not declare it.</summary>
-    private static readonly Part<Type> Subscriptions = Class("Orleans.Streams", "PubSubRendezvousGrain", typeof(IStreamPubSub));
+    private static readonly Part<Type> Subscriptions = StreamParts.RegistryClass;
 
     private static readonly Part<Type> SubscriptionsState = Class("Orleans.Streams", "PubSubGrainState", typeof(IStreamPubSub));
     private static readonly Part<Type> Versions = Class("Orleans.Runtime.Versions", "VersionStoreGrain", typeof(Silo));

@@ -1,12 +1,14 @@
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Time.Testing;
 using Orleans.Configuration;
-using Orleans.Replication.Groups;
+using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Providers.Streams.Reading;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Tests.Cluster;
+using Orleans.Replication.Testing.States;
 using Orleans.Replication.Tests.Grains;
 using Orleans.Replication.Tests.Groups;
 using Orleans.Runtime;
@@ -41,7 +43,8 @@ public sealed class HistoryReceiverTests : IAsyncLifetime
         _group = await TestGroup.StartAsync(1, new() { HistoryChanges = 10 });
         await Positions.BeginAsync([Queue], Cancelled);
         _cache = new HistoryCache(Group, SiloServices.Provider);
-        var leads = new LeadStore(EventLogs.Open("p", "lead", _ => new LocalGroupClient(Group), _time));
+        var logs = new InMemoryGroup("logs", StateServices.Shared.GetRequiredService<OperationRunner>(), _time);
+        var leads = new LeadStore(EventLogs.Open("p", "lead", _ => logs, _time));
         var status = new DeliveryStatus("p", _time, NullLogger.Instance);
         var progress = new Progress(leads, rewinds: null, status, _options.CheckpointInterval, _time, NullLogger.Instance);
         _receiver = new HistoryReceiver("p", Queue, _mapper, Group, _cache, progress, _options, NullLogger.Instance);
