@@ -27,6 +27,9 @@ public sealed class GroupTransaction
     /// <summary>The number of conditions and steps.</summary>
     public int Parts => _conditions.Count + _steps.Count;
 
+    /// <summary>See <see cref="OverwriteExtensions.AllowOverwrite"/>.</summary>
+    internal bool MayOverwrite { get; set; }
+
     /// <summary>Adds a condition: before the transaction, the state must have this version. Otherwise nothing is changed.</summary>
     /// <param name="state">The state.</param>
     /// <param name="version">The expected version; 0 when the state must not exist.</param>

@@ -5,7 +5,7 @@ namespace Orleans.Replication;
 /// </summary>
 /// <remarks>
 /// Thread-safe. Each read and each event of a watch has a new object, which the caller may change. Only reads of a type with
-/// <see cref="ImmutableAttribute"/> share one object, which is faster. When the state does not exist, reads return the
+/// <see cref="ImmutableAttribute"/> share one object, if none of its stored members can be changed. That is faster. When the state does not exist, reads return the
 /// initial state (a new <typeparamref name="TState"/>)
 /// and version 0.
 /// <para>Every member can throw these exceptions: <see cref="ReplicationUnavailableException"/> when this silo's replica is out of service or stopping (nothing was written);
@@ -86,7 +86,10 @@ public interface IReplicatedState<TState>
     /// Replaces the whole state. Waits until the new state is committed and applied by this silo's replica.
     /// </summary>
     /// <param name="state">The new state.</param>
-    /// <param name="expectedVersion">The version that the state must have; 0 when it must not exist; null for no condition.</param>
+    /// <param name="expectedVersion">
+    /// The version that the state must have; 0 when it must not exist; null for no condition. Null causes a warning in a replicated
+    /// grain, or an exception with the option <c>StrictGrains</c>. If the last write is meant to win, call <c>OverwriteAsync</c>.
+    /// </param>
     /// <param name="cancellationToken">Cancels the waiting, not the write.</param>
     /// <returns>The new version.</returns>
     /// <exception cref="VersionMismatchException">The state has another version. Nothing was written.</exception>

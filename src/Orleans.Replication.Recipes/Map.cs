@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using Orleans.Concurrency;
+using Orleans.Replication.Providers.States.Checks;
 
 namespace Orleans.Replication.Recipes;
 
@@ -47,7 +48,7 @@ public interface IMapGrain<TValue> : IGrainWithStringKey
 public readonly record struct MapEntry<TValue>([property: Id(0)] bool Exists, [property: Id(1)] TValue? Value);
 
 /// <inheritdoc cref="IMapGrain{TValue}"/>
-[Replicated]
+[Replicated, UndeclaredStates]
 internal sealed class MapGrain<TValue>([ReplicatedState("map")] IReplicatedState<MapState<TValue>> whole, IServiceProvider services)
     : Grain, IMapGrain<TValue>
     where TValue : notnull

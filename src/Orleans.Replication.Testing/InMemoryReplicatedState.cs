@@ -45,6 +45,16 @@ public sealed class InMemoryReplicatedState<TState> : IReplicatedState<TState>
         }
     }
 
+    /// <summary>
+    /// Whether writes are checked as those of a replicated grain on a silo with the option <c>StrictGrains</c>. A write without a
+    /// condition then throws a <see cref="ReplicationConfigurationException"/>. Default: false.
+    /// </summary>
+    public bool StrictGrains
+    {
+        get => _state.Guard is not null;
+        init => _state.Guard = value ? StateServices.Strict : null;
+    }
+
     /// <inheritdoc/>
     public StateReference<TState> Reference => _state.Reference;
 

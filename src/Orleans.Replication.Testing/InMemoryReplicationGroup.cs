@@ -1,16 +1,19 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Providers.States;
+using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Testing.States;
 using Orleans.Runtime;
 using Orleans.Serialization;
+using Orleans.Serialization.Configuration;
 
 namespace Orleans.Replication.Testing;
 
 /// <summary>Dictionaries, queues, logs, states and transactions for unit tests. It needs no silo, no disk and no network. Thread-safe.</summary>
 /// <remarks>It runs the code of the real ones, with the differences of <see cref="InMemoryReplicatedState{TState}"/>.</remarks>
-public sealed class InMemoryReplicationGroup : IReplicationGroup
+public sealed class InMemoryReplicationGroup : IReplicationGroup, IDeclaringGroup
 {
     private static readonly GrainId Placeholder = GrainId.Create("test", "test");
 
@@ -34,6 +37,16 @@ public sealed class InMemoryReplicationGroup : IReplicationGroup
 
     /// <inheritdoc/>
     public string Name => _group.Name;
+
+    /// <summary>
+    /// Whether writes are checked as those of a replicated grain on a silo with the option <c>StrictGrains</c>. A write without a
+    /// condition then throws a <see cref="ReplicationConfigurationException"/>. Default: false.
+    /// </summary>
+    public bool StrictGrains
+    {
+        get => _collections.Guard is not null;
+        init => _collections.Guard = value ? StateServices.Strict : null;
+    }
 
     /// <summary>Gets a dictionary of a placeholder grain.</summary>
     public IReplicatedDictionary<TKey, TValue> GetDictionary<TKey, TValue>(string name) =>
@@ -59,13 +72,13 @@ public sealed class InMemoryReplicationGroup : IReplicationGroup
     public IReplicatedState<TState> GetState<TState>(StateReference<TState> state)
     {
         ReplicationGroup.Check(state, Name);
-        return new ReplicatedState<TState>(_group, state, holder: null, _services);
+        return new ReplicatedState<TState>(_group, state, holder: null, _services) { Guard = _collections.Guard };
     }
 
     /// <inheritdoc/>
     public async ValueTask<TransactionResult> TransactAsync(GroupTransaction transaction, CancellationToken cancellationToken = default)
     {
-        var encoder = TransactionEncoder.Of(transaction, Name, _services);
+        var encoder = TransactionEncoder.Of(transaction, Name, _collections.Guard, _services);
         var command = encoder.Encode(OriginFormat.Encode(new(_group.PeerId, null)));
         return encoder.Decode(TransactionAnswer.Parse((await _group.ProposeAsync(command, cancellationToken).ConfigureAwait(false)).Payload));
     }
@@ -77,4 +90,14 @@ public sealed class InMemoryReplicationGroup : IReplicationGroup
 
     /// <inheritdoc/>
     public StateChange<TState> Read<TState>(GroupChange change) => ChangeReader.Read<TState>(change, _services);
+
+    /// <remarks>Without a silo, a grain id does not lead to its class. So all loaded grain classes must agree on the name.</remarks>
+    StateReference<TState> IDeclaringGroup.ReferenceOf<TState>(GrainId grain) => (
+        from grainClass in _services.GetRequiredService<IOptions<TypeManifestOptions>>().Value.InterfaceImplementations
+        from declared in ClusterDeclarations.Of(grainClass)
+        where declared.Facet == typeof(IReplicatedState<TState>)
+        select new StateReference<TState>(grain, declared.State.StateName, declared.State.Group)).Distinct().ToList() is [var only]
+            ? only
+            : throw new ReplicationConfigurationException(
+                $"The grain classes of this process do not declare exactly one name for a state of type {typeof(TState)}. Use a test cluster.");
 }

@@ -19,7 +19,8 @@ public sealed class KeyGrain([ReplicatedState("value")] IReplicatedState<StoredV
     {
         try
         {
-            return new WriteReply(WriteStatus.Done, await stored.WriteAsync(new StoredValue { Bytes = value }, expectedVersion));
+            var next = new StoredValue { Bytes = value };
+            return new WriteReply(WriteStatus.Done, await (expectedVersion is null ? stored.OverwriteAsync(next) : stored.WriteAsync(next, expectedVersion)));
         }
         catch (VersionMismatchException mismatch)
         {

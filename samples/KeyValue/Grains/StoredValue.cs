@@ -7,6 +7,6 @@ namespace KeyValue.Grains;
 public sealed record StoredValue
 {
     /// <summary>The raw bytes.</summary>
-    [Id(0)]
+    [Id(0), Immutable]
     public byte[] Bytes { get; init; } = [];
 }

@@ -1,6 +1,8 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging.Abstractions;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Providers.States;
+using Orleans.Replication.Providers.States.Checks;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Testing.States;
@@ -12,6 +14,9 @@ internal static class StateServices
 
     /// <summary>The services with Orleans' generated serializers. Shared, because finding these takes long.</summary>
     public static IServiceProvider Shared => Default.Value;
+
+    /// <summary>Checks writes as a silo with the option <c>StrictGrains</c> does for a replicated grain.</summary>
+    public static WriteGuard Strict { get; } = new(new(isStrict: true, NullLogger.Instance), isReplicatedGrain: true, declarations: null);
 
     public static IServiceProvider Create(Action<ISerializerBuilder>? configure) => new ServiceCollection()
         .AddSerializer(configure)

@@ -1,6 +1,8 @@
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Metadata;
 using Orleans.Replication.Data;
@@ -11,6 +13,7 @@ using Orleans.Replication.Model;
 using Orleans.Replication.Placement;
 using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.States;
+using Orleans.Replication.Providers.States.Checks;
 using Orleans.Runtime.Hosting;
 using Orleans.Serialization.Serializers;
 
@@ -24,6 +27,10 @@ internal static class StatesServiceCollectionExtensions
     {
         services.TryAddSingleton(TimeProvider.System);
         services.TryAddSingleton<OperationRunner>();
+        services.TryAddSingleton<ClusterDeclarations>();
+        services.TryAddSingleton(provider => new Strictness(
+            provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.StrictGrains,
+            provider.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.Grains)));
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IGeneralizedCodec, OtherExceptionsCodec>());
         services.TryAddSingleton<KnownSets>();
         services.TryAddSingleton<DataRoutes>();
@@ -60,6 +67,8 @@ internal static class StatesServiceCollectionExtensions
     {
         services.AddSingleton<IAttributeToFactoryMapper<ReplicatedStateAttribute>, ReplicatedStateAttributeMapper>();
         services.AddSingleton<IConfigurationValidator, OperationDeclarations>();
+        services.AddSingleton<IConfigurationValidator, SingleActivationStates>();
+        services.AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<ClusterDeclarations>());
         services.AddSingleton<IGrainPropertiesProvider, SiloVersions>();
         services.AddPlacementDirector<ReplicatedPlacement, LocalReplicaDirector>();
         services.AddPlacementDirector<StatePlacement, StateDirector>();

@@ -25,6 +25,8 @@ internal static class LogCategories
     public const string GroupIdentities = "Orleans.Replication.Identity.GroupIdentities";
     public const string StallWatch = "Orleans.Replication.Health.StallWatch";
     public const string Data = "Orleans.Replication.Data";
+    public const string Grains = "Orleans.Replication.Grains";
+    public const string Operations = "Orleans.Replication.Operations";
     public const string Internals = "Orleans.Replication.Internals";
     public const string JoinClient = "Orleans.Replication.Joining.JoinClient";
     public const string JoinService = "Orleans.Replication.Joining.JoinService";

@@ -185,6 +185,13 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     public IList<string> CatalogChanges { get; set; } = [];
 
     /// <summary>
+    /// Whether code that probably loses data is refused with a <c>ReplicationConfigurationException</c>. An example is a
+    /// replicated grain that replaces its state without a condition. Otherwise such code runs, and causes one warning. Set it in new
+    /// applications, also on clients and on silos without a replica. Default: false.
+    /// </summary>
+    public bool StrictGrains { get; set; }
+
+    /// <summary>
     /// The path of a backup with which new silos found their cluster. Give every silo the same backup. The setting acts only
     /// at the founding: a silo with data ignores it, and a silo that loses its disk gets the current data from its peers. A
     /// new silo does not start if it reaches a cluster that was founded otherwise. Default: none; an empty text is none too.

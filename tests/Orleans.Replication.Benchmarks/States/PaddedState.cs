@@ -6,7 +6,7 @@ namespace Orleans.Replication.Benchmarks.States;
 public sealed record PaddedState
 {
     /// <summary>What makes it large.</summary>
-    [Id(0)]
+    [Id(0), Immutable]
     public byte[] Padding { get; init; } = [];
 
     /// <summary>What the small operation changes.</summary>

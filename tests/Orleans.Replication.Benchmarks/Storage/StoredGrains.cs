@@ -37,7 +37,7 @@ public interface IAppliedGrain : IValueGrain;
 public sealed record StoredValue
 {
     /// <summary>The value.</summary>
-    [Id(0)]
+    [Id(0), Immutable]
     public byte[] Value { get; init; } = [];
 }
 

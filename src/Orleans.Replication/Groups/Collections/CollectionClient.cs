@@ -26,6 +26,9 @@ internal sealed class CollectionClient(IGroupClient group, byte[] header, GrainI
     /// <summary>Maximum age of the replica's data, for stale reads that do not specify a consistency; null for no limit.</summary>
     public TimeSpan? MaxStaleness { get; init; }
 
+    /// <summary>Runs before each change that can add data. An exception refuses the change.</summary>
+    public Action? BeforeAdding { get; init; }
+
     /// <summary>Starts a change or a query. The caller writes its fields.</summary>
     public static FieldWriter Begin(CollectionRequest kind) => new FieldWriter().Byte((byte)kind);
 
@@ -43,6 +46,8 @@ internal sealed class CollectionClient(IGroupClient group, byte[] header, GrainI
     /// <returns>The answer.</returns>
     public async ValueTask<ReadOnlyMemory<byte>> ProposeAsync(FieldWriter change, CancellationToken cancellationToken)
     {
+        if ((CollectionRequest)change.WrittenMemory.Span[0] is CollectionRequest.Set or CollectionRequest.Append or CollectionRequest.Apply)
+            BeforeAdding?.Invoke();
         var result = await group.ProposeAsync(ToCommand(header, _origin, change), cancellationToken).ConfigureAwait(false);
         return result.Status == CommandStatus.Ok ? result.Payload : throw Rejection.Decode(result.Payload);
     }

@@ -11,11 +11,7 @@ namespace Orleans.Replication.Groups.States;
 internal sealed class StateSerializer<TState>(
     Serializer<TState> serializer, IActivatorProvider activators, SerializerSessionPool sessions)
 {
-    // For a type without a public constructor, Orleans' activators create an object without calling a constructor. Strings, arrays and interfaces have no constructor, so their initial value is null.
-    private static readonly bool CanActivate =
-        typeof(TState) is { IsAbstract: false, IsInterface: false, IsArray: false } && typeof(TState) != typeof(string);
-
-    private readonly Func<TState> _create = CanActivate && !typeof(TState).IsValueType ? activators.GetActivator<TState>().Create : () => default!;
+    private readonly Func<TState> _create = InitialState.FactoryOf<TState>(activators);
 
     private readonly RecordedTypes _members = new(sessions);
 

@@ -9,7 +9,9 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Methods;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.States.Builds;
+using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Tables;
@@ -32,6 +34,10 @@ internal sealed class OperationRunner(IServiceProvider services)
     public int Version { get; } = services.GetService<IOptions<RaftReplicationOptions>>()?.Value.OperationsVersion ?? 1;
 
     public LargeStateAdvice Advice { get; } = new(services.GetService<ILogger<LargeStateAdvice>>() ?? NullLogger<LargeStateAdvice>.Instance);
+
+    public OperationFaults Faults { get; } = new(
+        services.GetService<ILoggerFactory>()?.CreateLogger(LogCategories.Operations) ?? NullLogger.Instance,
+        services.GetService<TimeProvider>() ?? TimeProvider.System);
 
     /// <summary>Contains the serializers.</summary>
     public IServiceProvider Services => services;
@@ -91,6 +97,7 @@ internal sealed class OperationRunner(IServiceProvider services)
         }
         catch (Exception error)
         {
+            LogFault(operation, key, error);
             return CommandOutcome.Rejected(Rejection.Encode(error));
         }
 
@@ -100,6 +107,13 @@ internal sealed class OperationRunner(IServiceProvider services)
             Advice.Count(key, outcome.After.Length, context.Timestamp);
         large?.Keep(key, outcome.After.IsEmpty ? version : context.Index, outcome.State, Math.Max(outcome.After.Length, (int)before.Length));
         return CommandOutcome.Ok(outcome.Result);
+    }
+
+    /// <summary>Logs what the application's code has thrown. A refusal of ours reaches the caller in full, and is left out.</summary>
+    public void LogFault(ReadOnlyMemory<byte> operation, ReadOnlySpan<byte> key, Exception error)
+    {
+        if (error is not (OperationNotYetAvailableException or UnreadableStateException))
+            Faults.Log(() => TypeOf(operation), key, error);
     }
 
     /// <summary>Returns the type name of a serialized operation, or the name of its method. The type does not need to exist on this silo.</summary>
@@ -235,6 +249,8 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
     [ThreadStatic]
     private static FieldWriter? _scratch;
 
+    private bool? _allowsNull;
+
     public override Type StateType => typeof(TState);
 
     public override Type ResultType => typeof(TResult);
@@ -245,6 +261,8 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
         var state = kept is TState known ? known : Read(key, before);
         var unchanged = before.IsEmpty ? new(Write(state, key).ToArray()) : before;
         var (after, result) = ((IReplicatedOperation<TState, TResult>)operation).Apply(state, context);
+        if (after is null && EqualityComparer<TResult>.Default.Equals(result, default) && !AllowsNull(operation.GetType()))
+            throw new DefaultResultException(operation.GetType());
 
         using var answer = new FieldWriter();
         Nesting.Serialize(results, result, answer, "The result of an operation on", key);
@@ -264,6 +282,11 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
 
         return (answer.WrittenMemory.ToArray(), isSame ? default : record, after);
     }
+
+    /// <summary>False if the operation's <c>Apply</c> declares the state that it returns as a reference that is not nullable.</summary>
+    private bool AllowsNull(Type operation) => _allowsNull ??=
+        new NullabilityInfoContext().Create(operation.GetInterfaceMap(typeof(IReplicatedOperation<TState, TResult>)).TargetMethods[0].ReturnParameter)
+            .GenericTypeArguments[0].ReadState != NullabilityState.NotNull;
 
     private TState Read(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before)
     {

@@ -4,6 +4,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
+using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 using Orleans.Serialization;
@@ -33,6 +34,8 @@ internal sealed class ReplicatedState<TState>(
     /// <summary>True if reads return the object of <see cref="Value"/>. Otherwise each read returns a new one.</summary>
     private static readonly bool IsShared = Immutability.Of(typeof(TState));
 
+    private static readonly string? MutableMember = Immutability.FindContradiction(typeof(TState));
+
     private readonly byte[] _key = StateKey.Encode(reference.Grain, reference.StateName);
     private readonly byte[] _origin = OriginFormat.Encode(new(group.PeerId, holder));
     private readonly StateSerializer<TState> _states = services.GetRequiredService<StateSerializer<TState>>();
@@ -48,6 +51,9 @@ internal sealed class ReplicatedState<TState>(
     /// <inheritdoc/>
     public StateReference<TState> Reference => reference;
 
+    /// <summary>Null if no write of this caller needs a check.</summary>
+    public WriteGuard? Guard { get; set; }
+
     private OperationRunner Operations => field ??= services.GetRequiredService<OperationRunner>();
 
     /// <inheritdoc/>
@@ -62,6 +68,7 @@ internal sealed class ReplicatedState<TState>(
         IReplicatedOperation<TState, TResult> operation, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(operation);
+        CheckReference();
         var payload = StateCommand.Begin(StateCommandKind.Apply, _origin);
         try
         {
@@ -81,6 +88,9 @@ internal sealed class ReplicatedState<TState>(
 
     private async ValueTask<long> ProposeStateAsync(TState state, long? expectedVersion, CancellationToken cancellationToken)
     {
+        CheckReference();
+        if (expectedVersion is null)
+            Guard?.CheckReplacement(reference.Grain, reference.StateName);
         var payload = StateCommand.Begin(StateCommandKind.Write, _origin);
         var start = payload.WrittenMemory.Length;
         try
@@ -116,6 +126,9 @@ internal sealed class ReplicatedState<TState>(
     public IAsyncEnumerable<StateChange<TState>> WatchAsync(long? fromVersion, CancellationToken cancellationToken) => fromVersion < 0
         ? throw new ArgumentOutOfRangeException(nameof(fromVersion), fromVersion, "A version cannot be negative.")
         : ChangeReader.ToStateChangesAsync(group.WatchStates(_key, GroupVersion.Of(fromVersion)), _key, _states, cancellationToken);
+
+    private void CheckReference() =>
+        Guard?.CheckReference(reference.Grain, reference.StateName, reference.Group, typeof(IReplicatedState<TState>));
 
     /// <summary>
     /// Returns the memory of a payload to the pool, and throws when the command was refused. Must not be called when the proposal threw an exception, because the payload may still be in use.
@@ -158,8 +171,12 @@ internal sealed class ReplicatedState<TState>(
     }
 
     /// <summary>Reads the state during the activation. If the state is unreadable, the activation fails, instead of the first call.</summary>
-    public async Task LoadAsync(CancellationToken cancellationToken) =>
+    public async Task LoadAsync(CancellationToken cancellationToken)
+    {
+        if (MutableMember is not null)
+            services.GetService<Strictness>()?.NoteUnshared(typeof(TState), MutableMember);
         ValueOf(Remember(await group.ReadStateAsync(_key, ReadConsistency.Stale, null, cancellationToken).ConfigureAwait(false)));
+    }
 
     /// <inheritdoc/>
     public async ValueTask<TState> ReadAsync(ReadConsistency? consistency, CancellationToken cancellationToken) =>

@@ -1,7 +1,10 @@
 using System.Globalization;
 using System.Reflection;
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Collections;
 using Orleans.Runtime;
 
@@ -40,7 +43,10 @@ internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper
         var group = context.ActivationServices.GetRoute(DataNames.States, metadata.Group, metadata.Group).For(context.GrainId);
         var reference = new StateReference<TState>(context.GrainId, metadata.StateName, metadata.Group);
         var state = new ReplicatedState<TState>(
-            group, reference, context.GrainId, context.ActivationServices, metadata.Consistency, MaxStalenessOf(metadata), isReplicatedGrain);
+            group, reference, context.GrainId, context.ActivationServices, metadata.Consistency, MaxStalenessOf(metadata), isReplicatedGrain)
+        {
+            Guard = GuardOf(context, isReplicatedGrain),
+        };
 
         // This stage is before GrainLifecycleStage.Activate, which calls OnActivateAsync.
         context.ObservableLifecycle.Subscribe(nameof(ReplicatedStateAttribute), GrainLifecycleStage.SetupState, state.LoadAsync);
@@ -48,17 +54,22 @@ internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper
     }
 
     private static ReplicatedDictionary<TKey, TValue> CreateDictionary<TKey, TValue>(
-        IGrainContext context, ReplicatedStateAttribute metadata, bool _) =>
-        CollectionsOf(context, metadata).Open(new DictionaryReference<TKey, TValue>(context.GrainId, metadata.StateName, metadata.Group));
+        IGrainContext context, ReplicatedStateAttribute metadata, bool isReplicatedGrain) =>
+        CollectionsOf(context, metadata, GuardOf(context, isReplicatedGrain))
+            .Open(new DictionaryReference<TKey, TValue>(context.GrainId, metadata.StateName, metadata.Group));
 
     private static ReplicatedLog<T> CreateLog<T>(IGrainContext context, ReplicatedStateAttribute metadata, bool _) =>
-        CollectionsOf(context, metadata).Open(new LogReference<T>(context.GrainId, metadata.StateName, metadata.Group));
+        CollectionsOf(context, metadata, guard: null).Open(new LogReference<T>(context.GrainId, metadata.StateName, metadata.Group));
 
-    private static CollectionSource CollectionsOf(IGrainContext context, ReplicatedStateAttribute metadata)
+    private static WriteGuard? GuardOf(IGrainContext context, bool isReplicatedGrain) =>
+        isReplicatedGrain ? new(context.ActivationServices.GetRequiredService<Strictness>(), isReplicatedGrain, declarations: null) : null;
+
+    private static CollectionSource CollectionsOf(IGrainContext context, ReplicatedStateAttribute metadata, WriteGuard? guard)
     {
         var route = context.ActivationServices.GetRoute(DataNames.States, metadata.Group, metadata.Group);
         return new(metadata.Group, route.For, context.GrainId, context.ActivationServices)
         {
+            Guard = guard,
             Consistency = metadata.Consistency,
             MaxStaleness = MaxStalenessOf(metadata),
         };

@@ -6,6 +6,8 @@ using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Placement;
+using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
@@ -17,7 +19,7 @@ namespace Orleans.Replication.Providers.States;
 /// <remarks>
 /// Created with the services of the process. Finds its group at the first use, because replication starts later. The name may be that of a shard set: then the grain decides the group.
 /// </remarks>
-internal sealed class ReplicationGroup(string name, IServiceProvider services) : IReplicationGroup
+internal sealed class ReplicationGroup(string name, IServiceProvider services) : IReplicationGroup, IDeclaringGroup
 {
     private readonly IGrainContextAccessor? _caller = services.GetService<IGrainContextAccessor>();
 
@@ -36,12 +38,25 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
     /// <summary>The calling grain; null for a client. A call from a client also has a grain context, but no grain.</summary>
     private GrainId? Caller => _caller?.GrainContext?.GrainId is { } grain && !grain.IsClient() ? grain : null;
 
-    private CollectionSource Collections => new(name, grain => FindRoute().For(grain), Caller, services);
+    private CollectionSource Collections => new(name, grain => FindRoute().For(grain), Caller, services) { Guard = Guard };
+
+    private ClusterDeclarations? Declarations => field ??= services.GetService<ClusterDeclarations>();
+
+    private Strictness? Strictness => field ??= services.GetService<Strictness>();
+
+    /// <summary>Checks the writes of the current caller.</summary>
+    private WriteGuard? Guard => Strictness is { } strictness
+        ? new(strictness, _caller?.GrainContext?.GetComponent<PlacementStrategy>() is ReplicatedPlacement, Declarations)
+        : null;
+
+    /// <inheritdoc/>
+    public StateReference<TState> ReferenceOf<TState>(GrainId grain) =>
+        services.GetRequiredService<ClusterDeclarations>().ReferenceOf<TState>(grain);
 
     /// <inheritdoc/>
     public async ValueTask<TransactionResult> TransactAsync(GroupTransaction transaction, CancellationToken cancellationToken)
     {
-        var encoder = TransactionEncoder.Of(transaction, name, services);
+        var encoder = TransactionEncoder.Of(transaction, name, Guard, services);
         var group = FindRoute().For(encoder.Grains);
         var command = encoder.Encode(OriginFormat.Encode(new(group.PeerId, Caller)));
         var result = await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
@@ -52,7 +67,7 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
     public IReplicatedState<TState> GetState<TState>(StateReference<TState> state)
     {
         Check(state, name);
-        return new ReplicatedState<TState>(FindRoute().For(state.Grain), state, Caller, services);
+        return new ReplicatedState<TState>(FindRoute().For(state.Grain), state, Caller, services) { Guard = Guard };
     }
 
     /// <inheritdoc/>
@@ -115,6 +130,9 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
 /// <summary>Encodes a transaction as a <see cref="TransactionBody"/>, and decodes its answer.</summary>
 internal sealed class TransactionEncoder(string group, IServiceProvider services) : ITransactionVisitor
 {
+    /// <summary>How the author of a transaction declares that the last write is meant to win.</summary>
+    public const string Intended = "add AllowOverwrite() to the transaction";
+
     private readonly Serializer _serializer = services.GetRequiredService<Serializer>();
     private readonly List<TransactionBody.Condition> _conditions = [];
     private readonly List<TransactionBody.Step> _steps = [];
@@ -126,12 +144,20 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     /// <inheritdoc/>
     public ICollectionVisitor Collections => _collections ??= new(this, group, services);
 
+    /// <summary>Null if no write of this caller needs a check.</summary>
+    public WriteGuard? Guard { get; private init; }
+
+    /// <summary>Null also if the transaction may replace data. Its conditions are added before its steps.</summary>
+    public WriteGuard? OverwriteGuard => MayOverwrite || _required.Exists(condition => condition.Version is not null) ? null : Guard;
+
+    private bool MayOverwrite { get; init; }
+
     /// <summary>The grains whose states the transaction uses.</summary>
     public IReadOnlyList<GrainId> Grains => [.. _required.Select(state => state.Grain), .. _changed.Select(state => state.Grain)];
 
     /// <summary>Encodes the parts of a transaction.</summary>
     /// <exception cref="ArgumentException">The transaction is invalid.</exception>
-    public static TransactionEncoder Of(GroupTransaction transaction, string group, IServiceProvider services)
+    public static TransactionEncoder Of(GroupTransaction transaction, string group, WriteGuard? guard, IServiceProvider services)
     {
         ArgumentNullException.ThrowIfNull(transaction);
         if (transaction.Parts is 0 or > GroupTransaction.MaxParts)
@@ -141,7 +167,7 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
                 + $"{transaction.Parts}. Nothing was proposed.", nameof(transaction));
         }
 
-        var encoder = new TransactionEncoder(group, services);
+        var encoder = new TransactionEncoder(group, services) { Guard = guard, MayOverwrite = transaction.MayOverwrite };
         transaction.Accept(encoder);
         return encoder;
     }
@@ -169,6 +195,8 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     {
         var record = new FieldWriter();
         services.GetRequiredService<StateSerializer<TState>>().Serialize(value, record, KeyOf(state));
+        CheckReference(state);
+        OverwriteGuard?.CheckReplacement(state.Grain, state.StateName, Intended);
         AddStep(StateCommandKind.Write, state, record.WrittenMemory);
     }
 
@@ -180,6 +208,7 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     {
         var body = new FieldWriter();
         services.GetRequiredService<OperationRunner>().Write(operation, body, KeyOf(state));
+        CheckReference(state);
         ExpectResult<TResult>();
         AddStep(StateCommandKind.Apply, state, body.WrittenMemory);
     }
@@ -215,6 +244,9 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
 
     private void AddStep<TState>(StateCommandKind kind, in StateReference<TState> state, ReadOnlyMemory<byte> body) =>
         AddStep(state.Grain, state.StateName, new TransactionBody.Step(kind, KeyOf(state), body));
+
+    private void CheckReference<TState>(in StateReference<TState> state) =>
+        Guard?.CheckReference(state.Grain, state.StateName, group, typeof(IReplicatedState<TState>));
 
     private byte[] KeyOf<TState>(in StateReference<TState> state)
     {

@@ -21,7 +21,7 @@ public sealed class MethodCallTests
     public MethodCallTests()
     {
         var transaction = new GroupTransaction().Apply(new StateReference<Basket>(GrainId.Create("shop", "1"), "basket"), basket => basket.Double());
-        var command = TransactionEncoder.Of(transaction, ReplicationGroups.Default, StateServices.Shared).Encode([]);
+        var command = TransactionEncoder.Of(transaction, ReplicationGroups.Default, guard: null, StateServices.Shared).Encode([]);
         _call = TransactionBody.Parse(StateCommand.Parse(command.Payload).Body).Steps[0].Body.ToArray();
     }
 

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Collections;
+using Orleans.Replication.Providers.States.Checks;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.States.Collections;
@@ -18,6 +19,9 @@ internal sealed class CollectionSource(string group, Func<GrainId, IGroupClient>
     /// <inheritdoc cref="CollectionClient.MaxStaleness"/>
     public TimeSpan? MaxStaleness { get; init; }
 
+    /// <summary>Null if no write of this caller needs a check.</summary>
+    public WriteGuard? Guard { get; set; }
+
     public TimeProvider Time { get; init; } = services.GetService<TimeProvider>() ?? TimeProvider.System;
 
     /// <exception cref="ArgumentException">The reference has no grain or no name, or refers to another group.</exception>
@@ -34,11 +38,17 @@ internal sealed class CollectionSource(string group, Func<GrainId, IGroupClient>
         return CollectionKeys.OfLog(log.Grain, log.StateName);
     }
 
-    public ReplicatedDictionary<TKey, TValue> Open<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) =>
-        new(Connect(HeaderOf(dictionary, group), dictionary.Grain), dictionary, services);
+    public ReplicatedDictionary<TKey, TValue> Open<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) => new(
+        Connect(HeaderOf(dictionary, group), dictionary.Grain, dictionary.StateName, typeof(IReplicatedDictionary<TKey, TValue>)),
+        dictionary, Guard, services);
 
-    public ReplicatedLog<T> Open<T>(LogReference<T> log) => new(Connect(HeaderOf(log, group), log.Grain), log, services);
+    public ReplicatedLog<T> Open<T>(LogReference<T> log) =>
+        new(Connect(HeaderOf(log, group), log.Grain, log.StateName, typeof(IReplicatedLog<T>)), log, services);
 
-    private CollectionClient Connect(byte[] header, GrainId owner) =>
-        new(clientOf(owner), header, holder, Time) { Consistency = Consistency, MaxStaleness = MaxStaleness };
+    private CollectionClient Connect(byte[] header, GrainId owner, string name, Type facet) => new(clientOf(owner), header, holder, Time)
+    {
+        Consistency = Consistency,
+        MaxStaleness = MaxStaleness,
+        BeforeAdding = Guard is { } guard ? () => guard.CheckReference(owner, name, group, facet) : null,
+    };
 }

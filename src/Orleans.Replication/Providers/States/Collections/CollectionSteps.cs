@@ -16,9 +16,13 @@ internal sealed class CollectionSteps(TransactionEncoder encoder, string group, 
     public void RequireFirst<T>(LogReference<T> queue, long offset) =>
         encoder.AddCondition(queue.Grain, queue.StateName, CollectionSource.HeaderOf(queue, group), offset);
 
-    public void Set<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, TValue value, TimeSpan? timeToLive) => Add(
-        dictionary, header => DictionaryChanges.Set(
-            [KeyValuePair.Create(key, value)], new ItemSerializer<TValue>(services, header), null, timeToLive));
+    public void Set<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, TValue value, TimeSpan? timeToLive) =>
+        Add(dictionary, header =>
+        {
+            CheckReference(dictionary);
+            encoder.OverwriteGuard?.CheckItem(dictionary.Grain, dictionary.StateName, header, key, TransactionEncoder.Intended);
+            return DictionaryChanges.Set([KeyValuePair.Create(key, value)], new ItemSerializer<TValue>(services, header), null, timeToLive);
+        });
 
     public void Remove<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key) =>
         Add(dictionary, _ => DictionaryChanges.Remove(key, expectedVersion: null));
@@ -30,12 +34,19 @@ internal sealed class CollectionSteps(TransactionEncoder encoder, string group, 
     {
         encoder.ExpectResult<TResult>();
         Add(dictionary, header => DictionaryChanges.Apply(operation, services.GetRequiredService<Serializer>(), header));
+        CheckReference(dictionary);
     }
 
-    public void Enqueue<T>(LogReference<T> queue, T item) =>
-        Add(queue, header => OffsetLog.Append([new ItemSerializer<T>(services, header).Serialize(item)], rules: null));
+    public void Enqueue<T>(LogReference<T> queue, T item) => Add(queue, header =>
+    {
+        encoder.Guard?.CheckReference(queue.Grain, queue.StateName, group, typeof(IReplicatedLog<T>));
+        return OffsetLog.Append([new ItemSerializer<T>(services, header).Serialize(item)], rules: null);
+    });
 
     public void RemoveThrough<T>(LogReference<T> queue, long offset) => Add(queue, _ => OffsetLog.Trim(Math.Min(offset, long.MaxValue - 1) + 1));
+
+    private void CheckReference<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) =>
+        encoder.Guard?.CheckReference(dictionary.Grain, dictionary.StateName, group, typeof(IReplicatedDictionary<TKey, TValue>));
 
     private void Add<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, Func<byte[], FieldWriter> encode) =>
         Add(dictionary.Grain, dictionary.StateName, CollectionSource.HeaderOf(dictionary, group), encode);

@@ -18,7 +18,15 @@ internal sealed class DictionaryOperations(OperationRunner runner)
     public byte[] Run(ReadOnlyMemory<byte> operation, StoredDictionary dictionary, byte[] header, in OperationContext context)
     {
         var read = runner.Read(operation, header);
-        return Contracts.GetOrAdd(read.GetType(), FindContract).Run(read, dictionary, header, runner.Services, context);
+        try
+        {
+            return Contracts.GetOrAdd(read.GetType(), FindContract).Run(read, dictionary, header, runner.Services, context);
+        }
+        catch (Exception error) when (error is not (IOException or Raft.RaftException))
+        {
+            runner.LogFault(operation, header, error);
+            throw;
+        }
     }
 
     private static Contract FindContract(Type operation)

@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Providers.States.Checks;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.States.Collections;
@@ -10,7 +11,8 @@ namespace Orleans.Replication.Providers.States.Collections;
 /// <inheritdoc cref="IReplicatedDictionary{TKey, TValue}"/>
 /// <remarks>It keeps no items: each call goes to a replica.</remarks>
 internal sealed class ReplicatedDictionary<TKey, TValue>(
-    CollectionClient client, DictionaryReference<TKey, TValue> reference, IServiceProvider services) : IReplicatedDictionary<TKey, TValue>
+    CollectionClient client, DictionaryReference<TKey, TValue> reference, WriteGuard? guard, IServiceProvider services)
+    : IReplicatedDictionary<TKey, TValue>
 {
     private const int PageItems = 1_000;
 
@@ -19,20 +21,46 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
 
     public DictionaryReference<TKey, TValue> Reference => reference;
 
-    public async ValueTask<DictionaryItem<TKey, TValue>?> TryGetValueAsync(
+    public ValueTask<DictionaryItem<TKey, TValue>?> TryGetValueAsync(
+        TKey key, ReadConsistency? consistency, CancellationToken cancellationToken) =>
+        Noted(key, FindAsync(key, consistency, cancellationToken));
+
+    public ValueTask<IReadOnlyList<DictionaryItem<TKey, TValue>>> GetManyAsync(
+        IEnumerable<TKey> keys, ReadConsistency? consistency, CancellationToken cancellationToken) =>
+        Noted(key: null, FindManyAsync(keys, consistency, cancellationToken));
+
+    public ValueTask<bool> ContainsKeyAsync(TKey key, ReadConsistency? consistency, CancellationToken cancellationToken) =>
+        Noted(key, HasAsync(key, consistency, cancellationToken));
+
+    public ValueTask<DictionaryPage<TKey, TValue>> GetRangeAsync(
+        ItemRange<TKey> range, int maxItems, int maxBytes, ReadConsistency? consistency, CancellationToken cancellationToken) =>
+        Noted(key: null, ReadPageAsync(range, maxItems, maxBytes, consistency, cancellationToken));
+
+    public IAsyncEnumerable<DictionaryItem<TKey, TValue>> EnumerateAsync(
+        ItemRange<TKey> range, ReadConsistency? consistency, CancellationToken cancellationToken) =>
+        Noted(key: null, ReadAllAsync(range, consistency, cancellationToken));
+
+    /// <summary>The reads are not async methods, so that the guard's mark reaches their caller.</summary>
+    private T Noted<T>(object? key, T reading)
+    {
+        guard?.NoteRead(client.Header, key);
+        return reading;
+    }
+
+    private async ValueTask<DictionaryItem<TKey, TValue>?> FindAsync(
         TKey key, ReadConsistency? consistency, CancellationToken cancellationToken) =>
         await GetAsync([key], hasValues: true, consistency, cancellationToken).ConfigureAwait(false) is [var item]
             ? _values.Deserialize<TKey>(item)
             : null;
 
-    public async ValueTask<IReadOnlyList<DictionaryItem<TKey, TValue>>> GetManyAsync(
+    private async ValueTask<IReadOnlyList<DictionaryItem<TKey, TValue>>> FindManyAsync(
         IEnumerable<TKey> keys, ReadConsistency? consistency, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(keys);
         return Decode(await GetAsync([.. keys], hasValues: true, consistency, cancellationToken).ConfigureAwait(false));
     }
 
-    public async ValueTask<bool> ContainsKeyAsync(TKey key, ReadConsistency? consistency, CancellationToken cancellationToken) =>
+    private async ValueTask<bool> HasAsync(TKey key, ReadConsistency? consistency, CancellationToken cancellationToken) =>
         await GetAsync([key], hasValues: false, consistency, cancellationToken).ConfigureAwait(false) is [_];
 
     public async ValueTask<long> CountAsync(ReadConsistency? consistency, CancellationToken cancellationToken)
@@ -41,7 +69,7 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
         return FieldReader.Body(answer.Body).Int64();
     }
 
-    public async ValueTask<DictionaryPage<TKey, TValue>> GetRangeAsync(
+    private async ValueTask<DictionaryPage<TKey, TValue>> ReadPageAsync(
         ItemRange<TKey> range, int maxItems, int maxBytes, ReadConsistency? consistency, CancellationToken cancellationToken)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(maxItems, 1);
@@ -60,28 +88,34 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
         }
     }
 
-    public async IAsyncEnumerable<DictionaryItem<TKey, TValue>> EnumerateAsync(
+    private async IAsyncEnumerable<DictionaryItem<TKey, TValue>> ReadAllAsync(
         ItemRange<TKey> range, ReadConsistency? consistency, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         for (ItemRange<TKey>? next = range; next is { } rest;)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            var page = await GetRangeAsync(rest, PageItems, OffsetLog.PageBytes, consistency, cancellationToken).ConfigureAwait(false);
+            var page = await ReadPageAsync(rest, PageItems, OffsetLog.PageBytes, consistency, cancellationToken).ConfigureAwait(false);
             foreach (var item in page.Items)
                 yield return item;
             next = page.Next;
         }
     }
 
-    public async ValueTask<long> SetAsync(TKey key, TValue value, long? expectedVersion, TimeSpan? timeToLive, CancellationToken cancellationToken) =>
-        await client.ProposeForNumberAsync(
+    public async ValueTask<long> SetAsync(TKey key, TValue value, long? expectedVersion, TimeSpan? timeToLive, CancellationToken cancellationToken)
+    {
+        if (expectedVersion is null)
+            guard?.CheckItem(reference.Grain, reference.StateName, client.Header, key);
+        return await client.ProposeForNumberAsync(
             DictionaryChanges.Set([KeyValuePair.Create(key, value)], _values, expectedVersion, timeToLive), cancellationToken)
             .ConfigureAwait(false);
+    }
 
     public async ValueTask SetManyAsync(IEnumerable<KeyValuePair<TKey, TValue>> items, TimeSpan? timeToLive, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(items);
-        await client.ProposeAsync(DictionaryChanges.Set<TKey, TValue>([.. items], _values, null, timeToLive), cancellationToken)
+        List<KeyValuePair<TKey, TValue>> all = [.. items];
+        all.ForEach(item => guard?.CheckItem(reference.Grain, reference.StateName, client.Header, item.Key));
+        await client.ProposeAsync(DictionaryChanges.Set(all, _values, null, timeToLive), cancellationToken)
             .ConfigureAwait(false);
     }
 
