@@ -8,6 +8,7 @@ using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Libp2p;
+using Orleans.Replication.Tests.Architecture;
 using Orleans.Replication.Tests.Grains;
 using Orleans.Replication.Tests.Silos;
 

@@ -3,7 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Internals;
 
-namespace Orleans.Replication.Tests.Silos;
+namespace Orleans.Replication.Tests.Architecture;
 
 /// <summary>Hides one internal part of Orleans or the host from a silo, and collects the warnings about that.</summary>
 internal sealed class MissingPart(string name) : ILoggerProvider, ILogger
