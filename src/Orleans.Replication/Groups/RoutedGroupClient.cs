@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.ExceptionServices;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
@@ -184,12 +185,17 @@ internal sealed class RoutedGroupClient : IGroupClient
         IGroupClient group, Exception error, long? waitsSince, CancellationToken cancellationToken)
     {
         // If the catalog cannot be read, the caller gets the first error.
-        await _route.Routes.RefreshAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        var refreshing = _route.Routes.RefreshAsync(cancellationToken);
+        await refreshing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (_pinned is not null)
             _route.RequireIn(_pinned);
         if (Current.Name != group.Name)
             return waitsSince;
-        if (RefusalCodes.Of(error) is not (RefusalCode.Moving or RefusalCode.Replacing))
+
+        // After the catalog has set a place back, its group keeps the fence for a moment.
+        var isOutdated = RefusalCodes.Of(error) == RefusalCode.Left && refreshing.IsCompletedSuccessfully
+            && _route.Routes.View.Catalog is { Version: > 0 } catalog && !CatalogRules.Explains(catalog, error.Message);
+        if (RefusalCodes.Of(error) is not (RefusalCode.Moving or RefusalCode.Replacing) && !isOutdated)
             ExceptionDispatchInfo.Throw(error);
         return await _route.Routes.PauseAsync(error, waitsSince, cancellationToken).ConfigureAwait(false);
     }

@@ -137,9 +137,16 @@ internal static class CatalogRules
             StateName = entry.StateName,
             SparesQueues = entry.Move is { OwnsPlace: true } || (DataKinds.GroupIn(entry.Name) is not null && catalog.Entries.Any(
                 other => DataNames.KindOf(other.Name) == DataNames.Streams && other.Aliases.Count > 0 && other.Places[0] == left)),
-            Reason = $"The data of '{entry.Name}' has left '{left}': the catalog has it in {CatalogConflict.Quote(entry.Places)}. "
+            Reason = $"{HasLeft(entry, left)} the catalog has it in {CatalogConflict.Quote(entry.Places)}. "
                 + "Update the settings or the program of the caller.",
         })).ToLookup(fence => fence.Place, fence => fence.Fence, StringComparer.Ordinal);
+
+    /// <summary>False for the refusal of a fence that the catalog no longer wants. The group's leader removes it within moments.</summary>
+    public static bool Explains(CatalogContent catalog, string refusal) =>
+        catalog.Entries.Any(entry => entry.Left.Any(left => refusal.Contains(HasLeft(entry, left), StringComparison.Ordinal)));
+
+    /// <summary>The start of a fence's reason. All releases with a catalog store it like this.</summary>
+    private static string HasLeft(CatalogEntry entry, string left) => $"The data of '{entry.Name}' has left '{left}':";
 
     /// <summary>Returns the texts by which a silo publishes a claim, or by which an entry is claimed.</summary>
     public static IEnumerable<string> KeysOf(CatalogEntry entry) => entry.Places.Select(place => KeyOf(entry.Name, place));

@@ -35,6 +35,22 @@ public sealed class CatalogTests
     }
 
     [Fact]
+    public async Task The_first_call_after_a_place_was_set_back_waits_for_the_end_of_its_fence()
+    {
+        await using var silos = new CatalogSilos();
+        await silos.RestartAsync();
+        await WriteAsync(silos.Services, 100);
+
+        // The catalog has the data here. The leader finds this fence only at its next look.
+        var fence = new Fence { Provider = "storage/accounts", Reason = "The data of 'storage/accounts' has left 'default': it was set." };
+        for (var round = 0; round < 3; round++)
+        {
+            await silos.Replica("default").ProposeAsync(FenceTable.Add(fence), Cancelled);
+            Assert.Equal(100, await ReadAsync(silos.Services));
+        }
+    }
+
+    [Fact]
     public async Task After_a_change_on_purpose_running_silos_refuse_the_former_place_until_it_is_undone()
     {
         await using var silos = new CatalogSilos();
