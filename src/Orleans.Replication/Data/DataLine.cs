@@ -131,6 +131,9 @@ internal sealed record RecordLine(EntryId Id) : DataLine
     /// <summary>True if <see cref="Json"/> does not have all of the value.</summary>
     public bool IsPartial { get; init; }
 
+    /// <summary>True if the line was exported from another kind of data (<see cref="KindChange"/>).</summary>
+    public bool IsConverted { get; init; }
+
     /// <summary>True if the line has the grain's key as a number or a Guid.</summary>
     public bool HasTypedKey { get; init; }
 

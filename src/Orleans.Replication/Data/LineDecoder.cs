@@ -51,7 +51,7 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
             rest = rest[text.Length..];
             try
             {
-                if (DataLine.Parse(text) is not RecordLine line)
+                if (DataLine.Parse(text) is not RecordLine parsed || KindChange.Convert(parsed, Mapped(parsed.Id.Provider)) is not { } line)
                     continue;
                 if (open is null)
                     entries.Add(open = Begin(line, number, entries.Count == 0 ? request.PartsBefore : 0));
@@ -87,9 +87,9 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
             (Ambiguous.FirstLine, Ambiguous.First) = (entry.Line, $"{grain} is the grain with the key {number}");
     }
 
-    /// <summary>False for a line that may be unchanged since its export.</summary>
+    /// <summary>False for a line that may be stored as it was exported.</summary>
     private bool IsByHand(RecordLine line) =>
-        request.HasEtag || (line.Part is null && line.ETag == 0)
+        request.HasEtag || line.IsConverted || (line.Part is null && line.ETag == 0)
         || (line is { Check: { } exported, Bytes: null } && exported != LineCheck.Of(line));
 
     private GrainKeys KeysOf(Runtime.GrainType type) => _keys.TryGetValue(type, out var known) ? known
@@ -138,6 +138,7 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
     private string Mapped(string provider) => request.Providers.Count == 0 ? provider
         : request.Providers.TryGetValue(provider, out var mapped) ? mapped
         : RecordLayout.Of(provider) is { } layout && request.Providers.TryGetValue(layout.CatalogNameOf(provider), out mapped)
+            && !DataNames.ChangesKind(layout.CatalogNameOf(provider), mapped)
             ? layout.NameIn(mapped)
             : provider;
 

@@ -60,6 +60,14 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
         var command = Generation == 0
             ? ""
             : $"run: orleans-replication catalog set {string.Join(' ', Claim.Places.Prepend(Claim.Name).Select(ForShell))} --at ADDRESS   or ";
+        if (Kind == DataNames.Grain && (Places, Claim.Places) is ([var from], [var to]) && DataNames.ChangesKind(from, to))
+        {
+            found += " To take the data along, pause the calls of that grain type. While the former build still runs, run: "
+                + $"orleans-replication export FILE --type {ForShell(Claim.GrainType)} --provider {ForShell(from)} --at ADDRESS   "
+                + "Then make the change as below, and run: "
+                + $"orleans-replication import FILE --map {ForShell($"{from}={to}")} --at ADDRESS   Otherwise:";
+        }
+
         return $"{found} Correct this silo. Or, to {effect}, {command}start it with the setting "
             + $"{ForShell($"{RaftReplicationOptions.ConfigurationSection}:{nameof(RaftReplicationOptions.CatalogChanges)}:{index}={Permit}")}";
     }
