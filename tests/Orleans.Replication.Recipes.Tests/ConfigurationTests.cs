@@ -3,7 +3,7 @@ using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Recipes.Tests;
 
-public sealed class ConfigurationTests(ThreeSilos silos)
+public sealed class ConfigurationTests(StrictSilos silos)
 {
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 

@@ -1,8 +1,6 @@
-using Orleans.Replication.Tests.Silos;
-
 namespace Orleans.Replication.Recipes.Tests;
 
-public sealed class CounterTests(ThreeSilos silos)
+public sealed class CounterTests(StrictSilos silos)
 {
     [Fact]
     public async Task Each_addition_is_counted_once_and_returns_a_unique_value()

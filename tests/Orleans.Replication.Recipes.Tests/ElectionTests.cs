@@ -2,7 +2,7 @@ using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Recipes.Tests;
 
-public sealed class ElectionTests(ThreeSilos silos)
+public sealed class ElectionTests(StrictSilos silos)
 {
     private static readonly TimeSpan Long = TimeSpan.FromMinutes(5);
 

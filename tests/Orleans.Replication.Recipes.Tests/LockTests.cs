@@ -3,7 +3,7 @@ using static Orleans.Replication.Recipes.Tests.RecipeSilos;
 
 namespace Orleans.Replication.Recipes.Tests;
 
-public sealed class LockTests(ThreeSilos silos)
+public sealed class LockTests(StrictSilos silos)
 {
     private static readonly TimeSpan Long = TimeSpan.FromMinutes(5);
     private static readonly TimeSpan Short = TimeSpan.FromMilliseconds(50);

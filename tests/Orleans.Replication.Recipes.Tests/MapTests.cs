@@ -1,8 +1,6 @@
-using Orleans.Replication.Tests.Silos;
-
 namespace Orleans.Replication.Recipes.Tests;
 
-public sealed class MapTests(ThreeSilos silos)
+public sealed class MapTests(StrictSilos silos)
 {
     [Fact]
     public async Task A_value_set_on_one_silo_is_read_on_all_silos()

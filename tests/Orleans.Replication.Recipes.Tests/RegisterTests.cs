@@ -1,8 +1,6 @@
-using Orleans.Replication.Tests.Silos;
-
 namespace Orleans.Replication.Recipes.Tests;
 
-public sealed class RegisterTests(ThreeSilos silos)
+public sealed class RegisterTests(StrictSilos silos)
 {
     [Fact]
     public async Task A_compare_and_set_writes_only_over_the_version_that_was_read()

@@ -1,9 +1,8 @@
-using Orleans.Replication.Tests.Silos;
 using static Orleans.Replication.Recipes.Tests.RecipeSilos;
 
 namespace Orleans.Replication.Recipes.Tests;
 
-public sealed class SchedulerTests(ThreeSilos silos)
+public sealed class SchedulerTests(StrictSilos silos)
 {
     private static readonly TimeSpan Long = TimeSpan.FromMinutes(5);
     private static readonly DateTimeOffset Noon = new(2030, 1, 1, 12, 0, 0, TimeSpan.Zero);

@@ -79,6 +79,7 @@ internal static class SiloHost
         silo.AddRaftReplication(replication =>
         {
             replication.DataDirectory = settings.DataDirectory;
+            replication.StrictGrains = true;
             replication.ListenAddresses.Add(settings.Listen);
             foreach (var peer in settings.Peers)
                 replication.Peers.Add(peer);

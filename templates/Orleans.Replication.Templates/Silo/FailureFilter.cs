@@ -22,7 +22,7 @@ public sealed class FailureFilter(IHostApplicationLifetime lifetime) : IEndpoint
     private static int? StatusOf(Exception error) => error switch
     {
         VersionMismatchException => StatusCodes.Status409Conflict,
-        OperationRejectedException => StatusCodes.Status400BadRequest,
+        OperationRejectedException rejection when !IsBug(rejection) => StatusCodes.Status400BadRequest,
         ReplicationUnavailableException => StatusCodes.Status503ServiceUnavailable,
         ReplicationOutcomeUnknownException or TimeoutException => StatusCodes.Status504GatewayTimeout,
 
@@ -30,6 +30,11 @@ public sealed class FailureFilter(IHostApplicationLifetime lifetime) : IEndpoint
         OrleansMessageRejectionException or ConnectionFailedException => StatusCodes.Status504GatewayTimeout,
         _ => null,
     };
+
+    // An operation refuses a request with one of these, or with a type of your own. The leading silo logs the stack of a bug.
+    private static bool IsBug(OperationRejectedException rejection) => rejection.IsCausedBy<SystemException>()
+        && !rejection.IsCausedBy<ArgumentException>() && !rejection.IsCausedBy<InvalidOperationException>()
+        && !rejection.IsCausedBy<OverflowException>() && !rejection.IsCausedBy<FormatException>();
 
     private static IResult Problem(EndpointFilterInvocationContext context, string reason, int status)
     {

@@ -8,7 +8,7 @@ using Orleans.Replication.Tests.Silos;
 namespace Orleans.Replication.Recipes.Tests.Compatibility;
 
 /// <summary>Maps and schedulers that earlier releases have stored as one state.</summary>
-public sealed class ConversionTests(ThreeSilos silos)
+public sealed class ConversionTests(StrictSilos silos)
 {
     private static readonly string LongKey = new('€', 5_000);
 

@@ -67,6 +67,6 @@ internal sealed partial class OperationFaults(ILogger logger, TimeProvider time)
 /// <summary>An operation has returned <c>default</c>, which would erase its state.</summary>
 [SuppressMessage("Design", "CA1032", Justification = "Only its name and its message leave the leader.")]
 [SuppressMessage("Design", "CA1064", Justification = "Only its name and its message leave the leader.")]
-internal sealed class DefaultResultException(Type operation) : InvalidOperationException(
+internal sealed class DefaultResultException(Type operation) : SystemException(
     $"{operation} has returned 'default', which would erase its state. Nothing was written. To change nothing, return "
     + "(state, result). To store null, declare the state as nullable.");
