@@ -28,18 +28,22 @@ internal sealed partial class RemovalWatch(
         var group = host.GetGroup(ReplicationGroups.Default);
         var limit = options.Value.CatchUpTimeout > ShortestTimeToReturn ? options.Value.CatchUpTimeout : ShortestTimeToReturn;
         var (memberAt, applied) = (time.GetTimestamp(), 0L);
+        long now;
         do
         {
             await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false);
+
+            // One reading for the whole round, so that a pause of this thread does not count as time outside of the group.
+            now = time.GetTimestamp();
             var engine = group.Started?.Engine;
 
             // A silo that was added again passes its earlier removal while it catches up.
             if (engine is not { IsAdmitted: true } || !group.HasLeft || engine.AppliedIndex != applied)
-                (memberAt, applied) = (time.GetTimestamp(), engine?.AppliedIndex ?? 0);
+                (memberAt, applied) = (now, engine?.AppliedIndex ?? 0);
             if (engine is { Staleness: not null, Leader: not null } && group.IsServing && engine.AppliedIndex == engine.CommitIndex)
                 limit = Interval;
         }
-        while (time.GetElapsedTime(memberAt) <= limit);
+        while (time.GetElapsedTime(memberAt, now) <= limit);
         LogRemoved(host.PeerId);
         application?.StopApplication();
     }
