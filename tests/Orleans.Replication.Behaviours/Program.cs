@@ -1,7 +1,7 @@
 // Prints one line for each fact that a behaviour observes, always in the same order.
 //   Orleans.Replication.Behaviours TOOL [PART-OF-A-NAME...]
-// TOOL is the orleans-replication.dll of the same release. Errors and times go to the standard error, and with
-// LOG=Warning also the logs of the silos. The exit code is 1 if a behaviour has failed, and 2 for wrong arguments.
+// TOOL is the orleans-replication.dll of the same release. Errors and times go to the standard error. LOG=Warning
+// shows more of the silos' logs there. The exit code is 1 if a behaviour has failed, and 2 for wrong arguments.
 
 if (args is not [var toolPath, .. var parts] || !File.Exists(toolPath))
 {

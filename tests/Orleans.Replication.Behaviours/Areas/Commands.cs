@@ -27,7 +27,7 @@ public static class Commands
 #endif
         facts.Note("a wrong token", (await tool.RunAsync(cluster, "status", token: "not-the-token-of-this-silo")).Code);
         await cluster.StopAsync();
-        facts.Note("a silo that is down", (await tool.RunAsync(cluster, "status --timeout 2s")).Code);
+        facts.Note("a silo that is down", (await tool.RunOnceAsync(cluster, "status --timeout 2s")).Code);
     }
 
     [Behaviour]

@@ -82,16 +82,25 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>Stops the silos that run, and starts all with their folders.</summary>
     public async Task RestartAsync()
     {
-        await StopAsync();
-        await Starts.WaitAsync();
-        try
+        for (var attempt = 1; ; attempt++)
         {
-            _hosts.AddRange(Enumerable.Range(0, _ports.Length).Select(BuildSilo));
-            await Task.WhenAll(_hosts.Select(host => host.StartAsync()));
-        }
-        finally
-        {
-            Starts.Release();
+            await StopAsync();
+            await Starts.WaitAsync();
+            try
+            {
+                _hosts.AddRange(Enumerable.Range(0, _ports.Length).Select(BuildSilo));
+                await Task.WhenAll(_hosts.Select(host => host.StartAsync()));
+                return;
+            }
+            catch (OperationCanceledException error) when (attempt == 1)
+            {
+                // After a pause of a thread, a silo of 0.3.0 can take itself for removed. That cancels its start.
+                Console.Error.WriteLine($"A start was cancelled, and is repeated: {error}");
+            }
+            finally
+            {
+                Starts.Release();
+            }
         }
     }
 
@@ -150,8 +159,8 @@ public sealed class Cluster : IAsyncDisposable
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Configuration.AddCommandLine(
             [.. settings.Append($"AccessToken=access-{AdminToken}").Select(setting => $"Orleans:Replication:{setting}")]);
-        if (Enum.TryParse<LogLevel>(Environment.GetEnvironmentVariable("LOG"), out var level))
-            builder.Logging.AddConsole(options => options.LogToStandardErrorThreshold = level).SetMinimumLevel(level);
+        var level = Enum.Parse<LogLevel>(Environment.GetEnvironmentVariable("LOG") ?? "Error");
+        builder.Logging.AddConsole(options => options.LogToStandardErrorThreshold = level).SetMinimumLevel(level);
         return builder;
     }
 

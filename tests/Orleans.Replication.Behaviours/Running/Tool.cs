@@ -5,8 +5,22 @@ namespace Behaviours.Running;
 /// <summary>Runs orleans-replication as a script would, in the folder of a cluster and against its first silo.</summary>
 public sealed class Tool(string path)
 {
+    /// <summary>The exit code that asks for another attempt. On a busy machine, a handshake can take too long.</summary>
+    private const int TryAgain = 4;
+
     /// <summary>Returns the exit code and the standard output. Spaces separate the arguments.</summary>
     public async Task<(int Code, string Output)> RunAsync(Cluster cluster, string arguments, string? token = null)
+    {
+        for (var attempt = 1; ; attempt++)
+        {
+            var result = await RunOnceAsync(cluster, arguments, token);
+            if (result.Code != TryAgain || attempt == 5)
+                return result;
+        }
+    }
+
+    /// <inheritdoc cref="RunAsync"/>
+    public async Task<(int Code, string Output)> RunOnceAsync(Cluster cluster, string arguments, string? token = null)
     {
         var start = new ProcessStartInfo("dotnet", [path, .. arguments.Split(' ')])
         {
