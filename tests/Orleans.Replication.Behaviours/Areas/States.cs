@@ -58,6 +58,8 @@ public static class States
         await text.WriteAsync("seven");
         await facts.Try("a nullable state that becomes null",
             async () => (await text.ApplyAsync(new ResetText()), await text.ReadAsync()));
+        await facts.Try("a state that is not nullable and becomes null",
+            () => group.State<Stock>(facts).ApplyAsync(new ResetStock()).AsTask());
         facts.Note("a new state with an initializer", await group.State<Basket>(facts, "basket").ReadAsync());
         facts.Note("a new state with an optional parameter", await group.State<Quota>(facts, "quota").ReadAsync());
         await group.State<Quota>(facts, "used").WriteAsync(new Quota(0));
@@ -70,6 +72,7 @@ public static class States
         await NoteAsync("an immutable record", new Stock(1));
         await NoteAsync("an immutable record with a read-only list", new Shelf(new List<int> { 1 }));
         await NoteAsync("an immutable record with an array", new Row([1]));
+        await NoteAsync("an immutable record with an array that is marked immutable", new MarkedRow([1]));
         await NoteAsync("a mutable class", new Basket());
 
         var basket = group.State<Basket>(facts);
@@ -148,6 +151,9 @@ public sealed record Shelf([property: Id(0)] IReadOnlyList<int> Items);
 [GenerateSerializer, Immutable, Alias("Row")]
 public sealed record Row([property: Id(0)] int[] Items);
 
+[GenerateSerializer, Immutable, Alias("MarkedRow")]
+public sealed record MarkedRow([property: Id(0), Immutable] int[] Items);
+
 [GenerateSerializer, Alias("Basket")]
 public sealed class Basket
 {
@@ -180,6 +186,12 @@ public sealed record WhoseState : IReplicatedOperation<Stock, GrainId>
 public sealed record ResetNumber : IReplicatedOperation<int, bool>
 {
     public OperationResult<int, bool> Apply(int state, in OperationContext context) => default;
+}
+
+[GenerateSerializer, Immutable, Alias("ResetStock")]
+public sealed record ResetStock : IReplicatedOperation<Stock, bool>
+{
+    public OperationResult<Stock, bool> Apply(Stock state, in OperationContext context) => default;
 }
 
 [GenerateSerializer, Immutable, Alias("ResetText")]
