@@ -6,7 +6,8 @@
 #                                                         new keys, larger values and Redis with replicas. About 15 minutes, 8 with --quick. Systems that are not installed are left out:
 #                                                         apt-get install redis-server postgresql etcd-server linux-perf (which counts synchronous writes)
 #   build/bench.sh storage --settings NAME=VALUE ...      the same grain storage write on silos with one environment variable each, beside silos with the defaults
-#   build/bench.sh against COMMIT [--quick]               the same calls of grain storage on silos of this checkout beside silos of a commit
+#   build/bench.sh against COMMIT [--quick]               the same calls of grain storage on silos of this checkout beside silos of a commit; also an operation
+#                                                         of a replicated grain, and a method beside an operation as a class (--parts operations)
 #     ... --round-trip-ms 1 --flush-ms 1.5                storage or against: with the links and disks of a real cluster, for all systems (needs a C compiler)
 #     ... --states 300000 [--read-ms 5]                   storage or against: writes of more states than the caches hold, also with slow disk reads
 #   build/bench.sh shards [--quick] [--json FILE]         the same grain storage write on a set of 16 shards beside one group, on the same three silos

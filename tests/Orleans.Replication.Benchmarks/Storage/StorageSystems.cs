@@ -14,7 +14,7 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
     public const string ThisLibrary = "Orleans.Replication";
 
     /// <summary>What a comparison of systems can measure, besides the small write on this library and on one Redis.</summary>
-    public static readonly string[] Parts = ["wait", "postgresql", "reads", "new-keys", "sizes", "etcd"];
+    public static readonly string[] Parts = ["wait", "postgresql", "reads", "new-keys", "sizes", "etcd", "operations"];
 
     private const string Apply = "ApplyAsync / etcd put";
     private const string Write = "grain storage write";
@@ -95,7 +95,16 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
         }
 
         var writes = pair.ConvertAll(system => system.Silos.Target<IStoredGrain>(system.Name, load.Keys));
-        return [Compare(Write, writes), .. CompareOtherCalls(pair, isWanted)];
+        List<StorageComparison> comparisons = [Compare(Write, writes), .. CompareOtherCalls(pair, isWanted)];
+        if (isWanted("operations"))
+        {
+            var (own, keys) = (pair[0].Silos, load.Keys);
+            comparisons.Add(Compare("operation", pair.Select(system => system.Silos.Target<IAppliedGrain>(system.Name, keys))));
+            comparisons.Add(Compare(
+                "operation in this build", [own.Target<IMethodGrain>("method", keys), own.Target<IAppliedGrain>("class", keys)]));
+        }
+
+        return comparisons;
     }
 
     /// <summary>Writes of more states than the caches hold, beside another build or beside few states.</summary>

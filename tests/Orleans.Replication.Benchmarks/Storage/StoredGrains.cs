@@ -31,6 +31,9 @@ public interface IShardedGrain : IValueGrain;
 /// <summary>A replicated grain: an operation changes its state.</summary>
 public interface IAppliedGrain : IValueGrain;
 
+/// <summary>Like <see cref="IAppliedGrain"/>, but the operation is a method of the state.</summary>
+public interface IMethodGrain : IValueGrain;
+
 /// <summary>The state of all these grains.</summary>
 [GenerateSerializer]
 [Immutable]
@@ -39,6 +42,10 @@ public sealed record StoredValue
     /// <summary>The value.</summary>
     [Id(0), Immutable]
     public byte[] Value { get; init; } = [];
+
+    /// <summary>Does the same as <see cref="PutValue"/>.</summary>
+    [Operation]
+    public OperationResult<StoredValue, bool> Put(byte[] value) => (this with { Value = value }, true);
 }
 
 /// <summary>Replaces the value.</summary>
@@ -96,4 +103,12 @@ public sealed class AppliedGrain([ReplicatedState("value")] IReplicatedState<Sto
 {
     /// <inheritdoc/>
     public Task Put(byte[] value) => state.ApplyAsync(new PutValue(value)).AsTask();
+}
+
+/// <inheritdoc cref="IMethodGrain"/>
+[Replicated]
+public sealed class MethodGrain([ReplicatedState("value")] IReplicatedState<StoredValue> state) : Grain, IMethodGrain
+{
+    /// <inheritdoc/>
+    public Task Put(byte[] value) => state.ApplyAsync(stored => stored.Put(value)).AsTask();
 }
