@@ -79,8 +79,7 @@ public sealed class InMemoryReplicationGroup : IReplicationGroup, IDeclaringGrou
     public async ValueTask<TransactionResult> TransactAsync(GroupTransaction transaction, CancellationToken cancellationToken = default)
     {
         var encoder = TransactionEncoder.Of(transaction, Name, _collections.Guard, _services);
-        var command = encoder.Encode(OriginFormat.Encode(new(_group.PeerId, null)));
-        return encoder.Decode(TransactionAnswer.Parse((await _group.ProposeAsync(command, cancellationToken).ConfigureAwait(false)).Payload));
+        return await encoder.ProposeAsync(_group, OriginFormat.Encode(new(_group.PeerId, null)), cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Not supported: watch a state or a collection, or use a test cluster.</summary>

@@ -37,6 +37,8 @@ public static class ChangedClasses
         facts.Note("an old caller reads", await older.ReadAsync());
         await older.WriteAsync(new Offer(11, 3));
         facts.Note("an old caller has written", await newer.ReadAsync());
+        await newer.WriteAsync(new Longer(10, 3, "ann"));
+        facts.Note("an old operation beside a used new member", (await older.ApplyAsync(new Sell()), await newer.ReadAsync()));
     }
 
     private static async Task<TNew> ReadAsAsync<TOld, TNew>(Facts facts, IReplicationGroup group, TOld value)

@@ -44,15 +44,26 @@ internal sealed class CollectionClient(IGroupClient group, byte[] header, GrainI
 
     /// <summary>Commits a change, and disposes the writer.</summary>
     /// <returns>The answer.</returns>
-    public async ValueTask<ReadOnlyMemory<byte>> ProposeAsync(FieldWriter change, CancellationToken cancellationToken)
+    public ValueTask<ReadOnlyMemory<byte>> ProposeAsync(FieldWriter change, CancellationToken cancellationToken) =>
+        ProposeAsync(change, layout: [], cancellationToken);
+
+    /// <summary>Commits an operation. Repeats it with its layout, if the leader <see cref="Rejection.AsksForLayout">asks for that</see>.</summary>
+    public async ValueTask<ReadOnlyMemory<byte>> ProposeAsync(FieldWriter change, byte[] layout, CancellationToken cancellationToken)
     {
         if ((CollectionRequest)change.WrittenMemory.Span[0] is CollectionRequest.Set or CollectionRequest.Append or CollectionRequest.Apply)
             BeforeAdding?.Invoke();
-        var result = await group.ProposeAsync(ToCommand(header, _origin, change), cancellationToken).ConfigureAwait(false);
+        var command = ToCommand(header, _origin, change);
+        var result = await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
+        if (result.Status == CommandStatus.Rejected && Rejection.AsksForLayout(result.Payload))
+        {
+            command = new(command.Table, header, (byte[])[.. command.Payload.Span, .. layout]);
+            result = await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
+        }
+
         return result.Status == CommandStatus.Ok ? result.Payload : throw Rejection.Decode(result.Payload);
     }
 
-    /// <summary>Like <see cref="ProposeAsync"/>, for a change that answers a number.</summary>
+    /// <summary>Commits a change that answers a number.</summary>
     public async ValueTask<long> ProposeForNumberAsync(FieldWriter change, CancellationToken cancellationToken) =>
         FieldReader.Body(await ProposeAsync(change, cancellationToken).ConfigureAwait(false)).Int64();
 

@@ -33,6 +33,12 @@ internal static class Rejection
     /// <summary>An item of a dictionary has another version. The expected and the actual one follow.</summary>
     private const byte Mismatch = 5;
 
+    /// <summary>See <see cref="LayoutNeededException"/>. A caller of an earlier release never gets it.</summary>
+    private const byte LayoutNeeded = 6;
+
+    /// <summary>True if the caller should repeat the operation with the layout of its types.</summary>
+    public static bool AsksForLayout(ReadOnlyMemory<byte> rejection) => rejection.Span is [FieldWriter.Format, LayoutNeeded, ..];
+
     /// <summary>Like <see cref="Encode(Exception)"/>, but keeps the types of the errors that collections have.</summary>
     public static byte[] OfCollection(Exception error) => error switch
     {
@@ -48,6 +54,7 @@ internal static class Rejection
         OperationNotYetAvailableException { RequiredVersion: > 0 } early =>
             Begin(Unknown, early.Operation, early.Reason).Int64(early.RequiredVersion).Int64(early.VersionInForce).ToArray(),
         OperationNotYetAvailableException early => Encode(Unknown, early.Operation, early.Reason),
+        LayoutNeededException => Encode(LayoutNeeded, "of another build", error.Message),
         UnreadableStateException => Encode(Unreadable, string.Empty, error.Message),
         OperationFailedException { InnerException: { } thrown } => EncodeThrown(thrown),
         _ => EncodeThrown(error),
@@ -64,7 +71,7 @@ internal static class Rejection
             {
                 Thrown => new OperationRejectedException(message, type) { ErrorTypes = ReadTypes(ref reader) },
                 Unknown when !reader.IsEnd => new OperationNotYetAvailableException(type, (int)reader.Int64(), (int)reader.Int64()),
-                Unknown => new OperationNotYetAvailableException(type, message),
+                Unknown or LayoutNeeded => new OperationNotYetAvailableException(type, message),
                 Unreadable => new ReplicationConfigurationException(message),
                 Full => new CollectionFullException(message),
                 Mismatch => new VersionMismatchException(reader.Int64(), reader.Int64()),
@@ -114,6 +121,9 @@ internal static class Rejection
         FieldWriter.Record().Byte(kind).Text(errorType[..Math.Min(errorType.Length, MaxTypeChars)])
             .Text(message[..Math.Min(message.Length, MaxMessageChars)]);
 }
+
+/// <summary>The caller of an operation has other types than the leader, and the leader must see them to compare them.</summary>
+internal sealed class LayoutNeededException() : Exception("It has not received the layout of the caller's types.");
 
 /// <summary>Wraps an exception of the application's operation that would otherwise be taken for a failure of the disk.</summary>
 internal sealed class OperationFailedException(Exception thrown) : Exception(null, thrown);

@@ -21,7 +21,7 @@ using Orleans.Serialization.Codecs;
 
 namespace Orleans.Replication.Providers.States;
 
-/// <summary>Encodes operations on the caller, and runs them on the leader. An exception in an operation rejects only this operation.</summary>
+/// <summary>Runs operations on the leader. An exception in an operation rejects only this operation.</summary>
 internal sealed class OperationRunner(IServiceProvider services)
 {
     /// <summary>The distance between the seeds of two steps of a transaction: odd, so that no two steps get the same.</summary>
@@ -42,25 +42,10 @@ internal sealed class OperationRunner(IServiceProvider services)
     /// <summary>Contains the serializers.</summary>
     public IServiceProvider Services => services;
 
-    private Serializer<object> Operations => field ??= _serializer.GetSerializer<object>();
+    /// <summary>The caller's side. It shares the layouts of this build.</summary>
+    public OperationSender Sender => field ??= new(_serializer, Builds, services.GetService<Strictness>());
 
     private BuildCheck Builds => field ??= ActivatorUtilities.CreateInstance<BuildCheck>(services);
-
-    /// <summary>Serializes an operation on a state. The layout of its types follows the call of a method.</summary>
-    /// <exception cref="ArgumentException">Its objects are nested too deeply.</exception>
-    public void Write(object operation, FieldWriter destination, ReadOnlySpan<byte> key)
-    {
-        try
-        {
-            var layout = operation is IMethodCall call ? Builds.LayoutOf(call) : [];
-            Nesting.Serialize(Operations, operation, destination, "An operation on", key);
-            destination.Rest(layout);
-        }
-        catch (CodecNotFoundException error) when (operation is IMethodCall)
-        {
-            throw MissingSerializer.ToError(error);
-        }
-    }
 
     /// <summary>Creates the context of an operation.</summary>
     /// <param name="key">Starts with the grain.</param>
@@ -88,12 +73,13 @@ internal sealed class OperationRunner(IServiceProvider services)
         (ReadOnlyMemory<byte> Result, ReadOnlyMemory<byte> After, object? State) outcome;
         try
         {
-            var differences = CheckBuild(operation, layout: operation[Measure(operation, key)..]);
-            var read = Deserialize(operation);
+            var (read, length) = Read(operation, key);
             var type = _types.GetOrAdd(read.GetType(), CreateType);
-            Refuse(operation, before.IsEmpty ? null : differences?.FindLoss(type.StateType, StateFormat.Body(before)));
+            var losses = CheckBuild(operation, length, read, type.Types);
             outcome = type.Run(read, key, before, large?.Take(key, version), context);
-            Refuse(operation, differences?.FindGap(type.ResultType, new(outcome.Result)));
+            if (!before.IsEmpty)
+                losses?.Read(before);
+            outcome.Result = losses?.End(outcome.Result, writes: !outcome.After.IsEmpty) ?? outcome.Result;
         }
         catch (Exception error)
         {
@@ -112,7 +98,7 @@ internal sealed class OperationRunner(IServiceProvider services)
     /// <summary>Logs what the application's code has thrown. A refusal of ours reaches the caller in full, and is left out.</summary>
     public void LogFault(ReadOnlyMemory<byte> operation, ReadOnlySpan<byte> key, Exception error)
     {
-        if (error is not (OperationNotYetAvailableException or UnreadableStateException))
+        if (error is not (OperationNotYetAvailableException or UnreadableStateException or LayoutNeededException))
             Faults.Log(() => TypeOf(operation), key, error);
     }
 
@@ -138,35 +124,49 @@ internal sealed class OperationRunner(IServiceProvider services)
     {
         try
         {
-            var read = Read(operation, key: default);
+            var (read, _) = Read(operation, key: default);
             return read is IMethodCall call
                 ? call.Method?.FreesSpace == true
                 : read.GetType().IsDefined(typeof(FreesSpaceAttribute), inherit: false);
         }
-        catch (Exception error) when (error is ArgumentException or OperationNotYetAvailableException)
+        catch (Exception error) when (error is ArgumentException or OperationNotYetAvailableException or LayoutNeededException)
         {
             return false;
         }
     }
 
     /// <summary>Deserializes an operation.</summary>
+    /// <returns>The operation, and the number of its bytes. A request for the <see cref="BuildCheck"/> may follow them.</returns>
     /// <exception cref="OperationNotYetAvailableException">This build cannot read it.</exception>
-    public object Read(ReadOnlyMemory<byte> operation, ReadOnlySpan<byte> key)
+    /// <exception cref="LayoutNeededException">The same, and the caller's layout may show why.</exception>
+    public (object Operation, int Length) Read(ReadOnlyMemory<byte> operation, ReadOnlySpan<byte> key)
     {
-        Measure(operation, key);
-        return Deserialize(operation);
+        var length = Nesting.Check(operation.Span, "An operation on", key).Length;
+        try
+        {
+            return (_serializer.Deserialize<object>(operation) ?? throw new InvalidOperationException("The operation is null."), length);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // The comparison names the member, which Orleans does not.
+            if (TypesOf(operation) is { } types)
+                CheckBuild(operation, length, read: null, types);
+            throw new OperationNotYetAvailableException(TypeOf(operation), error.Message);
+        }
     }
 
-    private static int Measure(ReadOnlyMemory<byte> operation, ReadOnlySpan<byte> key) =>
-        Nesting.Check(operation.Span, "An operation on", key).Length;
-
-    private object Deserialize(ReadOnlyMemory<byte> operation)
+    /// <summary>Refuses an operation that this build would misread. Call it after <see cref="Read"/>.</summary>
+    /// <returns>Null if no value of the caller can get lost, or if the caller has an earlier release.</returns>
+    /// <exception cref="LayoutNeededException">The caller must repeat the call with its layout.</exception>
+    public LossCheck? CheckBuild(ReadOnlyMemory<byte> operation, int length, object? read, OperationTypes types)
     {
         try
         {
-            return _serializer.Deserialize<object>(operation) ?? throw new InvalidOperationException("The operation is null.");
+            return Builds.Compare(read, types, request: operation[length..]) is ({ } differences, var mayLose)
+                ? BeginLossCheck(operation, differences, mayLose)
+                : null;
         }
-        catch (Exception error) when (error is not OutOfMemoryException)
+        catch (UnreadableStateException error)
         {
             throw new OperationNotYetAvailableException(TypeOf(operation), error.Message);
         }
@@ -189,28 +189,29 @@ internal sealed class OperationRunner(IServiceProvider services)
         }
     }
 
-    /// <summary>Refuses an operation if this build would misread one of its types, or lose a value of its arguments.</summary>
-    /// <returns>Null if the caller has sent no layout.</returns>
-    private BuildDifferences? CheckBuild(ReadOnlyMemory<byte> operation, ReadOnlyMemory<byte> layout)
+    /// <summary>Finds the types of an operation without reading its members. Returns null if this build lacks its class.</summary>
+    private OperationTypes? TypesOf(ReadOnlyMemory<byte> operation)
     {
-        if (layout.IsEmpty)
-            return null;
+        using var session = _serializer.SessionPool.GetSession();
         try
         {
-            var differences = Builds.Compare(layout);
-            Refuse(operation, differences.Conflict ?? differences.FindLoss(typeof(object), new(operation)));
-            return differences;
+            var reader = Reader.Create(operation, session);
+            var contract = reader.ReadFieldHeader().FieldType?.GetInterfaces().FirstOrDefault(one => one.IsGenericType
+                && (one.GetGenericTypeDefinition() == typeof(IReplicatedOperation<,>)
+                    || one.GetGenericTypeDefinition() == typeof(IDictionaryOperation<,,>)));
+            return contract?.GenericTypeArguments is [.., var state, var result] ? new(state, result) : null;
         }
-        catch (UnreadableStateException error)
+        catch (Exception error) when (error is not OutOfMemoryException)
         {
-            throw new OperationNotYetAvailableException(TypeOf(operation), error.Message);
+            return null;
         }
     }
 
-    private void Refuse(ReadOnlyMemory<byte> operation, string? reason)
+    private LossCheck BeginLossCheck(ReadOnlyMemory<byte> operation, BuildDifferences differences, bool mayLose)
     {
-        if (reason is not null)
-            throw new OperationNotYetAvailableException(TypeOf(operation), reason);
+        var losses = new LossCheck(differences, mayLose, () => TypeOf(operation));
+        losses.Begin(operation);
+        return losses;
     }
 
     private OperationType CreateType(Type operation)
@@ -229,9 +230,7 @@ internal sealed class OperationRunner(IServiceProvider services)
 /// <summary>Runs the operations of one type.</summary>
 internal abstract class OperationType
 {
-    public abstract Type StateType { get; }
-
-    public abstract Type ResultType { get; }
+    public abstract OperationTypes Types { get; }
 
     /// <summary>Runs an operation. An exception rejects it.</summary>
     /// <param name="operation">The operation.</param>
@@ -251,9 +250,7 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
 
     private bool? _allowsNull;
 
-    public override Type StateType => typeof(TState);
-
-    public override Type ResultType => typeof(TResult);
+    public override OperationTypes Types { get; } = new(typeof(TState), typeof(TResult));
 
     /// <inheritdoc/>
     public override (ReadOnlyMemory<byte> Result, ReadOnlyMemory<byte> After, object? State) Run(object operation, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, object? kept, in OperationContext context)
@@ -270,11 +267,11 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
 
         // The state may have changed even if the object is the same: an operation may change the object that it receives, and return it.
         // A record of an earlier release lacks the types of the members at its end.
-        var isSame = (ReferenceEquals(state, after) || operation is IMethodCall) && unchanged.Length <= record.Length
-            && record.Span.StartsWith(unchanged.Whole().Span);
+        var mayOnlyLook = ReferenceEquals(state, after) || operation is IMethodCall;
+        var isSame = mayOnlyLook && unchanged.Length <= record.Length && record.Span.StartsWith(unchanged.Whole().Span);
 
-        // Another build has written the record. A method that only looks must not drop the members that this build lacks.
-        if (!isSame && operation is IMethodCall && !before.IsEmpty && !RecordedTypes.AreSame(before, record.Span))
+        // Another build has written the record. An operation that only looks must not drop the members that this build lacks.
+        if (!isSame && (mayOnlyLook || typeof(TState).IsValueType) && !before.IsEmpty && !RecordedTypes.AreSame(before, record.Span))
         {
             record = record.ToArray();
             isSame = record.Span.SequenceEqual(Write(Read(key, before), key).Span);

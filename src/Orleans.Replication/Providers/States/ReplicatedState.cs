@@ -39,7 +39,6 @@ internal sealed class ReplicatedState<TState>(
     private readonly byte[] _key = StateKey.Encode(reference.Grain, reference.StateName);
     private readonly byte[] _origin = OriginFormat.Encode(new(group.PeerId, holder));
     private readonly StateSerializer<TState> _states = services.GetRequiredService<StateSerializer<TState>>();
-    private readonly Serializer _serializer = services.GetRequiredService<Serializer>();
     private readonly ReadConsistency _consistency = consistency;
 
     // The last version that was read or written. Without a replica, Value returns it.
@@ -54,7 +53,7 @@ internal sealed class ReplicatedState<TState>(
     /// <summary>Null if no write of this caller needs a check.</summary>
     public WriteGuard? Guard { get; set; }
 
-    private OperationRunner Operations => field ??= services.GetRequiredService<OperationRunner>();
+    private OperationSender Operations => field ??= services.GetRequiredService<OperationRunner>().Sender;
 
     /// <inheritdoc/>
     public ValueTask<TResult> ApplyAsync<TResult>(IReplicatedOperation<TState, TResult> operation, CancellationToken cancellationToken) =>
@@ -70,9 +69,10 @@ internal sealed class ReplicatedState<TState>(
         ArgumentNullException.ThrowIfNull(operation);
         CheckReference();
         var payload = StateCommand.Begin(StateCommandKind.Apply, _origin);
+        byte[] layout;
         try
         {
-            Operations.Write(operation, payload, _key);
+            layout = Operations.Write<TState, TResult>(operation, payload, _key);
         }
         catch (CodecNotFoundException error)
         {
@@ -80,10 +80,16 @@ internal sealed class ReplicatedState<TState>(
         }
 
         var result = await group.ProposeAsync(new Command(StatesTable.TableName, _key, payload.WrittenMemory), cancellationToken).ConfigureAwait(false);
+        if (result.Status == CommandStatus.Rejected && Rejection.AsksForLayout(result.Payload))
+        {
+            var repeated = new Command(StatesTable.TableName, _key, (byte[])[.. payload.WrittenMemory.Span, .. layout]);
+            result = await group.ProposeAsync(repeated, cancellationToken).ConfigureAwait(false);
+        }
+
         End(payload, result);
         if (!group.HasReplica && (isReplicatedGrain || group.WasLocal))
             await RememberOwnChangeAsync(result.Version, cancellationToken).ConfigureAwait(false);
-        return _serializer.Deserialize<TResult>(result.Payload)!;
+        return Operations.Read<TResult>(operation, result.Payload);
     }
 
     private async ValueTask<long> ProposeStateAsync(TState state, long? expectedVersion, CancellationToken cancellationToken)

@@ -11,7 +11,6 @@ using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
-using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.States;
 
@@ -58,9 +57,7 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
     {
         var encoder = TransactionEncoder.Of(transaction, name, Guard, services);
         var group = FindRoute().For(encoder.Grains);
-        var command = encoder.Encode(OriginFormat.Encode(new(group.PeerId, Caller)));
-        var result = await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
-        return encoder.Decode(TransactionAnswer.Parse(result.Payload));
+        return await encoder.ProposeAsync(group, OriginFormat.Encode(new(group.PeerId, Caller)), cancellationToken).ConfigureAwait(false);
     }
 
     /// <inheritdoc/>
@@ -133,12 +130,14 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     /// <summary>How the author of a transaction declares that the last write is meant to win.</summary>
     public const string Intended = "add AllowOverwrite() to the transaction";
 
-    private readonly Serializer _serializer = services.GetRequiredService<Serializer>();
     private readonly List<TransactionBody.Condition> _conditions = [];
     private readonly List<TransactionBody.Step> _steps = [];
     private readonly List<(GrainId Grain, string StateName, long? Version)> _required = [];
     private readonly List<(GrainId Grain, string StateName)> _changed = [];
     private readonly List<(int Step, Func<ReadOnlyMemory<byte>, object?> Read)> _results = [];
+
+    /// <summary>The layout of each operation, and the first step that has it.</summary>
+    private readonly Dictionary<byte[], int> _layouts = [];
     private CollectionSteps? _collections;
 
     /// <inheritdoc/>
@@ -151,6 +150,8 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     public WriteGuard? OverwriteGuard => MayOverwrite || _required.Exists(condition => condition.Version is not null) ? null : Guard;
 
     private bool MayOverwrite { get; init; }
+
+    private OperationSender Operations => field ??= services.GetRequiredService<OperationRunner>().Sender;
 
     /// <summary>The grains whose states the transaction uses.</summary>
     public IReadOnlyList<GrainId> Grains => [.. _required.Select(state => state.Grain), .. _changed.Select(state => state.Grain)];
@@ -187,8 +188,13 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
         _changed.Add((grain, name));
     }
 
-    /// <summary>Declares that the next step is an operation.</summary>
-    public void ExpectResult<TResult>() => _results.Add((_steps.Count, result => _serializer.Deserialize<TResult>(result)));
+    /// <summary>Serializes the operation of the next step.</summary>
+    public FieldWriter WriteOperation<TState, TResult>(object operation, FieldWriter body, ReadOnlySpan<byte> key)
+    {
+        _layouts.TryAdd(Operations.Write<TState, TResult>(operation, body, key), _steps.Count);
+        _results.Add((_steps.Count, result => Operations.Read<TResult>(operation, result)));
+        return body;
+    }
 
     /// <inheritdoc/>
     public void Write<TState>(in StateReference<TState> state, TState value)
@@ -206,10 +212,8 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     /// <inheritdoc/>
     public void Apply<TState, TResult>(in StateReference<TState> state, IReplicatedOperation<TState, TResult> operation)
     {
-        var body = new FieldWriter();
-        services.GetRequiredService<OperationRunner>().Write(operation, body, KeyOf(state));
+        var body = WriteOperation<TState, TResult>(operation, new(), KeyOf(state));
         CheckReference(state);
-        ExpectResult<TResult>();
         AddStep(StateCommandKind.Apply, state, body.WrittenMemory);
     }
 
@@ -221,9 +225,19 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
         return new Command(StatesTable.TableName, default, payload.WrittenMemory);
     }
 
-    /// <summary>Creates the result for the caller.</summary>
+    /// <summary>Commits the transaction, and creates the result for the caller.</summary>
     /// <exception cref="TransactionRejectedException">An operation was rejected.</exception>
-    public TransactionResult Decode(TransactionAnswer answer)
+    public async ValueTask<TransactionResult> ProposeAsync(IGroupClient client, byte[] origin, CancellationToken cancellationToken)
+    {
+        var answer = TransactionAnswer.Parse((await client.ProposeAsync(Encode(origin), cancellationToken).ConfigureAwait(false)).Payload);
+        if (answer.Rejected is not { } rejected || !Rejection.AsksForLayout(rejected.Rejection))
+            return Decode(answer);
+        foreach (var (layout, step) in _layouts)
+            _steps[step] = _steps[step] with { Body = (byte[])[.. _steps[step].Body.Span, .. layout] };
+        return Decode(TransactionAnswer.Parse((await client.ProposeAsync(Encode(origin), cancellationToken).ConfigureAwait(false)).Payload));
+    }
+
+    private TransactionResult Decode(TransactionAnswer answer)
     {
         if (answer.Rejected is { } rejected)
         {

@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.States;
+using Orleans.Replication.Providers.States.Builds;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Testing.States;
 using Orleans.Replication.Tests.Grains;
@@ -41,14 +42,19 @@ public sealed class MethodCallTests
     [Fact]
     public async Task A_damaged_layout_is_accepted_or_refused_as_another_build()
     {
-        var start = Nesting.Measure(_call).Length;
-        await Gen.Select(Gen.Int[start, _call.Length - 1], Gen.Byte, Gen.Bool).SampleAsync(async (position, value, isCut) =>
+        var layout = _runner.Sender.Write<Basket, long>(_runner.Read(_call, Key).Operation, new FieldWriter(), Key);
+        await Gen.Select(Gen.Int[0, layout.Length - 1], Gen.Byte, Gen.Bool).SampleAsync(async (position, value, isCut) =>
         {
-            byte[] damaged = [.. _call[..position], value, .. isCut ? [] : _call[(position + 1)..]];
+            byte[] changed = [.. layout[..position], value, .. isCut ? [] : layout[(position + 1)..]];
+            var damaged = new FieldWriter().Rest(_call.AsSpan(..^sizeof(long))).Int64(OperationLayout.HashOf(changed)).Rest(changed).ToArray();
             if (await RunAsync(damaged) is { Status: not CommandStatus.Ok } refused)
                 Assert.IsType<OperationNotYetAvailableException>(Rejection.Decode(refused.Payload));
         }, iter: 2_000);
     }
+
+    [Fact]
+    public async Task A_request_for_the_check_that_is_cut_off_is_refused_as_another_build() =>
+        Assert.IsType<OperationNotYetAvailableException>(Rejection.Decode((await RunAsync(_call[..^1])).Payload));
 
     private static Command CommandOf(byte[] call) =>
         new(StatesTable.TableName, Key, StateCommand.Begin(StateCommandKind.Apply, []).Rest(call).WrittenMemory);

@@ -14,6 +14,7 @@ namespace Orleans.Replication.Providers.States.Builds;
 internal sealed class BuildDifferences
 {
     private readonly TypeLayout[] _caller;
+    private readonly OperationTypes _own;
     private readonly SerializerSessionPool _sessions;
     private readonly Func<Type, WireShape> _shapeOf;
 
@@ -23,31 +24,63 @@ internal sealed class BuildDifferences
     /// <summary>True if the caller's build has a type that this build lacks.</summary>
     private readonly bool _lacksTypes;
 
-    public BuildDifferences(TypeLayout[] caller, SerializerSessionPool sessions, TypeConverter names, Func<Type, WireShape> shapeOf)
+    /// <summary>The types of this build that the state can contain.</summary>
+    private readonly Lazy<HashSet<Type>> _stored;
+
+    public BuildDifferences(
+        OperationLayout caller, OperationTypes own, SerializerSessionPool sessions, TypeConverter names, Func<Type, WireShape> shapeOf,
+        Func<Type, HashSet<Type>> typesIn)
     {
-        (_caller, _sessions, _shapeOf) = (caller, sessions, shapeOf);
+        (_caller, _own, _sessions, _shapeOf, _stored) = (caller.Types, own, sessions, shapeOf, new(() => typesIn(own.State)));
         HashSet<(int, Type?)> compared = [];
-        foreach (var (index, theirs) in caller.Index().Where(layout => layout.Item.Name.Length > 0))
+
+        // Each pair of types is compared once. So a type that is both sent and stored must come first as a sent one.
+        foreach (var isSent in (bool[])[true, false])
         {
-            if (Resolve(theirs.Name, names) is { } type)
-                Conflict ??= Compare(index, shapeOf(type), type.Name, compared) ?? (type.IsEnum ? CompareValues(theirs, type) : null);
-            else
-                _lacksTypes = true;
+            foreach (var (index, theirs) in _caller.Index().Where(layout => layout.Item.Name.Length > 0 && layout.Index < caller.Sent == isSent))
+            {
+                if (Resolve(theirs.Name, names) is not { } type)
+                {
+                    _lacksTypes = true;
+                    continue;
+                }
+
+                Compare(index, shapeOf(type), type.Name, isSent, compared);
+                if (type.IsEnum)
+                    Note(CompareValues(theirs, type), isSent);
+            }
+
+            var (root, mine, path) = isSent ? (caller.Result, own.Result, "result") : (caller.State, own.State, "state");
+            Compare(root, shapeOf(mine), path, isSent, compared);
         }
     }
 
-    /// <summary>Why one build would misread the values of the other; null if neither would.</summary>
-    public string? Conflict { get; }
+    /// <summary>Why one build would misread the operation or its result; null if neither would.</summary>
+    public string? Conflict { get; private set; }
 
-    /// <summary>Returns why this build must not read a value: it would drop something that is in use. Null if it may.</summary>
-    public string? FindLoss(Type declared, in ReadOnlySequence<byte> value) =>
+    /// <summary>Another difference that may change values, such as a member of the state with another id; null for none.</summary>
+    public string? Doubt { get; private set; }
+
+    public bool IsEmpty => Conflict is null && Doubt is null && _missing.Count == 0 && !_lacksTypes;
+
+    /// <summary>Returns which value that is in use this build drops when it reads the operation; null for none.</summary>
+    public string? FindLossInOperation(ReadOnlyMemory<byte> operation) => FindLoss(typeof(object), new(operation));
+
+    /// <summary>Returns which value that is in use this build drops when it reads a state or an item; null for none.</summary>
+    public string? FindLossInState(in ReadOnlySequence<byte> body) => FindLoss(_own.State, body);
+
+    /// <summary>Returns which member of the caller this build has not set in a result; null for none.</summary>
+    /// <param name="result">The serialized result.</param>
+    /// <param name="isStateWhole">True if nothing was dropped from the state. Then its objects are complete in a result too.</param>
+    public string? FindGap(ReadOnlyMemory<byte> result, bool isStateWhole) =>
+        Find(_own.Result, new(result), (type, _, _) => !isStateWhole || !_stored.Value.Contains(type)) is { } unset
+            ? $"Its result does not have {unset}."
+            : null;
+
+    private string? FindLoss(Type declared, in ReadOnlySequence<byte> value) =>
         Find(declared, value, IsUsed) is { } lost ? $"It does not have {lost}, and would lose its value." : null;
 
-    /// <summary>Returns why the caller must not get a result: this build has not set one of its members. Null if it may.</summary>
-    public string? FindGap(Type declared, in ReadOnlySequence<byte> result) =>
-        Find(declared, result, static (_, _) => true) is { } unset ? $"Its result does not have {unset}." : null;
-
-    private static bool IsUsed(MemberLayout member, WireField owner) =>
+    private static bool IsUsed(Type _, MemberLayout member, WireField owner) =>
         owner.Members!.Exists(field => field.Place == member.Place && field.Digest != member.Blank);
 
     /// <summary>Orleans sends a value of an enum as a number, so an inserted value changes the meaning of those after it.</summary>
@@ -69,41 +102,58 @@ internal sealed class BuildDifferences
         }
     }
 
-    private string? Compare(int index, WireShape own, string path, HashSet<(int, Type?)> compared)
+    private void Note(string? difference, bool isConflict)
+    {
+        if (isConflict)
+            Conflict ??= difference;
+        else
+            Doubt ??= difference;
+    }
+
+    private void Compare(int index, WireShape own, string path, bool isSent, HashSet<(int, Type?)> compared)
     {
         RuntimeHelpers.EnsureSufficientExecutionStack();
         var theirs = _caller[index];
         if (theirs.Kind != own.Kind)
-            return $"Its {path} has another type.";
+        {
+            // An object may be read well as an abstract type: a list as IReadOnlyList, for example.
+            Note($"Its {path} has another type.", isSent && (own.IsScalar || theirs.Kind is not (WireKind.Object or WireKind.Unknown)));
+            return;
+        }
+
         if (own.Type is not { } type || !compared.Add((index, type)))
-            return null;
+            return;
         if (theirs.Sections != own.Sections)
-            return $"Its {path} has changed between a class and a record, or has other base classes.";
+        {
+            Note($"Its {path} has changed between a class and a record, or has other base classes.", isSent);
+            return;
+        }
 
         foreach (var member in theirs.Members)
         {
             var isKnown = own.Members.TryGetValue(member.Place, out var mine);
             if (member.Name.Length == 0 ? !isKnown || mine.Name is not null : isKnown && mine.Name is null)
-                return $"Its {path} has another type.";
+            {
+                Note($"Its {path} has another type.", isSent);
+                return;
+            }
 
             // Another name alone is a rename. But a parameter that is inserted into a record moves those after it.
             if (member.Name.Length > 0 && mine.Name != member.Name
                 && own.Members.Values.Any(other => other.Name == member.Name && other.Shape.Kind == _caller[member.Type].Kind))
-                return $"Its {path}.{member.Name} has another id or position.";
-            if (isKnown && Compare(member.Type, mine.Shape, mine.Name is null ? path : $"{path}.{mine.Name}", compared) is { } conflict)
-                return conflict;
-            if (!isKnown && !member.IsObsolete)
+                Note($"Its {path}.{member.Name} has another id or position.", isSent);
+            else if (isKnown)
+                Compare(member.Type, mine.Shape, mine.Name is null ? path : $"{path}.{mine.Name}", isSent, compared);
+            else if (!member.IsObsolete)
                 _missing[type] = [.. _missing.GetValueOrDefault(type) ?? [], member];
         }
-
-        return null;
     }
 
-    private string? Find(Type declared, in ReadOnlySequence<byte> value, Func<MemberLayout, WireField, bool> matters) =>
+    private string? Find(Type declared, in ReadOnlySequence<byte> value, Func<Type, MemberLayout, WireField, bool> matters) =>
         _missing.Count > 0 || _lacksTypes ? Find(WireField.Read(value.Whole().Span, _sessions), _shapeOf(declared), matters) : null;
 
     /// <returns>The first missing class, or missing member that matters, in this field or below it.</returns>
-    private string? Find(WireField field, WireShape? shape, Func<MemberLayout, WireField, bool> matters)
+    private string? Find(WireField field, WireShape? shape, Func<Type, MemberLayout, WireField, bool> matters)
     {
         if (field.Members is null)
             return null;
@@ -114,7 +164,7 @@ internal sealed class BuildDifferences
         shape = field.Type is { } named ? _shapeOf(named) : shape;
         if (shape?.Type is { } type && _missing.TryGetValue(type, out var missing))
         {
-            foreach (var member in missing.Where(member => matters(member, field)))
+            foreach (var member in missing.Where(member => matters(type, member, field)))
                 return Describe(type, member);
         }
 

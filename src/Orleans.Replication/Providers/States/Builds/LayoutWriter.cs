@@ -10,7 +10,7 @@ using Orleans.Serialization.WireProtocol;
 
 namespace Orleans.Replication.Providers.States.Builds;
 
-/// <summary>Describes the types of one operation, and all types that their values can contain, on the caller.</summary>
+/// <summary>Describes the types of one operation, and all types that their values can contain.</summary>
 /// <param name="serialized">Returns all types that have a serializer. Those that derive from a declared type are described too.</param>
 internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter names, Func<Type[]> serialized)
 {
@@ -34,14 +34,20 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
            select new MemberLayout((0, id), value.Name, Type: 0, Blank: 0, IsObsolete: false),
     ];
 
-    /// <param name="state">The type of the state.</param>
-    /// <param name="sent">The types of the arguments and of the result.</param>
-    public byte[] Describe(Type state, IEnumerable<Type> sent)
+    /// <summary>Returns the types that a value of a type can contain. Like <see cref="Describe"/>, it can be called once.</summary>
+    public HashSet<Type> TypesIn(Type root)
     {
-        // The numbers of a stored enum can never change, so its values need not travel with each call.
-        Add(sent, withEnums: true);
-        Add([state], withEnums: false);
-        return TypeLayout.Encode(_layouts);
+        AddAll(root, []);
+        return _seen;
+    }
+
+    /// <param name="state">The type of the state.</param>
+    /// <param name="result">The type of the result.</param>
+    /// <param name="arguments">The class of the operation, or the types of a method's parameters.</param>
+    public OperationLayout Describe(Type state, Type result, IEnumerable<Type> arguments)
+    {
+        var (resultAt, sent, stateAt) = (AddAll(result, arguments), _layouts.Count, AddAll(state, []));
+        return new([.. _layouts], sent, resultAt, stateAt);
     }
 
     /// <summary>These types are the same in all builds of an application. Only their type arguments can differ.</summary>
@@ -54,7 +60,10 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
         if (_seen.Count >= MaxTypes || !_seen.Add(declared))
             return;
         _waiting.Enqueue(declared);
-        foreach (var part in PartsOf(declared))
+
+        // The members of such a class show what it contains. An operation may have a type argument only for its state.
+        var hasOnlyMembers = declared.BaseType == typeof(object) && declared.IsDefined(typeof(GenerateSerializerAttribute), inherit: false);
+        foreach (var part in hasOnlyMembers ? [] : PartsOf(declared))
             Find(part);
         if (!declared.IsSealed && !IsOfFramework(declared))
         {
@@ -63,10 +72,12 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
         }
     }
 
-    private void Add(IEnumerable<Type> types, bool withEnums)
+    /// <returns>The index of the root.</returns>
+    private int AddAll(Type root, IEnumerable<Type> others)
     {
-        foreach (var type in types)
+        foreach (var type in others.Prepend(root))
             Find(type);
+        var rootAt = Add(WireShape.Of(root, sessions.CodecProvider));
         while (_waiting.TryDequeue(out var type))
         {
             if (IsOfFramework(type))
@@ -77,11 +88,13 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
                 var index = Add(shape);
                 _layouts[index] = _layouts[index] with { Name = names.Format(type, allowAllTypes: true) };
             }
-            else if (type.IsEnum && withEnums)
+            else if (type.IsEnum)
             {
                 _layouts.Add(new(names.Format(type, allowAllTypes: true), shape.Kind, shape.Sections, ValuesOf(type)));
             }
         }
+
+        return rootAt;
     }
 
     private int Add(WireShape shape)

@@ -1,29 +1,35 @@
+using System.IO.Hashing;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Tables;
 
 namespace Orleans.Replication.Providers.States.Builds;
 
-/// <summary>One type as the caller's build serializes it. A list of these follows an operation, and is never stored.</summary>
-/// <param name="Name">The name by which Orleans finds the type; empty if it is only found as a member of another one.</param>
-internal sealed record TypeLayout(string Name, WireKind Kind, int Sections, MemberLayout[] Members)
+/// <summary>The types of one operation, as the caller's build serializes them. It is never stored.</summary>
+/// <param name="Types">First those that the operation and its result can contain, and then the others of the state.</param>
+/// <param name="Sent">The number of types in the first part.</param>
+/// <param name="Result">The index of the result's type.</param>
+/// <param name="State">The index of the type of the state, or of the items of a dictionary.</param>
+internal sealed record OperationLayout(TypeLayout[] Types, int Sent, int Result, int State)
 {
-    /// <summary>Writes <c>format | number of types | types</c>. A later release may append more.</summary>
-    public static byte[] Encode(IReadOnlyList<TypeLayout> types)
+    public static long HashOf(ReadOnlySpan<byte> encoded) => unchecked((long)XxHash64.HashToUInt64(encoded));
+
+    /// <summary>Writes <c>format | number of types | types | sent | result | state</c>. A later release may append more.</summary>
+    public byte[] Encode()
     {
-        var writer = FieldWriter.Record().Count(types.Count);
-        foreach (var type in types)
+        var writer = FieldWriter.Record().Count(Types.Length);
+        foreach (var type in Types)
         {
             writer.Text(type.Name).Byte((byte)type.Kind).Byte(checked((byte)type.Sections)).Count(type.Members.Length);
             foreach (var ((section, id), name, index, blank, isObsolete) in type.Members)
                 writer.Byte((byte)section).UInt32(id).Text(name).UInt32((uint)index).UInt32(blank).Byte(isObsolete ? (byte)1 : (byte)0);
         }
 
-        return writer.ToArray();
+        return writer.UInt32((uint)Sent).UInt32((uint)Result).UInt32((uint)State).ToArray();
     }
 
     /// <exception cref="UnreadableStateException">The bytes are malformed, or have another format.</exception>
-    public static TypeLayout[] Decode(ReadOnlyMemory<byte> bytes)
+    public static OperationLayout Decode(ReadOnlyMemory<byte> bytes)
     {
         var reader = FieldReader.Record(bytes);
         var types = new TypeLayout[reader.Count()];
@@ -31,16 +37,19 @@ internal sealed record TypeLayout(string Name, WireKind Kind, int Sections, Memb
         {
             types[i] = new(reader.Text(), (WireKind)reader.Byte(), reader.Byte(), new MemberLayout[reader.Count()]);
             foreach (ref var member in types[i].Members.AsSpan())
-            {
-                member = new((reader.Byte(), reader.UInt32()), reader.Text(), (int)reader.UInt32(), reader.UInt32(), reader.Byte() == 1);
-                if ((uint)member.Type >= types.Length)
-                    throw new UnreadableStateException("A member in the layout of an operation has no type.");
-            }
+                member = new((reader.Byte(), reader.UInt32()), reader.Text(), Index(reader.UInt32()), reader.UInt32(), reader.Byte() == 1);
         }
 
-        return types;
+        return new(types, (int)reader.UInt32(), Index(reader.UInt32()), Index(reader.UInt32()));
+
+        int Index(uint index) =>
+            index < types.Length ? (int)index : throw new UnreadableStateException("The layout of an operation lacks one of its types.");
     }
 }
+
+/// <summary>One type of an <see cref="OperationLayout"/>.</summary>
+/// <param name="Name">The name by which Orleans finds the type; empty if it is only found as a member of another one.</param>
+internal sealed record TypeLayout(string Name, WireKind Kind, int Sections, MemberLayout[] Members);
 
 /// <param name="Place">See <see cref="WireShape.Members"/>.</param>
 /// <param name="Name">Empty for the items of a collection or a tuple.</param>

@@ -153,7 +153,7 @@ internal sealed class CollectionChanges(OperationRunner runner)
                 dictionary.Clear();
                 break;
             case CollectionRequest.Apply:
-                answer.Rest(_operations.Run(change.Rest(), dictionary, header, context));
+                answer.Rest(_operations.Run(change.Rest(), dictionary, header, context).Span);
                 break;
             case CollectionRequest.Sweep when isGarbage:
                 dictionary.SweepGarbage(new(change.Int64()));

@@ -1,8 +1,6 @@
-using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Runtime;
-using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.States.Collections;
 
@@ -32,8 +30,7 @@ internal sealed class CollectionSteps(TransactionEncoder encoder, string group, 
 
     public void Apply<TKey, TValue, TResult>(DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation)
     {
-        encoder.ExpectResult<TResult>();
-        Add(dictionary, header => DictionaryChanges.Apply(operation, services.GetRequiredService<Serializer>(), header));
+        Add(dictionary, header => DictionaryChanges.Apply(change => encoder.WriteOperation<TValue, TResult>(operation, change, header)));
         CheckReference(dictionary);
     }
 

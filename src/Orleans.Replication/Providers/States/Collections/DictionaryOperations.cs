@@ -4,6 +4,7 @@ using System.Runtime.ExceptionServices;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Providers.States.Builds;
 using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.States.Collections;
@@ -15,12 +16,14 @@ internal sealed class DictionaryOperations(OperationRunner runner)
 
     /// <summary>Runs an operation. An exception rejects it.</summary>
     /// <returns>The result, serialized by Orleans.</returns>
-    public byte[] Run(ReadOnlyMemory<byte> operation, StoredDictionary dictionary, byte[] header, in OperationContext context)
+    public ReadOnlyMemory<byte> Run(ReadOnlyMemory<byte> operation, StoredDictionary dictionary, byte[] header, in OperationContext context)
     {
-        var read = runner.Read(operation, header);
+        var (read, length) = runner.Read(operation, header);
         try
         {
-            return Contracts.GetOrAdd(read.GetType(), FindContract).Run(read, dictionary, header, runner.Services, context);
+            var contract = Contracts.GetOrAdd(read.GetType(), FindContract);
+            var losses = runner.CheckBuild(operation, length, read, contract.Types);
+            return contract.Run(read, dictionary, header, runner.Services, losses, context);
         }
         catch (Exception error) when (error is not (IOException or Raft.RaftException))
         {
@@ -41,16 +44,20 @@ internal sealed class DictionaryOperations(OperationRunner runner)
 
     private abstract class Contract
     {
-        public abstract byte[] Run(
-            object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services, in OperationContext context);
+        public abstract OperationTypes Types { get; }
+
+        public abstract ReadOnlyMemory<byte> Run(
+            object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services, LossCheck? losses, in OperationContext context);
     }
 
     private sealed class Contract<TKey, TValue, TResult> : Contract
     {
-        public override byte[] Run(
-            object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services, in OperationContext context)
+        public override OperationTypes Types { get; } = new(typeof(TValue), typeof(TResult));
+
+        public override ReadOnlyMemory<byte> Run(
+            object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services, LossCheck? losses, in OperationContext context)
         {
-            var items = new Items<TKey, TValue>(dictionary.WithKeys(KeyCodec.Of<TKey>().Name), new(services, header));
+            var items = new Items<TKey, TValue>(dictionary.WithKeys(KeyCodec.Of<TKey>().Name), new(services, header), losses);
             TResult result;
             try
             {
@@ -68,14 +75,17 @@ internal sealed class DictionaryOperations(OperationRunner runner)
 
             var answer = new FieldWriter();
             Nesting.Serialize(services.GetRequiredService<Serializer<TResult>>(), result, answer, "The result of an operation on", header);
-            return answer.ToArray();
+            return losses?.End(answer.ToArray(), items.HasSet) ?? answer.ToArray();
         }
     }
 
-    private sealed class Items<TKey, TValue>(StoredDictionary dictionary, ItemSerializer<TValue> values) : IDictionaryItems<TKey, TValue>
+    private sealed class Items<TKey, TValue>(StoredDictionary dictionary, ItemSerializer<TValue> values, LossCheck? losses)
+        : IDictionaryItems<TKey, TValue>
     {
         private ExceptionDispatchInfo? _failure;
         private bool _isEnded;
+
+        public bool HasSet { get; private set; }
 
         public long Count => Use(stored => stored.Count());
 
@@ -84,17 +94,17 @@ internal sealed class DictionaryOperations(OperationRunner runner)
         public bool TryGetValue(TKey key, [MaybeNullWhen(false)] out TValue value)
         {
             var item = FindStored(key);
-            value = item is { } found ? values.Deserialize(found.Value) : default;
+            value = item is { } found ? Noted(values.Deserialize(found.Value), found) : default;
             return item is not null;
         }
 
-        public DictionaryItem<TKey, TValue>? Find(TKey key) => FindStored(key) is { } item ? values.Deserialize<TKey>(item) : null;
+        public DictionaryItem<TKey, TValue>? Find(TKey key) => FindStored(key) is { } item ? Noted(values.Deserialize<TKey>(item), item) : null;
 
         public IReadOnlyList<DictionaryItem<TKey, TValue>> GetRange(ItemRange<TKey> range, int maxItems)
         {
             ArgumentOutOfRangeException.ThrowIfLessThan(maxItems, 1);
             return Use(stored => stored.Scan(range.First ?? [], range.End ?? []).Where(item => !stored.IsExpired(item)).Take(maxItems).ToList())
-                .ConvertAll(item => values.Deserialize<TKey>(item));
+                .ConvertAll(item => Noted(values.Deserialize<TKey>(item), item));
         }
 
         public void Set(TKey key, TValue value, TimeSpan? timeToLive)
@@ -103,7 +113,7 @@ internal sealed class DictionaryOperations(OperationRunner runner)
             Use(stored =>
             {
                 stored.Set(encoded, bytes, ticks);
-                return true;
+                return HasSet = true;
             });
         }
 
@@ -118,6 +128,12 @@ internal sealed class DictionaryOperations(OperationRunner runner)
         {
             _isEnded = true;
             _failure?.Throw();
+        }
+
+        private T Noted<T>(T value, in StoredItem item)
+        {
+            losses?.Read(new(item.Value));
+            return value;
         }
 
         private StoredItem? FindStored(TKey key)

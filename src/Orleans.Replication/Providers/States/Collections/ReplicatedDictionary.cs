@@ -37,11 +37,14 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
         Noted(key: null, ReadPageAsync(range, maxItems, maxBytes, consistency, cancellationToken));
 
     public IAsyncEnumerable<DictionaryItem<TKey, TValue>> EnumerateAsync(
-        ItemRange<TKey> range, ReadConsistency? consistency, CancellationToken cancellationToken) =>
-        Noted(key: null, ReadAllAsync(range, consistency, cancellationToken));
+        ItemRange<TKey> range, ReadConsistency? consistency, CancellationToken cancellationToken)
+    {
+        guard?.NoteRead(client.Header, key: null);
+        return ReadAllAsync(range, consistency, cancellationToken);
+    }
 
     /// <summary>The reads are not async methods, so that the guard's mark reaches their caller.</summary>
-    private T Noted<T>(object? key, T reading)
+    private ValueTask<T> Noted<T>(object? key, ValueTask<T> reading)
     {
         guard?.NoteRead(client.Header, key);
         return reading;
@@ -147,10 +150,9 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
     public async ValueTask<TResult> ApplyAsync<TResult>(IDictionaryOperation<TKey, TValue, TResult> operation, CancellationToken cancellationToken)
     {
         ArgumentNullException.ThrowIfNull(operation);
-        var serializer = services.GetRequiredService<Serializer>();
-        var result = await client.ProposeAsync(DictionaryChanges.Apply(operation, serializer, client.Header), cancellationToken)
-            .ConfigureAwait(false);
-        return serializer.Deserialize<TResult>(result)!;
+        var (sender, layout) = (services.GetRequiredService<OperationRunner>().Sender, Array.Empty<byte>());
+        var change = DictionaryChanges.Apply(change => layout = sender.Write<TValue, TResult>(operation, change, client.Header));
+        return sender.Read<TResult>(operation, await client.ProposeAsync(change, layout, cancellationToken).ConfigureAwait(false));
     }
 
     public IAsyncEnumerable<DictionaryChange<TKey, TValue>> WatchAsync(long? fromVersion, CancellationToken cancellationToken) => fromVersion < 0
@@ -230,12 +232,12 @@ internal static class DictionaryChanges
     public static FieldWriter Remove<TKey>(TKey key, long? expectedVersion) => CollectionClient.Begin(CollectionRequest.Remove)
         .Text(KeyCodec.Of<TKey>().Name).Int64(NumberOf(expectedVersion)).Bytes(KeyCodec.Encode(key));
 
-    public static FieldWriter Apply(object operation, Serializer serializer, byte[] header)
+    public static FieldWriter Apply(Action<FieldWriter> writeOperation)
     {
         try
         {
             var change = CollectionClient.Begin(CollectionRequest.Apply);
-            Nesting.Serialize(serializer.GetSerializer<object>(), operation, change, "An operation on", header);
+            writeOperation(change);
             return change;
         }
         catch (CodecNotFoundException error)
