@@ -16,6 +16,7 @@ builder.UseOrleans(silo => silo
     .AddRaftReplication(options =>
     {
         options.DataDirectory = args[0];
+        options.StrictGrains = true;
         foreach (var peer in args[3].Split(','))
             options.Peers.Add(peer);
     }));

@@ -4,6 +4,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans;
 using Orleans.Replication;
 using Orleans.Replication.Raft;
+using Orleans.Runtime;
 
 namespace UpgradeSilo;
 
@@ -31,6 +32,9 @@ internal sealed class Questions(IServiceProvider services)
     {
         "add" => Text(await _grains.GetGrain<ICounterGrain>(key).Add(int.Parse(sequence, CultureInfo.InvariantCulture))),
         "read" => Describe(await _grains.GetGrain<ICounterGrain>(key).Read()),
+        "charge-by-class" => await Wallet.OpenAndChargeAsync(WalletOf(key), use: sequence, byMethod: false),
+        "charge-by-method" => await Wallet.OpenAndChargeAsync(WalletOf(key), use: sequence, byMethod: true),
+        "lead" => await LeadAsync(),
         "status" => Describe(_group.GetStatus()),
         "dump" => await DumpAsync(),
 #if VERSION_2
@@ -38,6 +42,18 @@ internal sealed class Questions(IServiceProvider services)
 #endif
         _ => throw new NotSupportedException(verb),
     };
+
+    private IReplicatedState<Wallet> WalletOf(string key) =>
+        services.GetRequiredService<IReplicationGroup>().GetState(new StateReference<Wallet>(GrainId.Create("wallet", key), "wallet"));
+
+    /// <summary>Returns the term if this silo leads. Otherwise it asks for the leadership.</summary>
+    private async Task<string> LeadAsync()
+    {
+        if (_group.GetStatus() is { Role: RaftRole.Leader } status)
+            return Text(status.Term);
+        await _group.TransferLeadershipAsync(_group.LocalId);
+        return "asked";
+    }
 
     private static string Describe(RaftGroupStatus status) => status.Fault ?? status.Quarantine ?? status.Divergence ?? "healthy";
 
