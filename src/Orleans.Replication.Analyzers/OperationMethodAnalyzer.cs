@@ -110,7 +110,7 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
     };
 
     /// <summary>Returns what a step changes: a variable, or a collection.</summary>
-    private static IOperation? TargetOf(IOperation step) => step switch
+    internal static IOperation? TargetOf(IOperation step) => step switch
     {
         IAssignmentOperation assignment => assignment.Target,
         IIncrementOrDecrementOperation count => count.Target,

@@ -27,6 +27,7 @@ public sealed class OperationAnalyzerTests
     [InlineData("ORLREP005", "var (state, version) = await stock.ReadVersionedAsync(); state.Clear();")]
     [InlineData(null, "var (state, version) = await stock.ReadVersionedAsync(); state.Clear(); await stock.WriteAsync(state, version);")]
     [InlineData(null, "var state = await stock.ReadAsync(); state.Clear(); new GroupTransaction().Write(stock.Reference, state);")]
+    [InlineData(null, "var state = await stock.ReadAsync(); state.Clear(); await stock.OverwriteAsync(state);")]
     [InlineData(null, "await stock.UpdateAsync(state => { state.Clear(); return state; });")]
     [InlineData(null, "var one = new Stock(); var other = one; one = other; one.Reserve(1);")]
     public Task Calls(string? rule, string statements) => CheckAsync(rule, $$"""
@@ -42,6 +43,45 @@ public sealed class OperationAnalyzerTests
         public static class Caller
         {
             public static async Task Run(IReplicatedState<Stock> stock) { {{statements}} }
+        }
+        """);
+
+    [Theory]
+    [InlineData("ORLREP009", "seat.Value.Count++;")]
+    [InlineData("ORLREP009", "State.Guests.Add(\"ann\");")]
+    [InlineData("ORLREP009", "var guests = await seat.ReadAsync(s => s.Guests); guests.Add(\"ann\");")]
+    [InlineData("ORLREP009", "var read = await LoadAsync(); read.Count = 1;")]
+    [InlineData(null, "var guests = await seat.ReadAsync(s => s.Guests); guests.Remove(\"ann\"); Console.WriteLine(guests);")]
+    [InlineData(null, "var count = seat.Value.Count; count++;")]
+    [InlineData(null, "seat.Value.Count++; await seat.WriteAsync(seat.Value, seat.Version);")]
+    [InlineData(null, "await seat.UpdateAsync(s => { s.Count++; return s; });")]
+    [InlineData("ORLREP010", "if (await seat.ReadAsync(s => s.Count) > 0) return; await seat.ApplyAsync(s => s.Set(1));")]
+    [InlineData("ORLREP010", "if (State.Count == 0) await seat.ApplyAsync(s => s.Set(1));")]
+    [InlineData("ORLREP010", "var next = (await LoadAsync()).Count + 1; await seat.ApplyAsync(s => s.Set(next));")]
+    [InlineData("ORLREP010", "var read = await seat.ReadAsync(); await seat.UpdateAsync(_ => read);")]
+    [InlineData("ORLREP010", "Console.WriteLine(await seat.ReadAsync()); await seat.ClearAsync();")]
+    [InlineData(null, "if (State.Count == 0) await seat.ApplyAsync(s => s.SetFirst(1));")]
+    [InlineData(null, "if (other.Value.Count == 0) await seat.ApplyAsync(s => s.Set(other.Value.Count));")]
+    [InlineData(null, "await seat.ApplyAsync(s => s.Set(1)); if (State.Count == 0) await seat.UpdateAsync(_ => new Seat());")]
+    [InlineData(null, "var (_, version) = await seat.ReadVersionedAsync(); await seat.ClearAsync(version);")]
+    [InlineData(null, "await seat.ClearAsync();")]
+    public Task Habits_of_ordinary_grains(string? rule, string statements) => CheckAsync(rule, $$"""
+        [GenerateSerializer]
+        public sealed class Seat
+        {
+            [Id(0)] public int Count { get; set; }
+            [Id(1)] public List<string> Guests { get; set; } = [];
+            [Operation] public void Set(int count) => Count = count;
+            [Operation] public void SetFirst(int count) => Count = Count == 0 ? count : Count;
+        }
+        class ReplicatedStateAttribute(string name) : Attribute;
+        [Replicated]
+        public sealed class SeatGrain(
+            [ReplicatedState("seat")] IReplicatedState<Seat> seat, [ReplicatedState("other")] IReplicatedState<Seat> other)
+        {
+            private Seat State => seat.Value;
+            public async Task Run() { {{statements}} }
+            private async Task<Seat> LoadAsync() => await seat.ReadAsync();
         }
         """);
 
@@ -106,7 +146,8 @@ public sealed class OperationAnalyzerTests
 
     private static async Task CheckAsync(string? rule, string code)
     {
-        var reported = await Analysis.RunAsync(code, new OperationCallAnalyzer(), new OperationMethodAnalyzer(), new StateParameterAnalyzer());
+        var reported = await Analysis.RunAsync(
+            code, new OperationCallAnalyzer(), new OperationMethodAnalyzer(), new StateParameterAnalyzer(), new OneActivationAnalyzer());
 
         Assert.Equal(rule is null ? [] : [rule], reported.Select(found => found.Rule));
     }

@@ -29,7 +29,7 @@ public sealed partial class InternalsAccessTests
         // The types of the application.
         "StoredMembers.cs: NonPublic", "StoredMembers.cs: GetMember", "StoredMembers.cs: GetProperty",
         "ObjectJson.cs: StoredMembers.Own", "ObjectJson.cs: GetField", "ObjectJson.cs: GetProperty",
-        "StateMethod.cs: NonPublic",
+        "StateMethod.cs: NonPublic", "Immutability.cs: StoredMembers.Own",
         // Our own generic methods.
         "ReplicatedStateAttributeMapper.cs: GetMethod", "ReplicatedStateAttributeMapper.cs: NonPublic", "StateStream.cs: NonPublic",
         // Forwards any call, and does not look at its interface.
