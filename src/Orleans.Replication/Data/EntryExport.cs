@@ -63,7 +63,8 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         return start with
         {
             Classes = await reader.ScanAsync(ReplicationGroups.Default, scan, cancellationToken)
-                .Select(record => TypeNameTable.ReadKey(record.Key.Span)).ToListAsync(cancellationToken).ConfigureAwait(false),
+                .Select(record => TypeNameTable.ReadKey(record.Key.Span)).Where(pair => !NoteStore.IsNote(pair))
+                .ToListAsync(cancellationToken).ConfigureAwait(false),
         };
     }
 

@@ -8,6 +8,7 @@ using Orleans.Metadata;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Model;
 using Orleans.Replication.Placement;
@@ -30,7 +31,10 @@ internal static class StatesServiceCollectionExtensions
         services.TryAddSingleton<ClusterDeclarations>();
         services.TryAddSingleton(provider => new Strictness(
             provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.StrictGrains,
-            provider.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.Grains)));
+            GrainsLog(provider)));
+        services.TryAddSingleton<TypeNameClient>();
+        services.TryAddSingleton<INoteStore>(provider => ActivatorUtilities.CreateInstance<NoteStore>(provider, GrainsLog(provider)));
+        services.TryAddSingleton(provider => ActivatorUtilities.CreateInstance<MemberNotes>(provider, GrainsLog(provider)));
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IGeneralizedCodec, OtherExceptionsCodec>());
         services.TryAddSingleton<KnownSets>();
         services.TryAddSingleton<DataRoutes>();
@@ -39,6 +43,9 @@ internal static class StatesServiceCollectionExtensions
         services.TryAddSingleton(typeof(StateSerializer<>));
         services.AddSingleton<IReplicationGroup>(provider => new ReplicationGroup(ReplicationGroups.Default, provider));
         services.AddKeyedSingleton<IReplicationGroup>(KeyedService.AnyKey, (provider, name) => new ReplicationGroup((string)name!, provider));
+
+        static ILogger GrainsLog(IServiceProvider provider) =>
+            provider.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.Grains);
     }
 
     /// <summary>Sets the <see cref="RaftReplicationOptions"/> from the configuration. Processes without replicas use some of them too.</summary>

@@ -17,9 +17,21 @@ public static class ChangedClasses
         facts.Note("a member that is reset by a new id", await ReadAsAsync<Article, NewId>(facts, group, article));
     }
 
+    /// <summary>These look like a member that has moved.</summary>
+    [Behaviour]
+    public static async Task EditsLikeAMove(Facts facts, IReplicationGroup group)
+    {
+        facts.Note("the parameter OldPrice beside a new Price", await ReadAsAsync<Offer, Reoffered>(facts, group, new(10, 3)));
+        facts.Note("the build before OldPrice", await ReadAsAsync<Reoffered, Offer>(facts, group, new(10, 3, 12)));
+        facts.Note("two names that are exchanged", await ReadAsAsync<Offer, Exchanged>(facts, group, new(10, 3)));
+        facts.Note("a new last parameter in items", await ReadAsAsync<List<Offer>, List<Longer>>(facts, group, [new(10, 3), new(4, 5)]));
+        facts.Note("a removed name in a new object", await ReadAsAsync<Article, Grouped>(facts, group, new() { Price = 10 }));
+    }
+
     [Behaviour]
     public static async Task UnsafeEdits(Facts facts, IReplicationGroup group)
     {
+        await facts.Try("an inserted parameter", () => ReadAsAsync<Offer, Inserted>(facts, group, new(10, 3)));
         await facts.Try("an int that became a text", () => ReadAsAsync<Offer, Worded>(facts, group, new(10, 3)));
 #if SINCE_0_3
         await facts.Try("an int that became a decimal", () => ReadAsAsync<Offer, Exact>(facts, group, new(10, 3)));
@@ -55,6 +67,15 @@ public static class ChangedClasses
 
     [GenerateSerializer]
     public sealed record Longer(int Price, int Sold, string? Owner);
+
+    [GenerateSerializer]
+    public sealed record Inserted(int Price, int Reserved, int Sold);
+
+    [GenerateSerializer]
+    public sealed record Reoffered(int OldPrice, int Sold, int Price);
+
+    [GenerateSerializer]
+    public sealed record Exchanged(int Sold, int Price);
 
     [GenerateSerializer]
     public sealed record Shorter(int Price);
@@ -94,6 +115,14 @@ public static class ChangedClasses
         [Id(1)] public int Sold { get; set; }
 
         [Id(2)] public int Price { get; set; }
+    }
+
+    [GenerateSerializer]
+    public sealed class Grouped
+    {
+        [Id(1)] public int Sold { get; set; }
+
+        [Id(2)] public Shorter? Shipping { get; set; }
     }
 
     [GenerateSerializer]

@@ -94,6 +94,21 @@ public sealed class MemberTypeTests(ValuesSilo shared)
     }
 
     [Fact]
+    public async Task An_export_has_no_notes_of_member_names()
+    {
+        var grain = _silo.Grains.GetGrain<IShapeGrain<Holder<int>>>("noted");
+        await grain.Write(new() { Price = 100 });
+        using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(1));
+        while (await _silo.Get<INoteStore>().ReadAsync(grain.GetGrainId().Type.ToString()!, "state") is [])
+            await Task.Delay(10, limit.Token);
+
+        var start = File.ReadLines(await _silo.ExportAsync("noted")).First();
+
+        Assert.Contains("\"classes\"", start, StringComparison.Ordinal);
+        Assert.DoesNotContain("?members", start, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task Exceptions_reach_another_process_with_their_types()
     {
         var grain = _silo.Grains.GetGrain<IBillGrain>("unreadable");

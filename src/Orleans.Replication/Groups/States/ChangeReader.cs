@@ -35,7 +35,8 @@ internal static class ChangeReader
     /// <exception cref="UnreadableStateException">The state cannot be read as a <typeparamref name="TState"/>.</exception>
     public static StateChange<TState> ToStateChange<TState>(GroupChange change, StateSerializer<TState> states) => new(
         change.Kind,
-        change.State.IsEmpty ? states.CreateInitial() : states.DeserializeBody(new(change.State)),
+        change.State.IsEmpty ? states.CreateInitial()
+            : states.DeserializeBody(new(change.State), RecordedTypes.KeyOf((change.Grain, change.StateName))),
         change.Version,
         change.Timestamp,
         change.Origin);

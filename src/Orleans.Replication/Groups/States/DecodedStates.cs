@@ -29,22 +29,22 @@ internal sealed class DecodedStates<TState>
         {
             var known = Volatile.Read(ref slot);
             if (known is not null && known.Hash == hash && known.Version >= version)
-                return known.Version == version && known.Has(body) ? known.GetValue(states) : Miss(ref slot, known, body, states);
+                return known.Version == version && known.Has(body) ? known.GetValue(key, states) : Miss(ref slot, known, key, body, states);
             if (!_share.HasRoomFor(body.Length - (known?.Body.Length ?? 0)) && !TryMakeRoom(body.Length))
-                return states.DeserializeBody(body);
+                return states.DeserializeBody(body, key);
             var added = new Entry(hash, version, body);
             if (Replace(ref slot, known, added))
-                return added.GetValue(states);
+                return added.GetValue(key, states);
         }
     }
 
     /// <summary>Decodes an older version, or a state of another group. That one gets the slot if it comes again and again.</summary>
-    private TState Miss(ref Entry? slot, Entry known, in ReadOnlySequence<byte> body, StateSerializer<TState> states)
+    private TState Miss(ref Entry? slot, Entry known, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> body, StateSerializer<TState> states)
     {
         const int MaxMisses = 64;
         if (++known.Misses > MaxMisses)
             Replace(ref slot, known, null);
-        return states.DeserializeBody(body);
+        return states.DeserializeBody(body, key);
     }
 
     private bool TryMakeRoom(long bytes)
@@ -83,14 +83,14 @@ internal sealed class DecodedStates<TState>
         public bool Has(in ReadOnlySequence<byte> other) => body.Length == other.Length
             && (body.Start.Equals(other.Start) || body.Whole().Span.SequenceEqual(other.Whole().Span));
 
-        public TState GetValue(StateSerializer<TState> states)
+        public TState GetValue(ReadOnlySpan<byte> key, StateSerializer<TState> states)
         {
             if (_isDecoded)
                 return _value!;
             lock (_decoding)
             {
                 if (!_isDecoded)
-                    (_value, _isDecoded) = (states.DeserializeBody(body), true);
+                    (_value, _isDecoded) = (states.DeserializeBody(body, key), true);
                 return _value!;
             }
         }

@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Collections.Concurrent;
-using System.Runtime.CompilerServices;
 using System.Text;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Serialization.Buffers;
@@ -19,47 +18,48 @@ namespace Orleans.Replication.Groups.States;
 /// The suffix is <c>0xFF | shape of the declared type | shape of each type that the value names</c>. Orleans stops at the
 /// end of the value, so earlier releases read such a record. The suffix stays with it in backups, exports and moves.
 /// </remarks>
-internal sealed class RecordedTypes(SerializerSessionPool sessions)
+/// <param name="notes">Null outside of a cluster. Then a moved member is only found if all have moved.</param>
+internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes? notes = null)
 {
     private const byte Marker = 0xFF;
 
-    private readonly ConcurrentDictionary<Type, (WireShape Shape, byte[] Suffix)> _types = [];
+    private readonly ConcurrentDictionary<Type, Described> _types = [];
 
     /// <summary>Returns what follows a value that was just serialized.</summary>
     /// <param name="type">The declared type.</param>
     /// <param name="value">The bytes from Orleans' serializer.</param>
     /// <param name="namesTypes">See <see cref="Nesting.Measure"/>.</param>
-    public byte[] SuffixOf(Type type, ReadOnlySpan<byte> value, bool namesTypes)
+    /// <param name="key">Starts with the <see cref="StateKey"/>. Without it, the names of the members are not noted.</param>
+    /// <exception cref="ReplicationConfigurationException">See <see cref="MemberNotes.Use"/>.</exception>
+    public byte[] SuffixOf(Type type, ReadOnlySpan<byte> value, bool namesTypes, ReadOnlySpan<byte> key = default)
     {
-        var (shape, own) = Describe(type);
+        var own = Describe(type);
+        Use(key, own.Declared, isWrite: true);
         if (!namesTypes)
-            return shape.Kind is WireKind.Text or WireKind.Unknown ? [] : own;
-        using var session = sessions.GetSession();
-        var reader = Reader.Create(value, session);
-        var suffix = new List<byte>(own);
-        while (reader.Position < value.Length)
-        {
-            var field = reader.ReadFieldHeader();
-            if (NamesType(field))
-                suffix.AddRange(Describe(field.FieldType ?? typeof(object)).Suffix.AsSpan(1));
-            if (field.WireType is not (WireType.Extended or WireType.TagDelimited))
-                Nesting.SkipValue(ref reader, field.WireType);
-        }
-
-        return [.. suffix];
+            return own.Shape.Kind is WireKind.Text or WireKind.Unknown ? [] : own.Suffix;
+        var named = NamedIn(value);
+        foreach (var one in named)
+            Use(key, one.Named, isWrite: true);
+        return Join(own, named);
     }
 
     /// <summary>Adds the suffix to a record of a provider, if that uses Orleans' binary serializer.</summary>
     /// <param name="serializer">The provider's serializer.</param>
     /// <param name="record">Ends with the value.</param>
     /// <param name="start">Where the value starts.</param>
-    public ReadOnlyMemory<byte> Append<T>(IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, int start = 0)
+    /// <param name="state">The grain and the name under which the members are noted; default for none.</param>
+    public ReadOnlyMemory<byte> Append<T>(
+        IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, int start = 0, (GrainId Grain, string Name) state = default)
     {
         if (serializer is not OrleansGrainStorageSerializer)
             return record;
         var value = record.Span[start..];
-        return (byte[])[.. record.Span, .. SuffixOf(typeof(T), value, Nesting.Measure(value).NamesTypes)];
+        return (byte[])[.. record.Span, .. SuffixOf(typeof(T), value, Nesting.Measure(value).NamesTypes, KeyOf(state))];
     }
+
+    /// <summary>Returns the key by which the notes of a provider's state are found; empty for the default.</summary>
+    public static byte[] KeyOf((GrainId Grain, string Name) state) =>
+        state.Name is null ? [] : FieldWriter.Key().Grain(state.Grain).Text(state.Name).ToArray();
 
     /// <summary>True if a stored record ends with the suffix of a record that was just written, or if that has none.</summary>
     public static bool AreSame(in ReadOnlySequence<byte> stored, ReadOnlySpan<byte> written)
@@ -69,12 +69,19 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions)
     }
 
     /// <summary>Checks a stored value, with its suffix if it has one.</summary>
+    /// <param name="type">The declared type.</param>
+    /// <param name="stored">The value and its suffix.</param>
+    /// <param name="key">Starts with the <see cref="StateKey"/>. Without it, no notes are used.</param>
     /// <exception cref="InvalidDataException">As this type, it would be another value.</exception>
-    public void Check(Type type, in ReadOnlySequence<byte> stored)
+    /// <exception cref="ReplicationConfigurationException">It may be another value, and <see cref="Strictness"/> refuses that.</exception>
+    public void Check(Type type, in ReadOnlySequence<byte> stored, ReadOnlySpan<byte> key = default)
     {
-        var (shape, own) = Describe(type);
+        var (shape, own, declared, _) = Describe(type);
         if (stored.Length > own.Length && stored.Slice(stored.Length - own.Length).Whole().Span.SequenceEqual(own))
+        {
+            Use(key, declared, isWrite: false);
             return;
+        }
 
         // A long text is not copied for this: every other scalar is short.
         if (shape.Kind == WireKind.Text && stored.Length > 32)
@@ -82,121 +89,148 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions)
         var bytes = stored.Whole().Span;
         var (_, length, namesTypes) = Nesting.Measure(bytes);
         var suffix = bytes[length..].StartsWith(Marker) ? bytes[length..] : [];
-        if (suffix.IsEmpty
-            ? !namesTypes && !own.Contains((byte)WireKind.Fraction)
-            : suffix.SequenceEqual(SuffixOf(type, bytes[..length], namesTypes)))
+        if (suffix.IsEmpty ? !namesTypes && !own.Contains((byte)WireKind.Fraction) : IsOwn(suffix, type, bytes[..length], namesTypes, key))
             return;
+        if (Compare(type, bytes, length, key, failedAt: 0) is not { } found)
+            return;
+        if (!found.IsDoubt)
+            throw new InvalidDataException(found.ToString());
+        notes!.Report(key, found);
+    }
 
-        using var session = sessions.GetSession();
-        var comparison = new Comparison(this, bytes, suffix.IsEmpty ? [] : suffix[1..], session);
-        if (comparison.Run(shape) is var (path, change))
+    /// <summary>Finds the member for which Orleans has thrown, and says what to do. Does not throw.</summary>
+    /// <returns>Null if no member is the cause.</returns>
+    public string? Explain(Type type, in ReadOnlySequence<byte> stored, ReadOnlySpan<byte> key, Exception error)
+    {
+        try
         {
-            throw new InvalidDataException(
-                $"{(path is null ? "The value" : $"The member '{path}'")} {change}, so Orleans would read another value. "
-                + "Give it its former type again, and add a member with a new [Id] for the new type.");
+            var bytes = stored.Whole().Span;
+            return FindFailure(type, bytes) is > 0 and var failedAt
+                && Compare(type, bytes, Nesting.Measure(bytes).Length, key, failedAt) is { IsDoubt: false } found
+                ? $"{found} Orleans reports: {error.Message}"
+                : null;
+        }
+        catch (Exception other) when (other is not OutOfMemoryException)
+        {
+            return null;
         }
     }
 
-    private static bool NamesType(Field field) => field.WireType != WireType.Extended && field.SchemaType == SchemaType.Encoded;
+    public WireShape ShapeOf(Type type) => Describe(type).Shape;
 
-    private static bool IsMisread(WireKind written, WireKind read, WireType wire, ReadOnlySpan<byte> bits)
+    /// <summary>Reads the recorded shape of a type, and moves past it. If this build has another one, it gets its noted names.</summary>
+    /// <param name="isNamed">False for the declared type.</param>
+    public WireShape ReadShape(ref ReadOnlySpan<byte> shapes, Type type, bool isNamed, ReadOnlySpan<byte> key)
     {
-        // Zero has the same bits in all kinds. The first byte of the other forms has their length.
-        var isFixed = wire is WireType.Fixed32 or WireType.Fixed64;
-        if (written == read || (wire == WireType.VarInt ? bits is [1] : !bits[(isFixed ? 0 : 1)..].ContainsAnyExcept((byte)0)))
-            return false;
-        return (written, read) switch
+        var own = Describe(type);
+        var start = shapes;
+        var written = WireShape.Parse(ref shapes);
+        var text = start[..^shapes.Length];
+        if (text.SequenceEqual(own.Suffix.AsSpan(1)))
         {
-            // No types were recorded. But float, double and decimal are never written in this form.
-            (WireKind.Unknown, _) => read == WireKind.Fraction && wire == WireType.VarInt,
-            (WireKind.Fraction or WireKind.Half, WireKind.Fraction or WireKind.Half) => false,
-            (WireKind.Signed or WireKind.Unsigned, WireKind.Signed or WireKind.Unsigned) => !isFixed || bits[^1] >= 0x80,
+            Use(key, isNamed ? own.Named : own.Declared, isWrite: false);
+            return own.Shape;
+        }
 
-            // Ticks are kept, unless the highest bits have the kind of a DateTime.
-            (WireKind.Signed, WireKind.TimeSpan) or (WireKind.TimeSpan, WireKind.Signed) => false,
-            (WireKind.Signed, WireKind.DateTime) or (WireKind.DateTime, WireKind.Signed) => bits[^1] >= 0x40,
-            _ => true,
-        };
+        if ((isNamed ? own.Named : own.Declared) is not { } now || (written.Kind != WireKind.Object && text[0] < MemberNote.FirstStamp))
+            return written;
+        return notes?.Find(key, now.Note.ClassName, Encoding.Latin1.GetString(text)) ?? written;
     }
 
-    private static string NameOf(WireKind kind) => kind switch
+    private bool IsOwn(ReadOnlySpan<byte> suffix, Type type, ReadOnlySpan<byte> value, bool namesTypes, ReadOnlySpan<byte> key)
     {
-        WireKind.Unknown => "an integer",
-        WireKind.Signed => "an integer with a sign",
-        WireKind.Unsigned => "a bool or an integer without a sign",
-        WireKind.Fraction => "a fraction",
-        WireKind.Text => "a text",
-        _ => $"a {kind}",
-    };
+        if (!namesTypes)
+            return false;
+        var (own, named) = (Describe(type), NamedIn(value));
+        var expected = Join(own, named);
+        if (suffix.Length != expected.Length)
+            return false;
+        for (var i = 0; i < expected.Length; i++)
+        {
+            // Release 0.3.0 wrote no stamps.
+            if (suffix[i] != expected[i] && (suffix[i] != (byte)WireKind.Unknown || expected[i] < MemberNote.FirstStamp))
+                return false;
+        }
 
-    private (WireShape Shape, byte[] Suffix) Describe(Type type)
+        Use(key, own.Declared, isWrite: false);
+        foreach (var one in named)
+            Use(key, one.Named, isWrite: false);
+        return true;
+    }
+
+    private static byte[] Join(Described declared, List<Described> named)
+    {
+        var suffix = new List<byte>(declared.Suffix);
+        foreach (var one in named)
+            suffix.AddRange(one.Suffix.AsSpan(1));
+        return [.. suffix];
+    }
+
+    private List<Described> NamedIn(ReadOnlySpan<byte> value)
+    {
+        using var session = sessions.GetSession();
+        var reader = Reader.Create(value, session);
+        var named = new List<Described>();
+        while (reader.Position < value.Length)
+        {
+            var field = reader.ReadFieldHeader();
+            if (ShapeComparison.NamesType(field))
+                named.Add(Describe(field.FieldType ?? typeof(object)));
+            if (field.WireType is not (WireType.Extended or WireType.TagDelimited))
+                Nesting.SkipValue(ref reader, field.WireType);
+        }
+
+        return named;
+    }
+
+    private void Use(ReadOnlySpan<byte> key, MemberNotes.OwnClass? own, bool isWrite)
+    {
+        if (own is not null)
+            notes?.Use(key, own, isWrite);
+    }
+
+    private Misreading? Compare(Type type, ReadOnlySpan<byte> bytes, int length, ReadOnlySpan<byte> key, long failedAt)
+    {
+        using var session = sessions.GetSession();
+        var shapes = bytes[length..].StartsWith(Marker) ? bytes[(length + 1)..] : [];
+        return new ShapeComparison(this, bytes[..length], shapes, key, failedAt, session).Run(type);
+    }
+
+    /// <summary>Orleans' exceptions name no member. So it reads again, and the place where it stops shows the member.</summary>
+    /// <returns>0 if it does not throw.</returns>
+    private long FindFailure(Type type, ReadOnlySpan<byte> bytes)
+    {
+        using var session = sessions.GetSession();
+        var reader = Reader.Create(bytes, session);
+        try
+        {
+            var field = reader.ReadFieldHeader();
+            sessions.CodecProvider.GetCodec(type).ReadValue(ref reader, field);
+            return 0;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return reader.Position;
+        }
+    }
+
+    private Described Describe(Type type)
     {
         if (_types.TryGetValue(type, out var known))
             return known;
-        var shape = WireShape.Of(type, sessions.CodecProvider);
-        return _types[type] = (shape, [Marker, .. Encoding.ASCII.GetBytes(shape.ToString())]);
+        var writtenAs = WireShape.WrittenAs(type);
+        var shape = WireShape.Of(writtenAs, sessions.CodecProvider);
+        var (declared, named) = (MemberNote.Of(shape, named: null), MemberNote.Of(shape, type));
+
+        // Release 0.3.0 has one letter for a collection expression. So that records do not grow, only its note has the whole shape.
+        byte[] suffix = writtenAs == type ? [Marker, .. Encoding.ASCII.GetBytes(shape.ToString())]
+            : [Marker, named?.Stamp ?? (byte)WireKind.Unknown];
+        return _types.GetOrAdd(type, new Described(shape, suffix, ClassOf(declared), ClassOf(named)));
+
+        MemberNotes.OwnClass? ClassOf(MemberNote? note) => note is null ? null : new(shape, note);
     }
 
-    /// <summary>Walks through one value with the shapes that wrote it, and those that read it.</summary>
-    private ref struct Comparison(RecordedTypes types, ReadOnlySpan<byte> bytes, ReadOnlySpan<byte> shapes, SerializerSession session)
-    {
-        private readonly ReadOnlySpan<byte> _bytes = bytes;
-        private ReadOnlySpan<byte> _shapes = shapes;
-        private Reader<SpanReaderInput> _reader = Reader.Create(bytes, session);
-        private Dictionary<Type, WireShape>? _named;
-
-        public (string? Path, string Change)? Run(WireShape read) => Visit(_reader.ReadFieldHeader(), NextShape(), read);
-
-        private WireShape? NextShape() => _shapes.IsEmpty ? null : WireShape.Parse(ref _shapes);
-
-        /// <param name="field">The header of the field.</param>
-        /// <param name="written">Null if it was not recorded.</param>
-        /// <param name="read">Null if the field is skipped.</param>
-        private (string? Path, string Change)? Visit(Field field, WireShape? written, WireShape? read)
-        {
-            if (NamesType(field) && NextShape() is { } recorded && field.FieldType is { } named)
-                (_named ??= [])[named] = recorded;
-            if (field.FieldType is { } type)
-            {
-                var actual = types.Describe(type).Shape;
-                written = _named?.GetValueOrDefault(type) ?? (actual.IsScalar ? actual : null);
-                read = read is { IsScalar: false } ? actual : read;
-            }
-
-            if (field.WireType == WireType.TagDelimited)
-                return VisitMembers(written, read);
-            var (start, kind) = ((int)_reader.Position, written?.Kind ?? WireKind.Unknown);
-            Nesting.SkipValue(ref _reader, field.WireType);
-            return read is { IsScalar: true } && field.WireType != WireType.Reference
-                && IsMisread(kind, read.Kind, field.WireType, _bytes[start..(int)_reader.Position])
-                ? (null, $"was stored as {NameOf(kind)}, and is now {NameOf(read.Kind)}")
-                : null;
-        }
-
-        private (string? Path, string Change)? VisitMembers(WireShape? written, WireShape? read)
-        {
-            RuntimeHelpers.EnsureSufficientExecutionStack();
-            var (section, id, items) = (0, 0u, 0u);
-            (string?, string)? found = null;
-            while (_reader.ReadFieldHeader() is { IsEndObject: false } field)
-            {
-                if (field.IsEndBaseFields)
-                {
-                    (section, id) = (section + 1, 0);
-                    continue;
-                }
-
-                id += field.FieldIdDelta;
-                var place = (section, read?.HasPairs == true && id == WireShape.PairId ? id + (items++ % 2) : id);
-                var (before, now) = (written?.Members.GetValueOrDefault(place), read?.Members.GetValueOrDefault(place));
-                if (Visit(field, before?.Shape, now?.Shape) is var (path, change))
-                    found ??= (now?.Name is { } name && path is not null ? $"{name}.{path}" : now?.Name ?? path, change);
-                if (before?.Shape is not null && now?.Shape is null && read?.Members.Count > 0 && read.Sections != written!.Sections)
-                    found ??= (null, "has changed between a class and a record, or has other base classes");
-            }
-
-            // With other sections, the shape does not describe this object.
-            return section + 1 == (written ?? read)?.Sections ? found : null;
-        }
-    }
+    /// <param name="Declared">Null if no member has a name.</param>
+    /// <param name="Named">The same, for a value that names this type.</param>
+    private sealed record Described(WireShape Shape, byte[] Suffix, MemberNotes.OwnClass? Declared, MemberNotes.OwnClass? Named);
 }

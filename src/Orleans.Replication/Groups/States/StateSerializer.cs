@@ -9,11 +9,11 @@ namespace Orleans.Replication.Groups.States;
 
 /// <summary>Serializes states to records, and deserializes them.</summary>
 internal sealed class StateSerializer<TState>(
-    Serializer<TState> serializer, IActivatorProvider activators, SerializerSessionPool sessions)
+    Serializer<TState> serializer, IActivatorProvider activators, SerializerSessionPool sessions, MemberNotes? notes = null)
 {
     private readonly Func<TState> _create = InitialState.FactoryOf<TState>(activators);
 
-    private readonly RecordedTypes _members = new(sessions);
+    private readonly RecordedTypes _members = new(sessions, notes);
 
     /// <summary>Null for a type whose objects cannot be shared, or cost less than a lookup.</summary>
     private readonly DecodedStates<TState>? _decoded = Immutability.Of(typeof(TState)) && !typeof(TState).IsValueType ? new() : null;
@@ -24,39 +24,43 @@ internal sealed class StateSerializer<TState>(
     /// <summary>Appends the record of a state to <paramref name="destination"/>.</summary>
     /// <param name="state">The state.</param>
     /// <param name="destination">Receives the record.</param>
-    /// <param name="key">The key of the state (<see cref="StateKey"/>), for errors.</param>
+    /// <param name="key">The key of the state (<see cref="StateKey"/>), for errors and notes.</param>
     /// <exception cref="ArgumentException">The objects of the state are nested too deeply.</exception>
     public void Serialize(TState state, FieldWriter destination, ReadOnlySpan<byte> key)
     {
         destination.Byte(FieldWriter.Format);
         var (_, length, namesTypes) = Nesting.Serialize(serializer, state, destination, "The value of", key);
-        destination.Rest(_members.SuffixOf(typeof(TState), destination.WrittenMemory.Span[^length..], namesTypes));
+        destination.Rest(_members.SuffixOf(typeof(TState), destination.WrittenMemory.Span[^length..], namesTypes, key));
     }
 
     /// <summary>Deserializes a record.</summary>
     /// <exception cref="UnreadableStateException">The record cannot be read as a <typeparamref name="TState"/>.</exception>
-    public TState Deserialize(in ReadOnlySequence<byte> record) => DeserializeBody(StateFormat.Body(record));
+    public TState Deserialize(in ReadOnlySequence<byte> record, ReadOnlySpan<byte> key = default) =>
+        DeserializeBody(StateFormat.Body(record), key);
 
     /// <summary>Like <see cref="Deserialize"/>, but all readers of a version of an immutable state get the same object.</summary>
     /// <param name="key">The key of the state (<see cref="StateKey"/>).</param>
     /// <param name="version">The version of the record.</param>
     /// <param name="record">The record. Its memory must never change.</param>
     public TState Read(ReadOnlySpan<byte> key, long version, in ReadOnlySequence<byte> record) =>
-        _decoded is null ? Deserialize(record) : _decoded.Get(key, version, StateFormat.Body(record), this);
+        _decoded is null ? Deserialize(record, key) : _decoded.Get(key, version, StateFormat.Body(record), this);
 
     /// <summary>Deserializes a record without its format byte.</summary>
     /// <exception cref="UnreadableStateException">The record cannot be read as a <typeparamref name="TState"/>.</exception>
-    public TState DeserializeBody(in ReadOnlySequence<byte> body)
+    public TState DeserializeBody(in ReadOnlySequence<byte> body, ReadOnlySpan<byte> key)
     {
+        var isRead = false;
         try
         {
             var state = body.IsSingleSegment ? serializer.Deserialize(body.First) : serializer.Deserialize(body);
-            _members.Check(typeof(TState), body);
+            isRead = true;
+            _members.Check(typeof(TState), body, key);
             return state!;
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
-            throw new UnreadableStateException($"A replicated state cannot be read as {typeof(TState)}: {error.Message}", error);
+            var reason = (isRead ? null : _members.Explain(typeof(TState), body, key, error)) ?? error.Message;
+            throw new UnreadableStateException($"A replicated state cannot be read as {typeof(TState)}: {reason}", error);
         }
     }
 }

@@ -7,6 +7,9 @@ namespace Orleans.Replication.Groups.States;
 /// <param name="Section">Each base class has its own ids, and so have the parameters of a record.</param>
 internal readonly record struct StoredMember(int Section, uint Id, MemberInfo Member)
 {
+    /// <summary>False for a parameter that is numbered by its position.</summary>
+    public bool HasId { get; init; } = true;
+
     public Type Type => (Member as FieldInfo)?.FieldType ?? ((PropertyInfo)Member).PropertyType;
 }
 
@@ -56,7 +59,7 @@ internal sealed class StoredMembers
                 let property = type.GetProperty(parameter.Name!, Own)
                 where property?.IsDefined(typeof(IdAttribute)) == false
                 let id = parameter.GetCustomAttribute<IdAttribute>()?.Id ?? (uint)parameter.Position
-                select new StoredMember(Sections, id, property));
+                select new StoredMember(Sections, id, property) { HasId = parameter.IsDefined(typeof(IdAttribute)) });
             Sections++;
         }
 

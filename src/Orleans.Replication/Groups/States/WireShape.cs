@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Collections.ObjectModel;
 using System.Globalization;
 using System.Runtime.CompilerServices;
@@ -46,6 +47,8 @@ internal sealed class WireShape(WireKind kind)
         typeof(GeneralizedReferenceTypeSurrogateCodec<,>), typeof(GeneralizedValueTypeSurrogateCodec<,>),
     ];
 
+    private ConcurrentDictionary<WireShape, Misreading?>? _moves;
+
     public WireKind Kind => kind;
 
     public bool IsScalar => kind is not (WireKind.Object or WireKind.Unknown);
@@ -60,11 +63,53 @@ internal sealed class WireShape(WireKind kind)
     /// <summary>Items of collections, and shapes that were parsed, have no names.</summary>
     public Dictionary<(int Section, uint Id), (WireShape Shape, string? Name)> Members { get; } = [];
 
+    /// <summary>True for a class with members, unless it is the form in which Orleans writes a collection.</summary>
+    public bool HasNames { get; private set; }
+
+    /// <summary>The members with an <see cref="IdAttribute"/>. The others are numbered by their position.</summary>
+    public HashSet<(int Section, uint Id)> ExplicitIds => field ??= [];
+
+    /// <summary>For an object that was parsed: the names of its members, from each <see cref="MemberNote"/> of its shape.</summary>
+    public List<Dictionary<(int Section, uint Id), string>> NotedNames => field ??= [];
+
     public static WireShape Of(Type type, IFieldCodecProvider codecs) => Create(type, codecs, [], depth: 0);
 
     /// <summary>Reads one shape, and moves past it.</summary>
     /// <exception cref="InvalidDataException">The text is not a shape.</exception>
     public static WireShape Parse(ref ReadOnlySpan<byte> text) => Parse(ref text, [], depth: 0);
+
+    /// <inheritdoc cref="Parse(ref ReadOnlySpan{byte})"/>
+    public static WireShape Parse(string text)
+    {
+        ReadOnlySpan<byte> bytes = Encoding.ASCII.GetBytes(text);
+        return Parse(ref bytes);
+    }
+
+    /// <summary>
+    /// For a collection without a serializer, such as a collection expression, Orleans names the codec of the declared
+    /// interface. It writes the items like those of the class that this method returns. Other types are returned as they are.
+    /// </summary>
+    public static Type WrittenAs(Type named) => named.Assembly != typeof(IFieldCodec).Assembly ? named : (
+        from contract in named.GetInterfaces()
+        where contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IFieldCodec<>)
+        let declared = contract.GenericTypeArguments[0]
+        from open in (Type[])[typeof(List<>), typeof(HashSet<>), typeof(Dictionary<,>)]
+        where declared.IsInterface && open.GetGenericArguments().Length == declared.GenericTypeArguments.Length
+        let collection = open.MakeGenericType(declared.GenericTypeArguments)
+        where collection.IsAssignableTo(declared)
+        select collection).FirstOrDefault() ?? named;
+
+    /// <summary>Compares this stored object with a class. The answer is kept, because many records and items have one shape.</summary>
+    public Misreading? FindMove(WireShape read) =>
+        (_moves ??= new(concurrencyLevel: 1, capacity: 1)).GetOrAdd(read, static (read, written) => MovedMembers.Find(written, read), this);
+
+    /// <summary>Returns each object of this shape once, in the order of the text.</summary>
+    public List<WireShape> Objects()
+    {
+        List<WireShape> objects = [];
+        Write(new(), objects);
+        return objects;
+    }
 
     public override string ToString() => Write(new(), []).ToString();
 
@@ -103,6 +148,8 @@ internal sealed class WireShape(WireKind kind)
         shape = known[type] = new(WireKind.Object) { Type = type, Sections = members?.Sections ?? 1 };
         foreach (var member in members?.All.OrderBy(member => (member.Section, member.Id)).ToList() ?? [])
             shape.Members[(member.Section, member.Id)] = (Create(member.Type, codecs, known, depth + 1), member.Member.Name);
+        shape.HasNames = shape.Members.Count > 0 && type.Assembly != typeof(IFieldCodec).Assembly;
+        shape.ExplicitIds.UnionWith(members?.All.Where(member => member.HasId).Select(member => (member.Section, member.Id)) ?? []);
         if (firstItem is { } id)
         {
             shape.HasPairs = id == PairId && type.GenericTypeArguments.Length == 2;

@@ -1,13 +1,9 @@
 using System.Reflection;
-using System.Text;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
-using Orleans.Configuration;
-using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
-using Orleans.Replication.Raft.Time;
 using Orleans.Runtime;
 using Orleans.Serialization.Configuration;
 
@@ -19,13 +15,7 @@ namespace Orleans.Replication.Groups.TypeNames;
 /// </summary>
 internal sealed partial class AliasHistory(IServiceProvider services) : ILifecycleParticipant<ISiloLifecycle>
 {
-    /// <summary>An upper limit for the bytes that a pair needs beside its two texts, in a command and in the log.</summary>
-    private const int OverheadBytes = 64;
-
-    private const int MaxBatchBytes = 256 << 10;
-
-    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(20), TimeSpan.FromSeconds(5));
-
+    private readonly TypeNameClient _table = new(services);
     private readonly ILogger _logger = services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RenamedTypes);
 
     /// <summary>The classes of this silo, by alias.</summary>
@@ -38,8 +28,6 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
     /// </summary>
     public IReadOnlyList<(string Name, Type Former)> Reused { get; private set; } = [];
 
-    private IGroupClient Group => services.GetRequiredKeyedService<IGroupClient>(ReplicationGroups.Default);
-
     /// <inheritdoc/>
     public void Participate(ISiloLifecycle lifecycle) => services.GetService<LifecycleLoops>()?.Subscribe(
         lifecycle, "recording of class names", ServiceLifecycleStage.RuntimeStorageServices, RecordAsync);
@@ -47,7 +35,7 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
     /// <summary>Returns the aliases that a class name has had; none before the cluster has the table.</summary>
     /// <exception cref="ReplicationUnavailableException">The group did not answer.</exception>
     public async Task<IReadOnlyList<string>> FindAsync(string name, CancellationToken cancellationToken) =>
-        [.. (await ReadAsync(TypeNameTable.Prefix(name), cancellationToken).ConfigureAwait(false) ?? []).Select(pair => pair.Alias)];
+        [.. (await _table.ReadAsync(TypeNameTable.Prefix(name), cancellationToken).ConfigureAwait(false) ?? []).Select(pair => pair.Alias)];
 
     /// <summary>False for grain interfaces, and for the types of Orleans and of this package, whose names do not change.</summary>
     private static bool IsOfApplication(Type type) => !typeof(IAddressable).IsAssignableFrom(type)
@@ -60,14 +48,14 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
     {
         var time = services.GetRequiredService<TimeProvider>();
         var own = Types.Where(type => IsOfApplication(type.Value)).Select(type => new TypeAlias(type.Value.FullName!, type.Key)).ToList();
-        for (var pause = Pauses.First; own.Count > 0; pause = Pauses.After(pause))
+        for (var pause = TypeNameClient.Pauses.First; own.Count > 0; pause = TypeNameClient.Pauses.After(pause))
         {
             try
             {
-                if (await ReadAsync([], stopping).ConfigureAwait(false) is { } recorded)
+                if (await _table.ReadAsync([], stopping).ConfigureAwait(false) is { } recorded)
                 {
                     FindReused(recorded);
-                    await AddAsync(own.Except(recorded), stopping).ConfigureAwait(false);
+                    await _table.AddAsync(own.Except(recorded), stopping).ConfigureAwait(false);
                     return;
                 }
             }
@@ -91,48 +79,6 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
             .. recorded.Where(pair => names.Contains(pair.Name) && types.TryGetValue(pair.Alias, out var type) && type.FullName != pair.Name)
                 .Select(pair => (pair.Name, types[pair.Alias])),
         ];
-    }
-
-    private async Task AddAsync(IEnumerable<TypeAlias> pairs, CancellationToken stopping)
-    {
-        var limit = Math.Min(MaxBatchBytes, services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.MaxCommandBytes);
-        var (batch, bytes) = (new List<TypeAlias>(), 0);
-        foreach (var pair in pairs)
-        {
-            var size = Encoding.UTF8.GetByteCount(pair.Name) + Encoding.UTF8.GetByteCount(pair.Alias) + OverheadBytes;
-            if (batch.Count > 0 && bytes + size > limit)
-            {
-                await Group.ProposeAsync(TypeNameTable.Add(batch), stopping).ConfigureAwait(false);
-                (batch, bytes) = ([], 0);
-            }
-
-            batch.Add(pair);
-            bytes += size;
-        }
-
-        if (batch.Count > 0)
-            await Group.ProposeAsync(TypeNameTable.Add(batch), stopping).ConfigureAwait(false);
-    }
-
-    /// <returns>Null before the cluster has the table.</returns>
-    private async Task<List<TypeAlias>?> ReadAsync(byte[] prefix, CancellationToken cancellationToken)
-    {
-        if (!await HasTableAsync(cancellationToken).ConfigureAwait(false))
-            return null;
-        using var snapshot = await Group.ReadAsync(TypeNameTable.TableName, [RecordRange.Prefix(prefix)], cancellationToken)
-            .ConfigureAwait(false);
-        return [.. snapshot.Scan(prefix).Select(row => TypeNameTable.ReadKey(row.Key.Span))];
-    }
-
-    private async Task<bool> HasTableAsync(CancellationToken cancellationToken)
-    {
-        if (services.GetService<AccessClient>() is not { } access)
-            return services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default).ClusterVersion >= TypeNameTable.Since;
-
-        // Each answer of a silo reports the version.
-        if (!access.HasVersion3)
-            (await Group.ReadAsync(AccessClient.ProbedTable, [], cancellationToken).ConfigureAwait(false)).Dispose();
-        return access.HasVersion3;
     }
 
     [LoggerMessage(Level = LogLevel.Debug, Message = "The class names of this silo could not be recorded yet")]

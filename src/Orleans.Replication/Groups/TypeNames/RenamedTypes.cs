@@ -41,7 +41,8 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     public delegate ValueTask<T?> Reader<T>(IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, CancellationToken cancellationToken);
 
     /// <summary>Providers add the types of the members to what they write. <see cref="ReadAsync"/> checks them.</summary>
-    public RecordedTypes Members => field ??= new(services.GetRequiredService<SerializerSessionPool>());
+    public RecordedTypes Members => field ??=
+        new(services.GetRequiredService<SerializerSessionPool>(), IsOffline ? null : services.GetService<MemberNotes>());
 
     /// <summary>True on a silo that is not started. It cannot look up the names that a cluster has recorded.</summary>
     public bool IsOffline { get; init; }
@@ -64,19 +65,17 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     /// <param name="serializer">The provider's serializer.</param>
     /// <param name="record">The record.</param>
     /// <param name="read">Calls the serializer; null for <see cref="IGrainStorageSerializer.Deserialize"/>.</param>
+    /// <param name="state">The grain and the name under which the members are noted; default for none.</param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
     /// <exception cref="ReplicationUnavailableException">A name must be looked up, and the group <c>default</c> did not answer.</exception>
-    /// <exception cref="InvalidDataException">No class was found for a name, or two; or a member has another type.</exception>
+    /// <exception cref="InvalidDataException">No class was found for a name, or two; or a member has another type or place.</exception>
     public async ValueTask<T?> ReadAsync<T>(
-        IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, Reader<T>? read = null, CancellationToken cancellationToken = default)
+        IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, Reader<T>? read = null,
+        (GrainId Grain, string Name) state = default, CancellationToken cancellationToken = default)
     {
         read ??= static (serializer, record, _) => new(serializer.Deserialize<T>(new BinaryData(record)));
         if (serializer is OrleansGrainStorageSerializer)
-        {
-            var value = await read(serializer, record, cancellationToken).ConfigureAwait(false);
-            Members.Check(typeof(T), new(record));
-            return value;
-        }
+            return await ReadBinaryAsync(serializer, record, read, state, cancellationToken).ConfigureAwait(false);
 
         if (History.Reused.Count > 0)
             RefuseReused(record.Span);
@@ -116,6 +115,27 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
         foreach (var former in services.GetServices<FormerTypeName>())
             renamed.Remove(former.Name);
         return renamed.Count > 0 ? new(renamed, FindExisting) : null;
+    }
+
+    private async ValueTask<T?> ReadBinaryAsync<T>(
+        IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, Reader<T> read, (GrainId Grain, string Name) state,
+        CancellationToken cancellationToken)
+    {
+        var key = RecordedTypes.KeyOf(state);
+        T? value;
+        try
+        {
+            value = await read(serializer, record, cancellationToken).ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
+        {
+            if (Members.Explain(typeof(T), new(record), key, error) is { } reason)
+                throw new InvalidDataException(reason, error);
+            throw;
+        }
+
+        Members.Check(typeof(T), new(record), key);
+        return value;
     }
 
     private void RefuseReused(ReadOnlySpan<byte> record)

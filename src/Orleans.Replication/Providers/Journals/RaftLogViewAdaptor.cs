@@ -39,6 +39,9 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     private TView _view = initialState;
     private JournalPosition _position;
 
+    /// <summary>A journal has no state name, so the members of its events are noted under this one.</summary>
+    private (GrainId, string) Noted => (Services.GrainId, "(events)");
+
     // _seen: the index of the last change that this view contains. _noticed: the index of the last change that this activation was notified of.
     private long _seen;
     private long _noticed;
@@ -137,7 +140,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     /// <exception cref="ArgumentException">The event is too large, or its objects are nested too deeply.</exception>
     protected override JournalSubmission<TEvent> MakeSubmissionEntry(TEvent entry)
     {
-        var bytes = renamed.Members.Append<TEvent>(serializer, Nesting.Serialize(serializer, entry, "The event").ToMemory());
+        var bytes = renamed.Members.Append<TEvent>(serializer, Nesting.Serialize(serializer, entry, "The event").ToMemory(), state: Noted);
         return bytes.Length <= _maxEventBytes
             ? new() { Entry = entry, Bytes = bytes }
             : throw new ArgumentException(
@@ -364,7 +367,8 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     {
         try
         {
-            return await renamed.ReadAsync<TEvent>(serializer, bytes).ConfigureAwait(true) ?? throw new InvalidDataException("The event is null.");
+            return await renamed.ReadAsync<TEvent>(serializer, bytes, state: Noted).ConfigureAwait(true)
+                ?? throw new InvalidDataException("The event is null.");
         }
         catch (Exception error) when (error is not (OutOfMemoryException or ReplicationUnavailableException))
         {

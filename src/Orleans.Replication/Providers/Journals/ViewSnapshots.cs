@@ -27,6 +27,9 @@ internal sealed class ViewSnapshots<TView>(
     /// <summary>Names the code that has built a view.</summary>
     private string Builder => $"{typeof(TView)} {settings.Version}";
 
+    /// <summary>The key under which the members of the view are noted.</summary>
+    private byte[] Noted => RecordedTypes.KeyOf((services.GrainId, "(view)"));
+
     /// <summary>Returns the snapshot, and its position without a version; null if there is no usable one.</summary>
     /// <exception cref="ReplicationException">The group did not answer.</exception>
     public async Task<(TView View, JournalPosition Position)?> ReadAsync()
@@ -38,7 +41,7 @@ internal sealed class ViewSnapshots<TView>(
             if (view.Builder != Builder)
                 return null;
             var value = serializer.Deserialize(view.Bytes) ?? throw new InvalidDataException("The view is null.");
-            members.Check(typeof(TView), new(view.Bytes));
+            members.Check(typeof(TView), new(view.Bytes), Noted);
             return (value, _stored = new(view.Incarnation, view.Count, Version: 0));
         }
         catch (Exception error) when (error is not OutOfMemoryException)
@@ -63,7 +66,7 @@ internal sealed class ViewSnapshots<TView>(
         {
             using var bytes = new FieldWriter();
             var size = Nesting.Serialize(serializer, view, bytes, "The view of", default);
-            bytes.Rest(members.SuffixOf(typeof(TView), bytes.WrittenMemory.Span, size.NamesTypes));
+            bytes.Rest(members.SuffixOf(typeof(TView), bytes.WrittenMemory.Span, size.NamesTypes, Noted));
             await journal.WriteViewAsync(new(position.Incarnation, position.Count, Builder, bytes.WrittenMemory)).ConfigureAwait(true);
         }
         catch (Exception error) when (error is ReplicationUnavailableException or ReplicationOutcomeUnknownException)

@@ -289,7 +289,7 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
     {
         try
         {
-            return before.IsEmpty ? states.CreateInitial() : states.Deserialize(before);
+            return before.IsEmpty ? states.CreateInitial() : states.Deserialize(before, key);
         }
         catch (UnreadableStateException error)
         {

@@ -96,7 +96,7 @@ internal sealed partial class RaftGrainStorage(
     {
         try
         {
-            var record = await EncodeAsync(grainState.State, cancellationToken).ConfigureAwait(false);
+            var record = await EncodeAsync(stateName, grainId, grainState.State, cancellationToken).ConfigureAwait(false);
             grainState.ETag = await WriteAsync(stateName, grainId, record, grainState, cancellationToken).ConfigureAwait(false);
             grainState.RecordExists = true;
         }
@@ -148,17 +148,19 @@ internal sealed partial class RaftGrainStorage(
         grainState.ETag = ETagOf(record?.Version ?? 0);
     }
 
-    public async ValueTask<ReadOnlyMemory<byte>> EncodeAsync<T>(T state, CancellationToken cancellationToken)
+    public async ValueTask<ReadOnlyMemory<byte>> EncodeAsync<T>(
+        string stateName, GrainId grainId, T state, CancellationToken cancellationToken)
     {
         var record = await GrainStateSerializer.WriteAsync(options.GrainStorageSerializer, state, cancellationToken).ConfigureAwait(false);
-        return Renamed?.Members.Append<T>(options.GrainStorageSerializer, record, GrainRecord.HeaderBytes) ?? record;
+        return Renamed?.Members.Append<T>(options.GrainStorageSerializer, record, GrainRecord.HeaderBytes, (grainId, stateName)) ?? record;
     }
 
     private async ValueTask<T?> DeserializeAsync<T>(string stateName, GrainId grainId, ReadOnlyMemory<byte> state, long version, CancellationToken cancellationToken)
     {
         try
         {
-            var reading = Renamed?.ReadAsync<T>(options.GrainStorageSerializer, state, GrainStateSerializer.ReadAsync<T>, cancellationToken)
+            var reading = Renamed?.ReadAsync<T>(
+                    options.GrainStorageSerializer, state, GrainStateSerializer.ReadAsync<T>, (grainId, stateName), cancellationToken)
                 ?? GrainStateSerializer.ReadAsync<T>(options.GrainStorageSerializer, state, cancellationToken);
             return await reading.ConfigureAwait(false);
         }

@@ -44,6 +44,9 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     /// <summary>Reads states whose classes were renamed; null to use only the serializer.</summary>
     public RenamedTypes? Renamed { get; init; }
 
+    /// <summary>The grain and the name under which the members of the state are noted; default for none.</summary>
+    public (GrainId Grain, string Name) Noted { get; init; }
+
     /// <summary>Throws if a blank state has its data elsewhere.</summary>
     public Func<Task>? RequireNew { get; init; }
 
@@ -160,7 +163,8 @@ internal sealed class RaftTransactionalStateStorage<TState>(
 
     private ReadOnlyMemory<byte> Encode(TState state) => WithTypes(Nesting.Serialize(states, state, "The state").ToMemory());
 
-    private ReadOnlyMemory<byte> WithTypes(ReadOnlyMemory<byte> state) => Renamed?.Members.Append<TState>(states, state) ?? state;
+    private ReadOnlyMemory<byte> WithTypes(ReadOnlyMemory<byte> state) =>
+        Renamed?.Members.Append<TState>(states, state, state: Noted) ?? state;
 
     private async ValueTask<PendingTransactionState<TState>> ToPendingAsync(KeyValuePair<ReadOnlyMemory<byte>, StateRecord> pair)
     {
@@ -181,7 +185,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     {
         try
         {
-            var reading = Renamed?.ReadAsync<TState>(states, state) ?? new(states.Deserialize<TState>(new BinaryData(state)));
+            var reading = Renamed?.ReadAsync<TState>(states, state, state: Noted) ?? new(states.Deserialize<TState>(new BinaryData(state)));
             return await reading.ConfigureAwait(false) ?? throw new InvalidDataException("The state is null.");
         }
         catch (Exception error) when (error is not (OutOfMemoryException or ReplicationUnavailableException))
@@ -239,6 +243,7 @@ internal sealed class RaftTransactionalStateStorageFactory(
             serializer)
         {
             Renamed = Renamed,
+            Noted = (grainId, stateName),
             RequireNew = OldRows is null ? null : () => OldRows.RequireNoRowAsync(grainId, stateName),
         };
 }

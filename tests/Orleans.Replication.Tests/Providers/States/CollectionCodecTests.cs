@@ -1,5 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Replication.Providers.States.Builds;
+using Orleans.Replication.Groups.States;
 using Orleans.Serialization;
 using Orleans.Serialization.Serializers;
 
@@ -18,6 +18,6 @@ public sealed class CollectionCodecTests
     {
         using var services = new ServiceCollection().AddSerializer().BuildServiceProvider();
         var codec = services.GetRequiredService<CodecProvider>().GetCodec(declared).GetType();
-        Assert.Equal(expected ?? codec, BuildCheck.WrittenAs(codec));
+        Assert.Equal(expected ?? codec, WireShape.WrittenAs(codec));
     }
 }

@@ -85,22 +85,8 @@ internal sealed class BuildCheck(SerializerSessionPool sessions, TypeConverter n
         return (_comparisons[(hash, types)] = differences is { IsEmpty: false } ? differences : null, mayLose);
     }
 
-    /// <summary>
-    /// For a collection without a serializer, such as a collection expression, Orleans names the codec of the declared
-    /// interface. It writes the items like those of the class that this method returns. Other types are returned as they are.
-    /// </summary>
-    internal static Type WrittenAs(Type named) => named.Assembly != typeof(IFieldCodec).Assembly ? named : (
-        from contract in named.GetInterfaces()
-        where contract.IsGenericType && contract.GetGenericTypeDefinition() == typeof(IFieldCodec<>)
-        let declared = contract.GenericTypeArguments[0]
-        from open in (Type[])[typeof(List<>), typeof(HashSet<>), typeof(Dictionary<,>)]
-        where declared.IsInterface && open.GetGenericArguments().Length == declared.GenericTypeArguments.Length
-        let collection = open.MakeGenericType(declared.GenericTypeArguments)
-        where collection.IsAssignableTo(declared)
-        select collection).FirstOrDefault() ?? named;
-
     private WireShape ShapeOf(Type type) =>
-        _shapes.GetOrAdd(type, static (type, codecs) => WireShape.Of(WrittenAs(type), codecs), sessions.CodecProvider);
+        _shapes.GetOrAdd(type, static (type, codecs) => WireShape.Of(WireShape.WrittenAs(type), codecs), sessions.CodecProvider);
 
     private bool IsOwn(object? operation, OperationTypes types, long hash)
     {

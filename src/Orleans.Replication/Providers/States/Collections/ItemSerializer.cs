@@ -11,7 +11,7 @@ namespace Orleans.Replication.Providers.States.Collections;
 
 /// <summary>Serializes the values of one collection like states, with the errors that callers expect.</summary>
 /// <param name="services">Contains the serializers.</param>
-/// <param name="header">The key of the collection's header, for errors.</param>
+/// <param name="header">The key of the collection's header, for errors and notes.</param>
 internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header)
 {
     private const string Fraction = "a fraction";
@@ -52,7 +52,7 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
             Nesting.Check(body.FirstSpan, "An item of", header);
             return Number is not null && KindOfStored(body) is { } stored && stored != Number
                 ? throw new UnreadableStateException($"It is {stored}, and cannot be read as {typeof(T)}.")
-                : States.DeserializeBody(body);
+                : States.DeserializeBody(body, header);
         }
         catch (Exception error) when (error is UnreadableStateException or ArgumentException or CodecNotFoundException)
         {
@@ -88,7 +88,7 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
     /// <summary>An enum is stored without its type. It is only known not to be a fraction.</summary>
     private string? KindOfStored(in ReadOnlySequence<byte> body) => body.FirstSpan is not [var first, ..] ? null : new Tag(first) switch
     {
-        { SchemaType: SchemaType.WellKnown } => Typed.DeserializeBody(body) is { } value ? KindOfNumber(value.GetType()) : null,
+        { SchemaType: SchemaType.WellKnown } => Typed.DeserializeBody(body, header) is { } value ? KindOfNumber(value.GetType()) : null,
         { WireType: WireType.VarInt } when Number == Fraction => "an integer",
         _ => null,
     };

@@ -89,7 +89,8 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
         try
         {
             var fresh = isClear ? plain.CreateState<T>() : default;
-            var record = isClear ? plain.Cleared : await plain.EncodeAsync(grainState.State, cancellationToken).ConfigureAwait(false);
+            var record = isClear ? plain.Cleared
+                : await plain.EncodeAsync(state.Name, state.Grain, grainState.State, cancellationToken).ConfigureAwait(false);
             await moves.InMark.ConfirmAsync(isWrite: true, cancellationToken).ConfigureAwait(false);
             await (moves.Out?.BeginAsync(cancellationToken) ?? Task.CompletedTask).ConfigureAwait(false);
 
