@@ -74,7 +74,7 @@ internal static class StatesServiceCollectionExtensions
     {
         services.AddSingleton<IAttributeToFactoryMapper<ReplicatedStateAttribute>, ReplicatedStateAttributeMapper>();
         services.AddSingleton<IConfigurationValidator, OperationDeclarations>();
-        services.AddSingleton<IConfigurationValidator, SingleActivationStates>();
+        services.AddSingleton<IConfigurationValidator, GrainClassCheck>();
         services.AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<ClusterDeclarations>());
         services.AddSingleton<IGrainPropertiesProvider, SiloVersions>();
         services.AddPlacementDirector<ReplicatedPlacement, LocalReplicaDirector>();

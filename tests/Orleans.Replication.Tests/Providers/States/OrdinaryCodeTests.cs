@@ -110,6 +110,10 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
     }
 
     [Fact]
+    public void A_forgotten_attribute_is_reported_at_the_start() =>
+        Assert.Single(lenient.Log.Of(LogLevel.Warning, "Write [ReplicatedState(\"forgotten\")]"));
+
+    [Fact]
     public async Task A_reference_that_its_grain_class_does_not_declare_is_refused_at_a_write()
     {
         var (group, hits) = (Group, Group.ReferenceOf<Hits>(Declaring));
@@ -251,7 +255,7 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
         private Lenient(Entries log)
             : base(1, silo => silo
                 .ConfigureLogging(logging => logging.AddProvider(log).AddFilter("Orleans.Replication.Operations", LogLevel.Debug))
-                .Configure<GrainTypeOptions>(types => types.Classes.Add(typeof(StoredGrain)))) => Log = log;
+                .Configure<GrainTypeOptions>(types => types.Classes.UnionWith([typeof(StoredGrain), typeof(ForgetfulGrain)]))) => Log = log;
 
         internal Entries Log { get; }
     }
@@ -385,7 +389,12 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
         }
     }
 
-    // These two are private, so that only the silos which add them have them.
+    // These are private, so that only the silos which add them have them.
+    private sealed class ForgetfulGrain(IReplicatedState<int> forgotten) : Grain, IGrainWithStringKey
+    {
+        public int Count => forgotten.Value;
+    }
+
     [Replicated]
     private sealed class StoredGrain([PersistentState("price")] IPersistentState<int> price) : Grain, IGrainWithStringKey
     {

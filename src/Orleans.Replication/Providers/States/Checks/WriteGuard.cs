@@ -29,7 +29,7 @@ internal sealed class WriteGuard(Strictness strictness, bool isReplicatedGrain, 
             strictness.Report((grain.Type, name), () =>
                 $"A [Replicated] grain replaces the state '{name}' of {grain} without a condition. Its other activations write too, "
                 + "so this can undo their changes. Use an operation, or UpdateAsync(state => ...). "
-                + $"If the last write is meant to win, {intended}.");
+                + $"Only if the new value does not depend on the former one, {intended}.");
         }
     }
 

@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Metadata;
 using Orleans.Providers;
@@ -84,7 +85,9 @@ internal sealed class AgentRestart(IServiceProvider services) : IControllable
             }
             finally
             {
-                await RunAsync(PersistentStreamProviderCommand.StartAgents).ConfigureAwait(false);
+                // The stop of the silo may have closed the provider meanwhile. Orleans would throw.
+                if (services.GetService<IHostApplicationLifetime>()?.ApplicationStopping.IsCancellationRequested != true)
+                    await RunAsync(PersistentStreamProviderCommand.StartAgents).ConfigureAwait(false);
             }
 
             Task<object?> RunAsync(PersistentStreamProviderCommand step) => provider.ExecuteCommand((int)step, null);
