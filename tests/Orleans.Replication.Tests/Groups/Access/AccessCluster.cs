@@ -1,9 +1,11 @@
 using System.Net;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Tests.Providers.Clustering;
 using Orleans.Replication.Tests.Silos;
 
@@ -43,8 +45,10 @@ public sealed class AccessCluster : IAsyncLifetime
         (await ConnectAsync(options => options.Seeds = [.. (seeds.Length > 0 ? seeds : [0, 1, 2]).Select(Silos.Peer)])).GetRequiredService<IReplicationGroup>();
 
     /// <summary>A client.</summary>
+    /// <param name="notesMembers">False for a client that sends only the requests of the test, so that these can be counted.</param>
     /// <returns>Its services.</returns>
-    internal async Task<IServiceProvider> ConnectAsync(Action<RaftAccessOptions> configure, TimeProvider? timeOfRequests = null)
+    internal async Task<IServiceProvider> ConnectAsync(
+        Action<RaftAccessOptions> configure, TimeProvider? timeOfRequests = null, bool notesMembers = true)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.UseOrleansClient(client => client
@@ -53,6 +57,8 @@ public sealed class AccessCluster : IAsyncLifetime
             .AddRaftReplication(configure));
         if (timeOfRequests is not null)
             builder.Services.AddSingleton(services => ActivatorUtilities.CreateInstance<AccessClient>(services, timeOfRequests));
+        if (!notesMembers)
+            builder.Services.RemoveAll<MemberNotes>();
         var host = builder.Build();
         _clients.Add(host);
         await host.StartInTimeAsync();

@@ -301,7 +301,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
         {
             options.Seeds = withSilo ? [fake.Address, cluster.Silos.Peer(1)] : [fake.Address];
             options.RequestTimeout = timeout ?? options.RequestTimeout;
-        });
+        }, notesMembers: false);
         return services.GetRequiredService<IReplicationGroup>().GetState(_a);
     }
 
