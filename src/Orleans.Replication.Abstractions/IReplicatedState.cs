@@ -5,9 +5,8 @@ namespace Orleans.Replication;
 /// </summary>
 /// <remarks>
 /// Thread-safe. Each read and each event of a watch has a new object, which the caller may change. Only reads of a type with
-/// <see cref="ImmutableAttribute"/> share one object, if none of its stored members can be changed. That is faster. When the state does not exist, reads return the
-/// initial state (a new <typeparamref name="TState"/>)
-/// and version 0.
+/// <see cref="ImmutableAttribute"/> share one object, if none of its stored members can be changed. That is faster. When
+/// the state does not exist, reads return the initial state (a new <typeparamref name="TState"/>) and version 0.
 /// <para>Every member can throw these exceptions: <see cref="ReplicationUnavailableException"/> when this silo's replica is out of service or stopping (nothing was written);
 /// <see cref="ReplicationConfigurationException"/> when this silo cannot read the state as a <typeparamref name="TState"/>. Members with a cancellation token can also throw
 /// <see cref="OperationCanceledException"/>; a write may or may not have happened then.</para>
@@ -87,8 +86,9 @@ public interface IReplicatedState<TState>
     /// </summary>
     /// <param name="state">The new state.</param>
     /// <param name="expectedVersion">
-    /// The version that the state must have; 0 when it must not exist; null for no condition. Null causes a warning in a replicated
-    /// grain, or an exception with the option <c>StrictGrains</c>. If the last write is meant to win, call <c>OverwriteAsync</c>.
+    /// The version that the state must have; 0 when it must not exist; null for no condition. Null causes a warning in a
+    /// replicated grain, or an exception with the option <c>StrictGrains</c>. If the last write is meant to win, call
+    /// <c>OverwriteAsync</c>.
     /// </param>
     /// <param name="cancellationToken">Cancels the waiting, not the write.</param>
     /// <returns>The new version.</returns>

@@ -9,11 +9,12 @@ namespace Orleans.Replication;
 /// group, one at a time with all other changes, and stores the changed state.
 /// </summary>
 /// <remarks>
-/// The method changes its object, and returns a result or nothing. A method of an <see cref="ImmutableAttribute">immutable</see>
-/// state returns an <see cref="OperationResult{TState, TResult}"/>. The leader fills a parameter
-/// <c>OperationContext context = default</c>. If the method throws, nothing is written.
+/// The method changes its object, and returns a result or nothing. A method of an
+/// <see cref="ImmutableAttribute">immutable</see> state returns an <see cref="OperationResult{TState, TResult}"/>. The
+/// leader fills a parameter <c>OperationContext context = default</c>. If the method throws, nothing is written.
 /// <para>It must not block, and must have no side effects: all other writes of the group wait for it, and after the loss
-/// of a leader it may run again. It cannot be async, static or generic, and cannot have <c>ref</c> or <c>out</c> parameters.</para>
+/// of a leader it may run again. It cannot be async, static or generic, and cannot have <c>ref</c> or <c>out</c>
+/// parameters.</para>
 /// </remarks>
 /// <param name="name">See <see cref="Name"/>.</param>
 [AttributeUsage(AttributeTargets.Method)]
@@ -34,7 +35,9 @@ public static class OperationExtensions
     /// silo's replica.
     /// </summary>
     /// <param name="state">The state.</param>
-    /// <param name="call">One call of an operation, such as <c>s => s.Reserve(count)</c>. The caller evaluates its arguments.</param>
+    /// <param name="call">
+    /// One call of an operation, such as <c>s => s.Reserve(count)</c>. The caller evaluates its arguments.
+    /// </param>
     /// <param name="cancellationToken">Cancels the waiting, not the operation.</param>
     /// <exception cref="OperationRejectedException">
     /// The method threw, took too long, or made a state that cannot be stored. Nothing was written.
@@ -42,14 +45,21 @@ public static class OperationExtensions
     /// <exception cref="OperationNotYetAvailableException">
     /// The leader runs another build, which lacks the method, or would lose or misread a value. Nothing was written.
     /// </exception>
-    /// <exception cref="ReplicationUnavailableException">No leader or quorum in time, or too many queued writes. Nothing was written.</exception>
-    /// <exception cref="ReplicationOutcomeUnknownException">The call timed out. The operation may have been applied.</exception>
-    /// <exception cref="ReplicationConfigurationException">A type has no serializer, or the state is unreadable. Nothing was written.</exception>
+    /// <exception cref="ReplicationUnavailableException">
+    /// No leader or quorum in time, or too many queued writes. Nothing was written.
+    /// </exception>
+    /// <exception cref="ReplicationOutcomeUnknownException">
+    /// The call timed out. The operation may have been applied.
+    /// </exception>
+    /// <exception cref="ReplicationConfigurationException">
+    /// A type has no serializer, or the state is unreadable. Nothing was written.
+    /// </exception>
     /// <exception cref="ArgumentException">
     /// The lambda is not one call of a valid operation, or an argument uses the state or is too large. Nothing was written.
     /// </exception>
     public static ValueTask<TResult> ApplyAsync<TState, TResult>(
-        this IReplicatedState<TState> state, Expression<Func<TState, TResult>> call, CancellationToken cancellationToken = default) =>
+        this IReplicatedState<TState> state, Expression<Func<TState, TResult>> call,
+            CancellationToken cancellationToken = default) =>
         Send<TState, TResult>(state, call, cancellationToken);
 
     /// <inheritdoc cref="ApplyAsync{TState, TResult}(IReplicatedState{TState}, Expression{Func{TState, TResult}}, CancellationToken)"/>
@@ -64,11 +74,15 @@ public static class OperationExtensions
         this IReplicatedState<TState> state, Expression<Action<TState>> call, CancellationToken cancellationToken = default) =>
         await Send<TState, ValueTuple>(state, call, cancellationToken).ConfigureAwait(false);
 
-    /// <summary>Adds a step that runs a method of the state. When the method throws, the whole transaction is rejected.</summary>
+    /// <summary>
+    /// Adds a step that runs a method of the state. When the method throws, the whole transaction is rejected.
+    /// </summary>
     /// <param name="transaction">The transaction.</param>
     /// <param name="state">The state.</param>
     /// <param name="call">One call of an operation, such as <c>s => s.Take(count)</c>. Its arguments are evaluated now.</param>
-    /// <exception cref="ArgumentException">The lambda is not one call of a valid operation, or an argument uses the state.</exception>
+    /// <exception cref="ArgumentException">
+    /// The lambda is not one call of a valid operation, or an argument uses the state.
+    /// </exception>
     public static GroupTransaction Apply<TState>(
         this GroupTransaction transaction, StateReference<TState> state, Expression<Action<TState>> call) =>
         Add<TState, ValueTuple>(transaction, state, call, out _);
@@ -77,7 +91,9 @@ public static class OperationExtensions
     /// Adds a step that runs a method of the state. Pass <paramref name="step"/> to <see cref="TransactionResult.ResultOf"/>
     /// to get its result. When the method throws, the whole transaction is rejected.
     /// </summary>
-    /// <exception cref="ArgumentException">The lambda is not one call of a valid operation, or an argument uses the state.</exception>
+    /// <exception cref="ArgumentException">
+    /// The lambda is not one call of a valid operation, or an argument uses the state.
+    /// </exception>
     public static GroupTransaction Apply<TState, TResult>(
         this GroupTransaction transaction,
         StateReference<TState> state,

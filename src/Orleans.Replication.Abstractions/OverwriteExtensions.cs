@@ -1,12 +1,16 @@
 namespace Orleans.Replication;
 
 /// <summary>
-/// Writes in which the last one is meant to win, such as the time of the last visit. A <see cref="ReplicatedAttribute">replicated
-/// grain</see> gets a warning for other writes without a condition, or an exception with the option <c>StrictGrains</c>.
+/// Writes in which the last one is meant to win, such as the time of the last visit. A
+/// <see cref="ReplicatedAttribute">replicated grain</see> gets a warning for other writes without a condition, or an
+/// exception with the option <c>StrictGrains</c>.
 /// </summary>
 public static class OverwriteExtensions
 {
-    /// <summary>Replaces the whole state, whatever its version. Waits and throws like <see cref="IReplicatedState{TState}.WriteAsync"/>.</summary>
+    /// <summary>
+    /// Replaces the whole state, whatever its version. Waits and throws like
+    /// <see cref="IReplicatedState{TState}.WriteAsync"/>.
+    /// </summary>
     /// <returns>The new version.</returns>
     public static ValueTask<long> OverwriteAsync<TState>(
         this IReplicatedState<TState> state, TState value, CancellationToken cancellationToken = default)
@@ -16,7 +20,10 @@ public static class OverwriteExtensions
             return state.WriteAsync(value, expectedVersion: null, cancellationToken);
     }
 
-    /// <summary>Sets an item, whatever its version. Waits and throws like <see cref="IReplicatedDictionary{TKey, TValue}.SetAsync"/>.</summary>
+    /// <summary>
+    /// Sets an item, whatever its version. Waits and throws like
+    /// <see cref="IReplicatedDictionary{TKey, TValue}.SetAsync"/>.
+    /// </summary>
     /// <returns>The new version of the item.</returns>
     public static ValueTask<long> OverwriteAsync<TKey, TValue>(
         this IReplicatedDictionary<TKey, TValue> dictionary,

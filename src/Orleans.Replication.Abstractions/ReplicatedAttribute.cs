@@ -13,7 +13,8 @@ namespace Orleans.Replication;
 /// </summary>
 /// <remarks>
 /// The class becomes reentrant: while a call awaits the commit of its write, the activation runs other calls, so that reads do not wait for writes. Between two awaits, no other call runs.
-/// Make decisions that depend on the state inside an <see cref="OperationAttribute">operation</see>: no other change can happen there between reading and writing.
+/// Make decisions that depend on the state inside an <see cref="OperationAttribute">operation</see>: no other change can
+/// happen there between reading and writing.
 /// <para>Orleans collects idle activations as usual. The state is not lost, because it is in the group. Timers and reminders fire on the silo of the activation.</para>
 /// </remarks>
 /// <param name="group">

@@ -6,10 +6,12 @@ namespace Orleans.Replication;
 public static class StateReferenceExtensions
 {
     /// <summary>
-    /// Returns the reference of the one <see cref="IReplicatedState{TState}"/> of this type that the grain's class declares. Does
-    /// not wait, and does not activate the grain. Clients need not have the class.
+    /// Returns the reference of the one <see cref="IReplicatedState{TState}"/> of this type that the grain's class
+    /// declares. Does not wait, and does not activate the grain. Clients need not have the class.
     /// </summary>
-    /// <exception cref="ReplicationConfigurationException">No silo has the class, or it declares no such state, or several.</exception>
+    /// <exception cref="ReplicationConfigurationException">
+    /// No silo has the class, or it declares no such state, or several.
+    /// </exception>
     /// <exception cref="NotSupportedException">The group is an application's own implementation.</exception>
     public static StateReference<TState> ReferenceOf<TState>(this IReplicationGroup group, IAddressable grain)
     {

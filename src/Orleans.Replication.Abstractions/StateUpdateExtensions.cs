@@ -25,12 +25,19 @@ public static class StateUpdateExtensions
     /// <param name="timeLimit">No attempt starts after this time. A running one is not ended. Default: 20 seconds.</param>
     /// <param name="cancellationToken">Cancels the waiting and further attempts, but not a write that was sent.</param>
     /// <returns>The state that was written.</returns>
-    /// <exception cref="VersionMismatchException">Other writes came first until the time limit. Nothing was written.</exception>
+    /// <exception cref="VersionMismatchException">
+    /// Other writes came first until the time limit. Nothing was written.
+    /// </exception>
     /// <exception cref="ReplicationBusyException">Earlier updates ran until the time limit. Nothing was written.</exception>
-    /// <exception cref="ReplicationUnavailableException">The read or the write was not possible. Nothing was written.</exception>
-    /// <exception cref="ReplicationOutcomeUnknownException">The write timed out, and may have happened. It is not repeated.</exception>
+    /// <exception cref="ReplicationUnavailableException">
+    /// The read or the write was not possible. Nothing was written.
+    /// </exception>
+    /// <exception cref="ReplicationOutcomeUnknownException">
+    /// The write timed out, and may have happened. It is not repeated.
+    /// </exception>
     /// <exception cref="ArgumentOutOfRangeException">The time limit is negative, or longer than 24 days.</exception>
-    [SuppressMessage("Reliability", "CA2007", Justification = "The update is the caller's code, and must run on the caller's scheduler.")]
+    [SuppressMessage(
+        "Reliability", "CA2007", Justification = "The update is the caller's code, and must run on the caller's scheduler.")]
     public static async ValueTask<TState> UpdateAsync<TState>(
         this IReplicatedState<TState> state,
         Func<TState, Task<TState>> update,

@@ -4,8 +4,8 @@ using Microsoft.CodeAnalysis.Operations;
 namespace Orleans.Replication.Analyzers;
 
 /// <summary>
-/// Finds the values that come from <c>Value</c> or from a read of a replicated state. It follows local variables, and the methods
-/// and properties in the same file. Use one object for one question.
+/// Finds the values that come from <c>Value</c> or from a read of a replicated state. It follows local variables, and the
+/// methods and properties in the same file. Use one object for one question.
 /// </summary>
 internal sealed class Copies
 {
@@ -25,7 +25,8 @@ internal sealed class Copies
         IInvocationOperation { TargetMethod: var method } when method.IsMemberOfState() =>
             method.Name.StartsWith("Read", StringComparison.Ordinal) ? value : null,
         IInvocationOperation { TargetMethod.Name: "ConfigureAwait" or "AsTask" } call => ReadOf(call.Instance),
-        IInvocationOperation or IPropertyReferenceOperation { Instance: IInstanceReferenceOperation } => First(Sources(value), ReadOf),
+        IInvocationOperation or IPropertyReferenceOperation { Instance: IInstanceReferenceOperation } =>
+            First(Sources(value), ReadOf),
         IMemberReferenceOperation member => ReadOf(member.Instance),
         IArrayElementReferenceOperation item => ReadOf(item.ArrayReference),
         IAwaitOperation or IConversionOperation => ReadOf(value.ChildOperations.First()),
@@ -64,13 +65,17 @@ internal sealed class Copies
     private static IOperation? ValueAssigned(IOperation step, ILocalSymbol local) => step switch
     {
         IVariableDeclaratorOperation declarator when declarator.Symbol.IsSame(local) => declarator.Initializer?.Value,
-        ISimpleAssignmentOperation { Target: ILocalReferenceOperation target } simple when target.Local.IsSame(local) => simple.Value,
+        ISimpleAssignmentOperation { Target: ILocalReferenceOperation target } simple when target.Local.IsSame(local) =>
+            simple.Value,
         IDeconstructionAssignmentOperation parts
-            when parts.Target.Descendants().Any(part => part is ILocalReferenceOperation target && target.Local.IsSame(local)) => parts.Value,
+            when parts.Target.Descendants().Any(
+                part => part is ILocalReferenceOperation target && target.Local.IsSame(local)) => parts.Value,
         _ => null,
     };
 
-    /// <summary>Returns what was assigned to a local variable, or what a member of the same class returns. Each only once.</summary>
+    /// <summary>
+    /// Returns what was assigned to a local variable, or what a member of the same class returns. Each only once.
+    /// </summary>
     private IEnumerable<IOperation> Sources(IOperation value)
     {
         ISymbol? symbol = value switch

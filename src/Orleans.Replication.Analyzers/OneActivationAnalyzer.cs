@@ -7,10 +7,12 @@ using Microsoft.CodeAnalysis.Operations;
 
 namespace Orleans.Replication.Analyzers;
 
-/// <summary>Reports habits of ordinary grains that lose data with a replicated state, and that no check at run time can see.</summary>
+/// <summary>
+/// Reports habits of ordinary grains that lose data with a replicated state, and that no check at run time can see.
+/// </summary>
 /// <remarks>
-/// A finding is a warning if the state has methods as operations. Otherwise it is only a suggestion, because a program of an earlier
-/// release must still compile.
+/// A finding is a warning if the state has methods as operations. Otherwise it is only a suggestion, because a program of
+/// an earlier release must still compile.
 /// </remarks>
 [DiagnosticAnalyzer(LanguageNames.CSharp)]
 public sealed class OneActivationAnalyzer : DiagnosticAnalyzer
@@ -18,7 +20,8 @@ public sealed class OneActivationAnalyzer : DiagnosticAnalyzer
     private static readonly string[] Writes = ["WriteAsync", "OverwriteAsync", "Write"];
 
     /// <inheritdoc/>
-    public override ImmutableArray<DiagnosticDescriptor> SupportedDiagnostics { get; } = [Rules.ChangeNotStored, Rules.StaleDecision];
+    public override ImmutableArray<DiagnosticDescriptor> SupportedDiagnostics { get; } =
+        [Rules.ChangeNotStored, Rules.StaleDecision];
 
     /// <inheritdoc/>
     public override void Initialize(AnalysisContext context)
@@ -32,7 +35,8 @@ public sealed class OneActivationAnalyzer : DiagnosticAnalyzer
     private static void CheckChange(OperationAnalysisContext context)
     {
         var step = ((IExpressionStatementOperation)context.Operation).Operation;
-        if (OperationMethodAnalyzer.TargetOf(step) is not { } target || (target is ILocalReferenceOperation && step is not IInvocationOperation)
+        if (OperationMethodAnalyzer.TargetOf(step) is not { } target
+            || (target is ILocalReferenceOperation && step is not IInvocationOperation)
             || new Copies().ReadOf(target) is not { } read)
             return;
 
@@ -41,7 +45,8 @@ public sealed class OneActivationAnalyzer : DiagnosticAnalyzer
             && Copies.Ancestors(step).Last().Descendants().OfType<ILocalReferenceOperation>()
                 .Any(use => use.Local.IsSame(local) && use.Syntax.SpanStart >= step.Syntax.Span.End);
         var isWritten = context.ContainingSymbol.ContainingType.DeclaringSyntaxReferences.Any(source =>
-            source.GetSyntax().DescendantNodes().OfType<IdentifierNameSyntax>().Any(name => Writes.Contains(name.Identifier.Text)));
+            source.GetSyntax().DescendantNodes().OfType<IdentifierNameSyntax>().Any(
+                name => Writes.Contains(name.Identifier.Text)));
         if (!isUsed && !isWritten)
             Report(context, Rules.ChangeNotStored, step, read.ChildOperations.First().Type);
     }
@@ -51,18 +56,22 @@ public sealed class OneActivationAnalyzer : DiagnosticAnalyzer
         var change = (IInvocationOperation)context.Operation;
         var instance = change.Instance ?? change.Arguments.FirstOrDefault()?.Value;
         if (change.TargetMethod.Name is not ("ApplyAsync" or "UpdateAsync" or "ClearAsync")
-            || instance?.Type.IsOrImplements(Symbols.Library, "IReplicatedState`1") != true || Copies.SymbolOf(instance) is not { } state
+            || instance?.Type.IsOrImplements(Symbols.Library, "IReplicatedState`1") != true
+            || Copies.SymbolOf(instance) is not { } state
             || context.ContainingSymbol.ContainingType.FindAttribute(Symbols.Library, "ReplicatedAttribute") is null)
             return;
         var lambda = change.Descendants().OfType<IAnonymousFunctionOperation>().FirstOrDefault();
-        var earlier = Copies.Ancestors(change).Last().Descendants().Where(one => one.Syntax.Span.End <= change.Syntax.SpanStart);
+        var earlier =
+            Copies.Ancestors(change).Last().Descendants().Where(one => one.Syntax.Span.End <= change.Syntax.SpanStart);
         var isStale = change.TargetMethod.Name switch
         {
             "ClearAsync" => !change.Arguments.Any(argument => argument.Parameter?.Name == "expectedVersion")
                 && earlier.Any(one => new Copies().ReadOf(one) is not null && IsFromRead(one)),
             "UpdateAsync" => lambda is not null && !UsesParameter(lambda) && IsFromRead(lambda),
-            _ => lambda?.Body.Descendants().OfType<IInvocationOperation>().FirstOrDefault() is { } call && ChecksNothing(call.TargetMethod)
-                && (IsFromRead(lambda) || earlier.Any(one => one.Parent is IConditionalOperation choice && choice.Condition == one && IsFromRead(one))),
+            _ => lambda?.Body.Descendants().OfType<IInvocationOperation>().FirstOrDefault() is { } call
+                && ChecksNothing(call.TargetMethod)
+                && (IsFromRead(lambda) || earlier.Any(
+                    one => one.Parent is IConditionalOperation choice && choice.Condition == one && IsFromRead(one))),
         };
         if (isStale)
             Report(context, Rules.StaleDecision, change, instance.Type);
@@ -78,19 +87,24 @@ public sealed class OneActivationAnalyzer : DiagnosticAnalyzer
     };
 
     private static bool UsesParameter(IAnonymousFunctionOperation lambda) =>
-        lambda.Descendants().OfType<IParameterReferenceOperation>().Any(use => lambda.Symbol.Parameters.Any(use.Parameter.IsSame));
+        lambda.Descendants().OfType<IParameterReferenceOperation>().Any(
+            use => lambda.Symbol.Parameters.Any(use.Parameter.IsSame));
 
-    /// <summary>True if the source of an operation shows that it has no condition of its own, and returns nothing to decide by.</summary>
+    /// <summary>
+    /// True if the source of an operation shows that it has no condition of its own, and returns nothing to decide by.
+    /// </summary>
     private static bool ChecksNothing(IMethodSymbol operation) => operation.IsOperation()
         && operation.ReturnType.SpecialType != SpecialType.System_Boolean
         && operation.DeclaringSyntaxReferences.FirstOrDefault()?.GetSyntax() is { } source
-        && !source.DescendantNodes().Any(node => node is IfStatementSyntax or ConditionalExpressionSyntax or ThrowStatementSyntax
+        && !source.DescendantNodes().Any(
+            node => node is IfStatementSyntax or ConditionalExpressionSyntax or ThrowStatementSyntax
             or ThrowExpressionSyntax or SwitchStatementSyntax or SwitchExpressionSyntax
             || node.IsKind(SyntaxKind.CoalesceAssignmentExpression)
             || (node is IdentifierNameSyntax { Identifier.Text: var name } && (name.StartsWith("Try", StringComparison.Ordinal)
                 || name.StartsWith("Throw", StringComparison.Ordinal) || name is "Max" or "Min")));
 
-    private static void Report(OperationAnalysisContext context, DiagnosticDescriptor rule, IOperation place, ITypeSymbol? facet)
+    private static void Report(
+        OperationAnalysisContext context, DiagnosticDescriptor rule, IOperation place, ITypeSymbol? facet)
     {
         var hasMethods = (facet as INamedTypeSymbol)?.TypeArguments.FirstOrDefault()?.GetMembers().OfType<IMethodSymbol>()
             .Any(method => method.IsOperation()) == true;

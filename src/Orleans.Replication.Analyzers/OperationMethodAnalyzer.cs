@@ -6,15 +6,19 @@ using Microsoft.CodeAnalysis.Operations;
 
 namespace Orleans.Replication.Analyzers;
 
-/// <summary>Checks the signature and the body of each method with <c>[Operation]</c>. It does not follow calls of other methods.</summary>
+/// <summary>
+/// Checks the signature and the body of each method with <c>[Operation]</c>. It does not follow calls of other methods.
+/// </summary>
 [DiagnosticAnalyzer(LanguageNames.CSharp)]
 public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
 {
     private static readonly string[] ChangingMethods =
-        ["Add", "TryAdd", "Insert", "Remove", "TryRemove", "Clear", "Enqueue", "Dequeue", "TryDequeue", "Push", "Pop", "TryPop"];
+        ["Add", "TryAdd", "Insert", "Remove", "TryRemove", "Clear", "Enqueue", "Dequeue", "TryDequeue",
+            "Push", "Pop", "TryPop"];
 
     /// <inheritdoc/>
-    public override ImmutableArray<DiagnosticDescriptor> SupportedDiagnostics { get; } = [Rules.WrongMethod, Rules.SideEffect, Rules.MemberNotStored];
+    public override ImmutableArray<DiagnosticDescriptor> SupportedDiagnostics { get; } =
+        [Rules.WrongMethod, Rules.SideEffect, Rules.MemberNotStored];
 
     /// <inheritdoc/>
     public override void Initialize(AnalysisContext context)
@@ -51,7 +55,8 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
         if (method.IsAsync || (parts.IsDefault ? returned : parts[1]).GetMembers("GetAwaiter").Any() || Yields(method))
             return "must not be async, return a task or use yield; for a change that needs I/O, use UpdateAsync";
         if (method.RefKind != RefKind.None || returned.IsRefLikeType
-            || method.Parameters.Any(parameter => parameter.RefKind is not (RefKind.None or RefKind.In) || parameter.Type.IsRefLikeType))
+            || method.Parameters.Any(
+                parameter => parameter.RefKind is not (RefKind.None or RefKind.In) || parameter.Type.IsRefLikeType))
             return "must not take or return a ref, an out or a span";
 
         // The state may be a class that derives from this one.
@@ -59,7 +64,8 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
             ? !Contains(returned, state) && state.FindAttribute("Orleans", "ImmutableAttribute") is null
             : parts[0].IsSame(state) || !state.IsSealed;
         return isRight ? null
-            : $"must return an OperationResult<{state.Name}, TResult>, or else change a state without [Immutable] and not return it";
+            : $"must return an OperationResult<{state.Name}, TResult>, or else change a state without "
+                + "[Immutable] and not return it";
     }
 
     private static bool HasNamesake(IMethodSymbol method)
@@ -73,11 +79,13 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
 
         return false;
 
-        static IMethodSymbol First(IMethodSymbol one) => one.OverriddenMethod is { } former ? First(former) : one.PartialDefinitionPart ?? one;
+        static IMethodSymbol First(IMethodSymbol one) =>
+            one.OverriddenMethod is { } former ? First(former) : one.PartialDefinitionPart ?? one;
     }
 
     private static bool Yields(IMethodSymbol method) => method.DeclaringSyntaxReferences.Any(
-        source => source.GetSyntax().DescendantNodes(node => node is not LocalFunctionStatementSyntax).Any(node => node is YieldStatementSyntax));
+        source => source.GetSyntax().DescendantNodes(node => node is not LocalFunctionStatementSyntax).Any(
+            node => node is YieldStatementSyntax));
 
     private static bool Contains(ITypeSymbol result, ITypeSymbol state) => result.IsSame(state)
         || (result is INamedTypeSymbol named && (named.IsTupleType || named.Name is nameof(Tuple) or nameof(Nullable))
@@ -89,13 +97,15 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
         var effect = step switch
         {
             IInvocationOperation { TargetMethod: var method } when Blocks(method) => "block",
-            IPropertyReferenceOperation { Property: { Name: "Result" } result } when IsIn(result, "System.Threading.Tasks") => "block",
+            IPropertyReferenceOperation { Property: { Name: "Result" } result } when IsIn(result, "System.Threading.Tasks") =>
+                "block",
             IInvocationOperation { TargetMethod.ContainingType: var type }
                 when type.IsOrImplements("Orleans.Runtime", "IAddressable") => "call a grain",
             _ => changed is { IsStatic: true } ? "change a static member" : null,
         };
         return effect is not null ? Diagnostic.Create(Rules.SideEffect, step.Syntax.GetLocation(), effect)
-            : changed is not null && IsLost(changed) ? Diagnostic.Create(Rules.MemberNotStored, step.Syntax.GetLocation(), changed.Name)
+            : changed is not null && IsLost(changed)
+                ? Diagnostic.Create(Rules.MemberNotStored, step.Syntax.GetLocation(), changed.Name)
             : null;
     }
 
@@ -121,22 +131,30 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
         _ => null,
     };
 
-    /// <summary>Returns the static member, or the member of the state, that a target starts with: <c>Lines</c> for <c>Lines[0].Count</c>.</summary>
+    /// <summary>
+    /// Returns the static member, or the member of the state, that a target starts with: <c>Lines</c> for
+    /// <c>Lines[0].Count</c>.
+    /// </summary>
     private static ISymbol? MemberOf(IOperation? target, INamedTypeSymbol state) => target switch
     {
         IMemberReferenceOperation { Instance: null } shared => shared.Member,
-        IMemberReferenceOperation { Instance: IInstanceReferenceOperation owner } own => owner.Type.IsSame(state) ? own.Member : null,
+        IMemberReferenceOperation { Instance: IInstanceReferenceOperation owner } own =>
+            owner.Type.IsSame(state) ? own.Member : null,
         IMemberReferenceOperation inner => MemberOf(inner.Instance, state),
         IArrayElementReferenceOperation item => MemberOf(item.ArrayReference, state),
         _ => null,
     };
 
-    /// <summary>True for a field or an auto-property that Orleans' generated serializer skips, unless it is marked so.</summary>
+    /// <summary>
+    /// True for a field or an auto-property that Orleans' generated serializer skips, unless it is marked so.
+    /// </summary>
     private static bool IsLost(ISymbol member)
     {
         var members = member.ContainingType.GetMembers();
-        var field = member as IFieldSymbol ?? members.OfType<IFieldSymbol>().FirstOrDefault(one => one.AssociatedSymbol.IsSame(member));
-        if (field is null || HasId(member) || HasId(field) || field.FindAttribute("System", "NonSerializedAttribute") is not null
+        var field = member as IFieldSymbol ?? members.OfType<IFieldSymbol>().FirstOrDefault(
+            one => one.AssociatedSymbol.IsSame(member));
+        if (field is null || HasId(member) || HasId(field)
+            || field.FindAttribute("System", "NonSerializedAttribute") is not null
             || member.ContainingType.FindAttribute("Orleans", "GenerateSerializerAttribute") is not { } serializer
             || serializer.NamedArguments.Any(argument => argument.Key == "GenerateFieldIds"))
             return false;
@@ -144,7 +162,8 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
         // The parameters of a record are stored without an attribute. So is a field behind a property that has one.
         return !member.DeclaringSyntaxReferences.Any(source => source.GetSyntax() is ParameterSyntax)
             && !members.OfType<IPropertySymbol>().Where(HasId).SelectMany(property => property.DeclaringSyntaxReferences)
-                .Any(source => source.GetSyntax().DescendantNodes().OfType<IdentifierNameSyntax>().Any(name => name.Identifier.Text == member.Name));
+                .Any(source => source.GetSyntax().DescendantNodes().OfType<IdentifierNameSyntax>().Any(
+                    name => name.Identifier.Text == member.Name));
 
         static bool HasId(ISymbol one) => one.FindAttribute("Orleans", "IdAttribute") is not null;
     }

@@ -3,7 +3,8 @@ using Microsoft.CodeAnalysis;
 namespace Orleans.Replication.Analyzers;
 
 /// <summary>
-/// The types of a project that replication stores or sends: operations, their arguments and results, and states. A type is a state if an operation uses it, or if a constructor has a parameter of type
+/// The types of a project that replication stores or sends: operations, their arguments and results, and states. A type
+/// is a state if an operation uses it, or if a constructor has a parameter of type
 /// <c>IReplicatedState&lt;TState&gt;</c>. The values of collections count as states.
 /// </summary>
 internal sealed class ReplicatedTypes
@@ -60,7 +61,8 @@ internal sealed class ReplicatedTypes
         foreach (var method in type.GetMembers().OfType<IMethodSymbol>().Where(Symbols.IsOperation))
         {
             _replicated.Add(type);
-            _replicated.UnionWith(method.Parameters.Select(parameter => parameter.Type).Append(method.ReturnType).SelectMany(PartsOf));
+            _replicated.UnionWith(
+                method.Parameters.Select(parameter => parameter.Type).Append(method.ReturnType).SelectMany(PartsOf));
         }
 
         // Keys have a codec of their own.

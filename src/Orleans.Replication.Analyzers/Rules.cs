@@ -52,7 +52,8 @@ internal static class Rules
         "ORLREP010",
         DiagnosticSeverity.Info,
         "A change rests on an earlier read",
-        "Check and change the state in one operation, because another activation can write between the earlier read and this call");
+        "Check and change the state in one operation, because another activation can write between "
+        + "the earlier read and this call");
 
     private static DiagnosticDescriptor Create(string id, DiagnosticSeverity severity, string title, string message) => new(
         id,

@@ -8,7 +8,8 @@ namespace Orleans.Replication.Analyzers;
 [DiagnosticAnalyzer(LanguageNames.CSharp)]
 public sealed class StateParameterAnalyzer : DiagnosticAnalyzer
 {
-    private static readonly string[] States = ["IReplicatedState`1", "IReplicatedDictionary`2", "IReplicatedQueue`1", "IReplicatedLog`1"];
+    private static readonly string[] States =
+        ["IReplicatedState`1", "IReplicatedDictionary`2", "IReplicatedQueue`1", "IReplicatedLog`1"];
 
     /// <inheritdoc/>
     public override ImmutableArray<DiagnosticDescriptor> SupportedDiagnostics { get; } = [Rules.StateNotDeclared];

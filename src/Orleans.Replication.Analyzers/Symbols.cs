@@ -26,5 +26,6 @@ internal static class Symbols
 
     public static bool IsOperation(this IMethodSymbol method) => method.OperationName() is not null;
 
-    public static bool IsMemberOfState(this ISymbol member) => member.ContainingType.IsOrImplements(Library, "IReplicatedState`1");
+    public static bool IsMemberOfState(this ISymbol member) =>
+        member.ContainingType.IsOrImplements(Library, "IReplicatedState`1");
 }

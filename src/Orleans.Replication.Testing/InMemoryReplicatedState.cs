@@ -46,8 +46,8 @@ public sealed class InMemoryReplicatedState<TState> : IReplicatedState<TState>
     }
 
     /// <summary>
-    /// Whether writes are checked as those of a replicated grain on a silo with the option <c>StrictGrains</c>. A write without a
-    /// condition then throws a <see cref="ReplicationConfigurationException"/>. Default: false.
+    /// Whether writes are checked as those of a replicated grain on a silo with the option <c>StrictGrains</c>. A write
+    /// without a condition then throws a <see cref="ReplicationConfigurationException"/>. Default: false.
     /// </summary>
     public bool StrictGrains
     {

@@ -39,8 +39,8 @@ public sealed class InMemoryReplicationGroup : IReplicationGroup, IDeclaringGrou
     public string Name => _group.Name;
 
     /// <summary>
-    /// Whether writes are checked as those of a replicated grain on a silo with the option <c>StrictGrains</c>. A write without a
-    /// condition then throws a <see cref="ReplicationConfigurationException"/>. Default: false.
+    /// Whether writes are checked as those of a replicated grain on a silo with the option <c>StrictGrains</c>. A write
+    /// without a condition then throws a <see cref="ReplicationConfigurationException"/>. Default: false.
     /// </summary>
     public bool StrictGrains
     {
@@ -79,7 +79,8 @@ public sealed class InMemoryReplicationGroup : IReplicationGroup, IDeclaringGrou
     public async ValueTask<TransactionResult> TransactAsync(GroupTransaction transaction, CancellationToken cancellationToken = default)
     {
         var encoder = TransactionEncoder.Of(transaction, Name, _collections.Guard, _services);
-        return await encoder.ProposeAsync(_group, OriginFormat.Encode(new(_group.PeerId, null)), cancellationToken).ConfigureAwait(false);
+        return await encoder.ProposeAsync(_group, OriginFormat.Encode(new(_group.PeerId, null)), cancellationToken)
+            .ConfigureAwait(false);
     }
 
     /// <summary>Not supported: watch a state or a collection, or use a test cluster.</summary>
@@ -90,13 +91,17 @@ public sealed class InMemoryReplicationGroup : IReplicationGroup, IDeclaringGrou
     /// <inheritdoc/>
     public StateChange<TState> Read<TState>(GroupChange change) => ChangeReader.Read<TState>(change, _services);
 
-    /// <remarks>Without a silo, a grain id does not lead to its class. So all loaded grain classes must agree on the name.</remarks>
+    /// <remarks>
+    /// Without a silo, a grain id does not lead to its class. So all loaded grain classes must agree on the name.
+    /// </remarks>
     StateReference<TState> IDeclaringGroup.ReferenceOf<TState>(GrainId grain) => (
         from grainClass in _services.GetRequiredService<IOptions<TypeManifestOptions>>().Value.InterfaceImplementations
         from declared in ClusterDeclarations.Of(grainClass)
         where declared.Facet == typeof(IReplicatedState<TState>)
-        select new StateReference<TState>(grain, declared.State.StateName, declared.State.Group)).Distinct().ToList() is [var only]
+        select new StateReference<TState>(grain, declared.State.StateName, declared.State.Group))
+            .Distinct().ToList() is [var only]
             ? only
             : throw new ReplicationConfigurationException(
-                $"The grain classes of this process do not declare exactly one name for a state of type {typeof(TState)}. Use a test cluster.");
+                $"The grain classes of this process do not declare exactly one name for a state of "
+                + $"type {typeof(TState)}. Use a test cluster.");
 }

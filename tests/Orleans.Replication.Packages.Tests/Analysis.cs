@@ -18,11 +18,13 @@ internal static class Analysis
     ];
 
     /// <summary>Returns the rule and the marked text of each report.</summary>
-    public static async Task<IEnumerable<(string Rule, string Text)>> RunAsync(string code, params DiagnosticAnalyzer[] analyzers)
+    public static async Task<IEnumerable<(string Rule, string Text)>> RunAsync(
+        string code, params DiagnosticAnalyzer[] analyzers)
     {
         var source = CSharpSyntaxTree.ParseText(Usings + code);
         var compilation = CSharpCompilation.Create(
-            "Grains", [source], References, new(OutputKind.DynamicallyLinkedLibrary, nullableContextOptions: NullableContextOptions.Enable));
+            "Grains", [source], References,
+                new(OutputKind.DynamicallyLinkedLibrary, nullableContextOptions: NullableContextOptions.Enable));
         Assert.Empty(compilation.GetDiagnostics().Where(diagnostic => diagnostic.Severity == DiagnosticSeverity.Error));
 
         var reported = await compilation.WithAnalyzers([.. analyzers]).GetAnalyzerDiagnosticsAsync();

@@ -19,14 +19,18 @@ public sealed class OperationAnalyzerTests
     [InlineData("ORLREP003", "new GroupTransaction().Apply(stock.Reference, s => s.Look());")]
     [InlineData(null, "await stock.ApplyAsync(s => s.Reserve(stock.Value.Available)); await stock.ApplyAsync(s => s.Clear());")]
     [InlineData(null, "await stock.ApplyAsync(s => s.Reserve(new List<int>().FindIndex(n => n > 0)));")]
-    [InlineData(null, "new GroupTransaction().Apply(stock.Reference, s => s.Reserve(1)).Apply(stock.Reference, s => s.Copy(), out var step);")]
+    [InlineData(
+        null, "new GroupTransaction().Apply(stock.Reference, s => s.Reserve(1)).Apply(stock.Reference, "
+            + "s => s.Copy(), out var step);")]
     [InlineData("ORLREP005", "stock.Value.Reserve(1);")]
     [InlineData("ORLREP005", "stock.Value?.Reserve(1);")]
     [InlineData("ORLREP005", "(await stock.ReadAsync().ConfigureAwait(false)).Reserve(1);")]
     [InlineData("ORLREP005", "var read = await stock.ReadVersionedAsync(); var state = read.Value; state.Clear();")]
     [InlineData("ORLREP005", "var (state, version) = await stock.ReadVersionedAsync(); state.Clear();")]
-    [InlineData(null, "var (state, version) = await stock.ReadVersionedAsync(); state.Clear(); await stock.WriteAsync(state, version);")]
-    [InlineData(null, "var state = await stock.ReadAsync(); state.Clear(); new GroupTransaction().Write(stock.Reference, state);")]
+    [InlineData(null,
+        "var (state, version) = await stock.ReadVersionedAsync(); state.Clear(); await stock.WriteAsync(state, version);")]
+    [InlineData(
+        null, "var state = await stock.ReadAsync(); state.Clear(); new GroupTransaction().Write(stock.Reference, state);")]
     [InlineData(null, "var state = await stock.ReadAsync(); state.Clear(); await stock.OverwriteAsync(state);")]
     [InlineData(null, "await stock.UpdateAsync(state => { state.Clear(); return state; });")]
     [InlineData(null, "var one = new Stock(); var other = one; one = other; one.Reserve(1);")]
@@ -111,19 +115,27 @@ public sealed class OperationAnalyzerTests
     [InlineData("ORLREP006", "static int _calls; [Operation] public void Run() => _calls++;")]
     [InlineData("ORLREP006", "static int _calls; [Operation] public void Run() => Interlocked.Increment(ref _calls);")]
     [InlineData("ORLREP006", "static List<int> All = []; [Operation] public void Run() => All.Add(1);")]
-    [InlineData(null, "[Operation] public void Run(IMailGrain mail) => Stored = DateTime.UtcNow.Day + Random.Shared.Next() + mail.GetHashCode();")]
+    [InlineData(
+        null, "[Operation] public void Run(IMailGrain mail) => Stored = DateTime.UtcNow.Day + "
+            + "Random.Shared.Next() + mail.GetHashCode();")]
     [InlineData(null, "public void Run() => Thread.Sleep(1);")]
     [InlineData("ORLREP007", "int _count; [Operation] public int Run() => _count += 1;")]
     [InlineData("ORLREP007", "public int Count { get; set; } [Operation] public void Run() => Count++;")]
     [InlineData("ORLREP007", "public List<int> All { get; } = []; [Operation] public void Run() => All.Add(1);")]
     [InlineData("ORLREP007", "public Dictionary<int, int> All { get; } = []; [Operation] public void Run() => All[1] = 1;")]
-    [InlineData("ORLREP007", "public int Count { get; init; } [Operation] public OperationResult<Stock, int> Run() => (this with { Count = 1 }, 1);")]
+    [InlineData(
+        "ORLREP007", "public int Count { get; init; } [Operation] public OperationResult<Stock, int> "
+        + "Run() => (this with { Count = 1 }, 1);")]
     [InlineData(null, "[NonSerialized] int _cache; [Operation] public int Run() => _cache = 1;")]
     [InlineData(null, "[field: Id(1)] public int Count { get; set; } [Operation] public void Run() => Count++;")]
-    [InlineData(null, "int _count; [Id(1)] public int Count { get => _count; set => _count = value; } [Operation] public void Run() => _count++;")]
+    [InlineData(
+        null, "int _count; [Id(1)] public int Count { get => _count; set => _count = value; } "
+            + "[Operation] public void Run() => _count++;")]
     [InlineData(null, "public int Twice { set => Stored = value / 2; } [Operation] public void Run() => Twice = 2;")]
-    [InlineData(null, "[GenerateSerializer] public record struct Meter(int Count) { [Operation] public void Run() => Count++; }")]
-    [InlineData(null, "[Operation] public void Run() { List<int> all = [1]; all.Add(2); _ = new Exception { Source = \"\" }; }")]
+    [InlineData(
+        null, "[GenerateSerializer] public record struct Meter(int Count) { [Operation] public void Run() => Count++; }")]
+    [InlineData(
+        null, "[Operation] public void Run() { List<int> all = [1]; all.Add(2); _ = new Exception { Source = \"\" }; }")]
     public Task Methods(string? rule, string members) => CheckAsync(rule, $$"""
         public interface IMailGrain : IGrainWithStringKey { Task Send(); }
         [GenerateSerializer]
@@ -138,16 +150,19 @@ public sealed class OperationAnalyzerTests
 
     [Theory]
     [InlineData("ORLREP008", "public class StockGrain(IReplicatedState<int> stock) : Grain, IGrainWithStringKey;")]
-    [InlineData("ORLREP008", "public class StockGrain : IGrainWithStringKey { public StockGrain(IReplicatedQueue<int> jobs) { } }")]
+    [InlineData(
+        "ORLREP008", "public class StockGrain : IGrainWithStringKey { public StockGrain(IReplicatedQueue<int> jobs) { } }")]
     [InlineData(null, "public class StockGrain([ReplicatedState] IReplicatedState<int> stock) : Grain, IGrainWithStringKey;")]
     [InlineData(null, "public abstract class StockGrain(IReplicatedState<int> stock) : Grain, IGrainWithStringKey;")]
     [InlineData(null, "public class Helper(IReplicatedState<int> stock);")]
-    public Task Constructors(string? rule, string grain) => CheckAsync(rule, $"class ReplicatedStateAttribute : Attribute; {grain}");
+    public Task Constructors(string? rule, string grain) =>
+        CheckAsync(rule, $"class ReplicatedStateAttribute : Attribute; {grain}");
 
     private static async Task CheckAsync(string? rule, string code)
     {
         var reported = await Analysis.RunAsync(
-            code, new OperationCallAnalyzer(), new OperationMethodAnalyzer(), new StateParameterAnalyzer(), new OneActivationAnalyzer());
+            code, new OperationCallAnalyzer(), new OperationMethodAnalyzer(), new StateParameterAnalyzer(),
+                new OneActivationAnalyzer());
 
         Assert.Equal(rule is null ? [] : [rule], reported.Select(found => found.Rule));
     }

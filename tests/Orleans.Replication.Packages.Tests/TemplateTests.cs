@@ -33,7 +33,8 @@ public sealed class TemplateTests : IDisposable
         Assert.Contains("Total: 2, Errors: 0, Failed: 0", await DotnetAsync("Shop/Tests/bin/Debug/net10.0/Shop.Tests.dll"), StringComparison.Ordinal);
 
         var grain = Path.Combine(_folder.FullName, "Shop", "StockGrain.cs");
-        await File.WriteAllTextAsync(grain, (await File.ReadAllTextAsync(grain)).Replace("[GenerateSerializer, ", "[", StringComparison.Ordinal));
+        await File.WriteAllTextAsync(
+            grain, (await File.ReadAllTextAsync(grain)).Replace("[GenerateSerializer, ", "[", StringComparison.Ordinal));
         Assert.Contains("warning ORLREP001", await DotnetAsync("build", "Shop", "--no-restore"), StringComparison.Ordinal);
     }
 

@@ -31,7 +31,8 @@ public sealed class BehaviourComparisonTests
         {
             var script = Path.Combine(AppContext.BaseDirectory, "compare-behaviours.sh");
             string[] arguments =
-                [script, Write("old", older), Write("new", newer), Write("accepted", accepted), "0.3.0", Write("log", Changelog)];
+                [script, Write("old", older), Write("new", newer), Write("accepted", accepted), "0.3.0",
+                    Write("log", Changelog)];
             using var process = Process.Start(new ProcessStartInfo("bash", arguments) { RedirectStandardOutput = true })!;
             var output = await process.StandardOutput.ReadToEndAsync();
             await process.WaitForExitAsync();

@@ -81,7 +81,8 @@ public sealed class UpdateTests
         using var cancel = new CancellationTokenSource();
         var finish = new TaskCompletionSource<Tally>();
         var running = State.UpdateAsync(_ => finish.Task, cancellationToken: cancel.Token).AsTask();
-        var waiting = State.UpdateAsync(Tally (_) => throw new InvalidOperationException(), cancellationToken: cancel.Token).AsTask();
+        var waiting =
+            State.UpdateAsync(Tally (_) => throw new InvalidOperationException(), cancellationToken: cancel.Token).AsTask();
 
         await cancel.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => waiting);
@@ -128,7 +129,8 @@ public sealed class UpdateTests
 
     [Fact]
     public async Task A_negative_time_limit_is_refused() =>
-        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(async () => await State.UpdateAsync(tally => tally, TimeSpan.FromSeconds(-1)));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(
+            async () => await State.UpdateAsync(tally => tally, TimeSpan.FromSeconds(-1)));
 
     /// <summary>Each write happens, and then times out.</summary>
     public class LostAnswers : DispatchProxy
@@ -138,7 +140,8 @@ public sealed class UpdateTests
         protected override object? Invoke(MethodInfo? targetMethod, object?[]? args)
         {
             var result = targetMethod!.Invoke(Inner, args);
-            return targetMethod.Name == nameof(Inner.WriteAsync) ? throw new ReplicationOutcomeUnknownException("Timed out.") : result;
+            return targetMethod.Name == nameof(Inner.WriteAsync)
+                ? throw new ReplicationOutcomeUnknownException("Timed out.") : result;
         }
     }
 }

@@ -20,7 +20,8 @@ public sealed class KeyGrain([ReplicatedState("value")] IReplicatedState<StoredV
         try
         {
             var next = new StoredValue { Bytes = value };
-            return new WriteReply(WriteStatus.Done, await (expectedVersion is null ? stored.OverwriteAsync(next) : stored.WriteAsync(next, expectedVersion)));
+            return new WriteReply(WriteStatus.Done,
+                await (expectedVersion is null ? stored.OverwriteAsync(next) : stored.WriteAsync(next, expectedVersion)));
         }
         catch (VersionMismatchException mismatch)
         {

@@ -6,14 +6,18 @@ namespace Orleans.Replication.Methods;
 /// <summary>Turns a lambda such as <c>s => s.Reserve(count)</c> into a <see cref="MethodCall{TState, TResult}"/>.</summary>
 internal static class CallReader
 {
-    /// <exception cref="ArgumentException">The lambda is not one call of a valid operation, or an argument uses the state.</exception>
+    /// <exception cref="ArgumentException">
+    /// The lambda is not one call of a valid operation, or an argument uses the state.
+    /// </exception>
     public static MethodCall<TState, TResult> Read<TState, TResult>(LambdaExpression call)
     {
         ArgumentNullException.ThrowIfNull(call);
         if (call.Body is not MethodCallExpression body || body.Object != call.Parameters[0])
-            throw new ArgumentException($"'{call}' must be one call of an operation, such as 's => s.Reserve(count)'.", nameof(call));
+            throw new ArgumentException(
+                $"'{call}' must be one call of an operation, such as 's => s.Reserve(count)'.", nameof(call));
         var method = StateMethods.Of<TState>().Find(body.Method)
-            ?? throw new ArgumentException($"{typeof(TState).Name}.{body.Method.Name} needs the attribute [Operation].", nameof(call));
+            ?? throw new ArgumentException(
+                $"{typeof(TState).Name}.{body.Method.Name} needs the attribute [Operation].", nameof(call));
         if (method.Problem is { } problem)
             throw new ArgumentException(problem, nameof(call));
         if (!method.Returns<TResult>())
@@ -29,7 +33,9 @@ internal static class CallReader
         return new(method.Name, [.. arguments]);
     }
 
-    /// <summary>Reads constants, variables and their members directly. Compiling an expression would cost more than the write.</summary>
+    /// <summary>
+    /// Reads constants, variables and their members directly. Compiling an expression would cost more than the write.
+    /// </summary>
     private static object? Evaluate(Expression? argument, LambdaExpression call)
     {
         if (argument is null or ConstantExpression)
@@ -51,13 +57,15 @@ internal static class CallReader
         }
 
         new StateUse(call).Visit(argument);
-        return Expression.Lambda<Func<object?>>(Expression.Convert(argument, typeof(object))).Compile(preferInterpretation: true)();
+        return Expression.Lambda<Func<object?>>(Expression.Convert(argument, typeof(object))).Compile(
+            preferInterpretation: true)();
     }
 
     private sealed class StateUse(LambdaExpression call) : ExpressionVisitor
     {
         protected override Expression VisitParameter(ParameterExpression node) => node == call.Parameters[0]
-            ? throw new ArgumentException($"An argument in '{call}' uses the state, which only the leader has. Move that code into the method.")
+            ? throw new ArgumentException(
+                $"An argument in '{call}' uses the state, which only the leader has. Move that code into the method.")
             : node;
     }
 }

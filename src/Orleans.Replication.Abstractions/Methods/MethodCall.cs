@@ -16,7 +16,8 @@ internal interface IMethodCall
 /// the call.
 /// </summary>
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.MethodCall`2")]
-internal sealed class MethodCall<TState, TResult>(string name, Argument[] arguments) : IReplicatedOperation<TState, TResult>, IMethodCall
+internal sealed class MethodCall<TState, TResult>(string name, Argument[] arguments)
+    : IReplicatedOperation<TState, TResult>, IMethodCall
 {
     /// <summary>The first field, so that a log message can name the method without reading its arguments.</summary>
     [Id(0)]
@@ -40,7 +41,8 @@ internal sealed class MethodCall<TState, TResult>(string name, Argument[] argume
         var values = Bind(method, context);
 
         // A struct is boxed once, so that the method changes the copy that is stored.
-        var target = (object?)state ?? throw new InvalidOperationException($"{this} cannot run, because the state is null. Write a state first.");
+        var target = (object?)state
+            ?? throw new InvalidOperationException($"{this} cannot run, because the state is null. Write a state first.");
         var (after, result) = method.Invoke(target, values);
         return after is null
             ? throw new InvalidOperationException($"{this} has returned no state. To change nothing, return (this, result).")
@@ -62,7 +64,8 @@ internal sealed class MethodCall<TState, TResult>(string name, Argument[] argume
             }
             else if (!(isSent[parameter.Position] = parameter.TryUnpack(argument, out values[parameter.Position])))
             {
-                throw Refusal($"Its parameter '{parameter.Name}' has the type {parameter.Type}, which does not fit the argument.");
+                throw Refusal(
+                    $"Its parameter '{parameter.Name}' has the type {parameter.Type}, which does not fit the argument.");
             }
         }
 

@@ -3,7 +3,9 @@ using System.Runtime.CompilerServices;
 
 namespace Orleans.Replication.Methods;
 
-/// <summary>A parameter of an operation. The caller packs a value into an <see cref="Argument"/>, and the leader unpacks it.</summary>
+/// <summary>
+/// A parameter of an operation. The caller packs a value into an <see cref="Argument"/>, and the leader unpacks it.
+/// </summary>
 internal sealed class MethodParameter
 {
     /// <summary>The type without <see cref="Nullable{T}"/>, as a boxed value has it.</summary>
@@ -63,7 +65,8 @@ internal sealed class MethodParameter
 
 /// <param name="IsDefault">True if the value is the parameter's default. A leader without the parameter ignores it.</param>
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Argument")]
-internal readonly record struct Argument([property: Id(0)] string Name, [property: Id(1)] object? Value, [property: Id(2)] bool IsDefault);
+internal readonly record struct Argument(
+    [property: Id(0)] string Name, [property: Id(1)] object? Value, [property: Id(2)] bool IsDefault);
 
 /// <summary>A value of an enum, by its name. Orleans would send a number, which fits every enum and every integer.</summary>
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.EnumArgument")]

@@ -19,9 +19,11 @@ internal sealed class StateMethods
         var methods = TypeAndBases(state).SelectMany(type => type.GetMethods(Declared))
             .Where(method => Attribute.IsDefined(method, typeof(OperationAttribute)))
             .DistinctBy(StateMethod.IdentityOf);
-        foreach (var namesakes in methods.GroupBy(method => method.GetCustomAttribute<OperationAttribute>()!.Name ?? method.Name))
+        foreach (var namesakes in methods.GroupBy(
+            method => method.GetCustomAttribute<OperationAttribute>()!.Name ?? method.Name))
         {
-            All.AddRange(namesakes.Select(method => new StateMethod(state, method, namesakes.Key, isUnique: namesakes.Count() == 1)));
+            All.AddRange(
+                namesakes.Select(method => new StateMethod(state, method, namesakes.Key, isUnique: namesakes.Count() == 1)));
             _byName[namesakes.Key] = All[^1];
         }
     }
@@ -49,7 +51,9 @@ internal sealed class StateMethod
 {
     private readonly MethodInfo _method;
 
-    /// <summary>The parts of the <see cref="OperationResult{TState, TResult}"/> that it returns; null if it changes its object.</summary>
+    /// <summary>
+    /// The parts of the <see cref="OperationResult{TState, TResult}"/> that it returns; null if it changes its object.
+    /// </summary>
     private readonly (PropertyInfo State, PropertyInfo Result)? _parts;
 
     public StateMethod(Type state, MethodInfo method, string name, bool isUnique)
@@ -57,12 +61,14 @@ internal sealed class StateMethod
         (_method, StateType, Name, ResultType) = (method, state, name, method.ReturnType);
         if (ResultType.IsGenericType && ResultType.GetGenericTypeDefinition() == typeof(OperationResult<,>))
         {
-            _parts = (ResultType.GetProperty(nameof(OperationResult<,>.State))!, ResultType.GetProperty(nameof(OperationResult<,>.Result))!);
+            _parts = (ResultType.GetProperty(nameof(OperationResult<,>.State))!,
+                ResultType.GetProperty(nameof(OperationResult<,>.Result))!);
             ResultType = _parts.Value.Result.PropertyType;
         }
 
         Problem = FindProblem(isUnique) is { } problem ? $"The operation {state.Name}.{method.Name} {problem}." : null;
-        Parameters = Problem is null ? Array.ConvertAll(method.GetParameters(), parameter => new MethodParameter(parameter)) : [];
+        Parameters = Problem is null
+            ? Array.ConvertAll(method.GetParameters(), parameter => new MethodParameter(parameter)) : [];
         FreesSpace = method.IsDefined(typeof(FreesSpaceAttribute), inherit: false);
     }
 
@@ -138,5 +144,6 @@ internal sealed class StateMethod
 
     private bool HasState(Type result) =>
         result == StateType || result == _method.DeclaringType
-        || ((result.IsAssignableTo(typeof(ITuple)) || Nullable.GetUnderlyingType(result) is not null) && result.GenericTypeArguments.Any(HasState));
+        || ((result.IsAssignableTo(typeof(ITuple)) || Nullable.GetUnderlyingType(result) is not null)
+            && result.GenericTypeArguments.Any(HasState));
 }

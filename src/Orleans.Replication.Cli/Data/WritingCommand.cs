@@ -14,7 +14,8 @@ internal abstract class WritingCommand : DataCommand
 
     private readonly Option<string[]> _map = new("--map")
     {
-        Description = "Stores the entries of one provider in another one of the same kind, or converts between storage and states. Can be repeated.",
+        Description = "Stores the entries of one provider in another one of the same kind, or converts "
+            + "between storage and states. Can be repeated.",
         HelpName = "FROM=TO",
     };
 
@@ -46,7 +47,8 @@ internal abstract class WritingCommand : DataCommand
         var request = new ImportRequest { Unchecked = arguments.GetValue(_unchecked) };
         foreach (var pair in arguments.GetValue(_map) ?? [])
         {
-            if (pair.Split('=', 2) is not [var from, var to] || (from.Split('/')[0] != to.Split('/')[0] && !DataNames.ChangesKind(from, to))
+            if (pair.Split('=', 2) is not [var from, var to]
+                || (from.Split('/')[0] != to.Split('/')[0] && !DataNames.ChangesKind(from, to))
                 || !request.Providers.TryAdd(from, to))
                 throw new ArgumentException(
                     $"--map is '{pair}'. Write two providers of one kind, such as storage/Default=storage/orders, once. "

@@ -16,7 +16,8 @@ internal static class StateServices
     public static IServiceProvider Shared => Default.Value;
 
     /// <summary>Checks writes as a silo with the option <c>StrictGrains</c> does for a replicated grain.</summary>
-    public static WriteGuard Strict { get; } = new(new(isStrict: true, NullLogger.Instance), isReplicatedGrain: true, declarations: null);
+    public static WriteGuard Strict { get; } =
+        new(new(isStrict: true, NullLogger.Instance), isReplicatedGrain: true, declarations: null);
 
     public static IServiceProvider Create(Action<ISerializerBuilder>? configure) => new ServiceCollection()
         .AddSerializer(configure)

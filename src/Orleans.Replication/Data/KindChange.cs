@@ -18,7 +18,8 @@ internal static class KindChange
             return null;
         return line.Json.IsEmpty || line.IsPartial
             ? throw new FormatException(
-                $"'value' does not show all that is stored, so {line.Id} cannot be converted for {target}. Export it from a silo that has "
+                $"'value' does not show all that is stored, so {line.Id} cannot be converted for "
+                + $"{target}. Export it from a silo that has "
                 + "its grain class. If that does not help, copy this state through the grain, and remove the line.")
             : line with { Bytes = null, Frame = null, Check = null, IsConverted = true };
     }

@@ -51,7 +51,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
             rest = rest[text.Length..];
             try
             {
-                if (DataLine.Parse(text) is not RecordLine parsed || KindChange.Convert(parsed, Mapped(parsed.Id.Provider)) is not { } line)
+                if (DataLine.Parse(text) is not RecordLine parsed
+                    || KindChange.Convert(parsed, Mapped(parsed.Id.Provider)) is not { } line)
                     continue;
                 if (open is null)
                     entries.Add(open = Begin(line, number, entries.Count == 0 ? request.PartsBefore : 0));

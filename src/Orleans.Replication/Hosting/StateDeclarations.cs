@@ -22,7 +22,8 @@ using Orleans.Transactions;
 namespace Orleans.Replication.Hosting;
 
 /// <summary>Finds what Orleans keeps in grain storage for each grain class, and publishes that in the grain manifest.</summary>
-internal sealed class StateDeclarations(IServiceProvider services, SystemStates system) : IStateDeclarations, IGrainPropertiesProvider
+internal sealed class StateDeclarations(IServiceProvider services, SystemStates system)
+    : IStateDeclarations, IGrainPropertiesProvider
 {
     private const string Property = "replication-rows";
 
@@ -103,7 +104,8 @@ internal sealed class StateDeclarations(IServiceProvider services, SystemStates 
             if (Is(DataNames.Storage, declared))
             {
                 // Every silo has this class. With any key, it would fit each row of a database that has the state name "state".
-                var only = system.IsVersionStore(grainClass) ? services.GetRequiredService<IOptions<ClusterOptions>>().Value.ClusterId : null;
+                var only = system.IsVersionStore(grainClass)
+                    ? services.GetRequiredService<IOptions<ClusterOptions>>().Value.ClusterId : null;
                 yield return (Map(name, place) with { OnlyKey = only }, declared);
             }
             else if (Is(DataNames.Transactions, declared))

@@ -33,7 +33,8 @@ internal static class StatesServiceCollectionExtensions
             provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.StrictGrains,
             GrainsLog(provider)));
         services.TryAddSingleton<TypeNameClient>();
-        services.TryAddSingleton<INoteStore>(provider => ActivatorUtilities.CreateInstance<NoteStore>(provider, GrainsLog(provider)));
+        services.TryAddSingleton<INoteStore>(
+            provider => ActivatorUtilities.CreateInstance<NoteStore>(provider, GrainsLog(provider)));
         services.TryAddSingleton(provider => ActivatorUtilities.CreateInstance<MemberNotes>(provider, GrainsLog(provider)));
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IGeneralizedCodec, OtherExceptionsCodec>());
         services.TryAddSingleton<KnownSets>();

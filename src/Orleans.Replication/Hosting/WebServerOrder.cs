@@ -17,9 +17,12 @@ internal static class WebServerOrder
     public static void MoveWebServer(IServiceCollection services)
     {
         // The container does not exist yet. A refusal needs no log.
-        var parts = services.LastOrDefault(service => service.ServiceType == typeof(InternalParts))?.ImplementationInstance as InternalParts;
-        var type = new HostedServices(parts ?? new(NullLoggerFactory.Instance), Feature).FindWebServerType() ?? throw NoWebServer();
-        var descriptor = services.LastOrDefault(service => service.ServiceType == typeof(IHostedService) && service.ImplementationType == type)
+        var parts = services.LastOrDefault(
+            service => service.ServiceType == typeof(InternalParts))?.ImplementationInstance as InternalParts;
+        var type = new HostedServices(parts ?? new(NullLoggerFactory.Instance), Feature).FindWebServerType()
+            ?? throw NoWebServer();
+        var descriptor = services.LastOrDefault(
+            service => service.ServiceType == typeof(IHostedService) && service.ImplementationType == type)
             ?? throw NoWebServer();
         services.Remove(descriptor);
         services.AddSingleton(type);

@@ -3,7 +3,9 @@ using Orleans.Runtime;
 
 namespace Orleans.Replication.Internals;
 
-/// <summary>The private lists in which a silo keeps its call filters. Orleans has no way to remove a registered filter.</summary>
+/// <summary>
+/// The private lists in which a silo keeps its call filters. Orleans has no way to remove a registered filter.
+/// </summary>
 internal sealed class CallFilterLists(InternalParts parts, IGrainReferenceRuntime references)
 {
     private const BindingFlags Own = BindingFlags.Instance | BindingFlags.Public | BindingFlags.NonPublic;
@@ -15,14 +17,16 @@ internal sealed class CallFilterLists(InternalParts parts, IGrainReferenceRuntim
         new("GrainReferenceRuntime.RuntimeClient", () => References?.GetProperty("RuntimeClient", Own));
 
     private static readonly Part<FieldInfo> Incoming = new("InsideRuntimeClient.grainCallFilters", () =>
-        FieldOf<List<IIncomingGrainCallFilter>>(typeof(Silo).Assembly.GetType("Orleans.Runtime.InsideRuntimeClient"), "grainCallFilters"));
+        FieldOf<List<IIncomingGrainCallFilter>>(
+            typeof(Silo).Assembly.GetType("Orleans.Runtime.InsideRuntimeClient"), "grainCallFilters"));
 
     private static Type? References => typeof(IClusterClient).Assembly.GetType("Orleans.Runtime.GrainReferenceRuntime");
 
     /// <summary>Removes filters that do nothing on this silo. Call it before the first grain call.</summary>
     public void Remove<TOutgoing, TIncoming>()
     {
-        if (!parts.Prefer("Two idle call filters stay in this silo, so grain calls are a little slower.", Outgoing, Client, Incoming))
+        if (!parts.Prefer(
+            "Two idle call filters stay in this silo, so grain calls are a little slower.", Outgoing, Client, Incoming))
             return;
 
         // An application can replace Orleans' service.

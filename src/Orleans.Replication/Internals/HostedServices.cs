@@ -11,14 +11,17 @@ internal sealed class HostedServices(InternalParts parts, string feature)
     private const string Hosting = "Microsoft.AspNetCore.Hosting";
 
     private static readonly Part<Type> WebServer = new("GenericWebHostService", () =>
-        Type.GetType($"{Hosting}.GenericWebHostService, {Hosting}") is { } type && type.IsAssignableTo(typeof(IHostedService)) ? type : null);
+        Type.GetType($"{Hosting}.GenericWebHostService, {Hosting}") is { } type
+            && type.IsAssignableTo(typeof(IHostedService)) ? type : null);
 
     private static readonly Part<FieldInfo> List = new("Host._hostedServices", () =>
         Type.GetType("Microsoft.Extensions.Hosting.Internal.Host, Microsoft.Extensions.Hosting")
             ?.GetField("_hostedServices", BindingFlags.Instance | BindingFlags.NonPublic) is { } field
             && field.FieldType == typeof(IEnumerable<IHostedService>) ? field : null);
 
-    /// <summary>Returns the type of the hosted service that runs the web server; null in a process without ASP.NET Core.</summary>
+    /// <summary>
+    /// Returns the type of the hosted service that runs the web server; null in a process without ASP.NET Core.
+    /// </summary>
     /// <exception cref="NotSupportedException">The part is missing.</exception>
     public Type? FindWebServerType()
     {

@@ -17,7 +17,9 @@ internal sealed class InternalMethod
 
     public MethodInfo Info { get; }
 
-    /// <param name="known">The types of the parameters. Each must occur once, and all other parameters must be optional.</param>
+    /// <param name="known">
+    /// The types of the parameters. Each must occur once, and all other parameters must be optional.
+    /// </param>
     /// <returns>Null if there is no such method, or if it has an overload.</returns>
     public static InternalMethod? Find(Type? owner, string name, Type result, params Type[] known) =>
         owner?.GetMethods().Where(method => method.Name == name).ToList() is [var info]
@@ -36,7 +38,8 @@ internal sealed class InternalMethod
     /// <param name="values">In the order of the types that were passed to <see cref="Find"/>.</param>
     public object Invoke(object target, params object?[] values)
     {
-        var arguments = Array.ConvertAll(_parameters, type => Array.IndexOf(_known, type) is >= 0 and var at ? values[at] : Type.Missing);
+        var arguments =
+            Array.ConvertAll(_parameters, type => Array.IndexOf(_known, type) is >= 0 and var at ? values[at] : Type.Missing);
         return Info.Invoke(target, BindingFlags.DoNotWrapExceptions, binder: null, arguments, culture: null)!;
     }
 }

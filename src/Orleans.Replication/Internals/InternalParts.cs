@@ -92,7 +92,8 @@ internal sealed partial class InternalParts(ILoggerFactory loggers)
     }
 
     private static string? VersionOf(Assembly assembly) =>
-        assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion.Split('+', ' ')[0].TrimEnd('.');
+        assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()?.InformationalVersion.Split(
+            '+', ' ')[0].TrimEnd('.');
 
     private IEnumerable<string> Missing(Part[] parts) =>
         parts.Where(part => part.Name == Hidden || !part.Exists).Select(part => part.Name);

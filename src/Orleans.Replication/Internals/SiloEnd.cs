@@ -14,7 +14,8 @@ internal static class SiloEnd
             && field.FieldType == typeof(TaskCompletionSource<int>) ? field : null);
 
     public static void Check(InternalParts parts) => parts.Prefer(
-        "If the start fails before the silo is active, the silo cannot record its end. The other silos must then detect it.", Source);
+        "If the start fails before the silo is active, the silo cannot record its end. The other silos must then detect it.",
+            Source);
 
     /// <returns>Null if the part is missing.</returns>
     public static TaskCompletionSource<int>? Find(InternalParts parts, Silo silo) =>

@@ -4,7 +4,9 @@ using Orleans.Streams;
 
 namespace Orleans.Replication.Internals;
 
-/// <summary>The calls of Orleans' streams that our filters act on. <see cref="StreamParts"/> has their names in Orleans.</summary>
+/// <summary>
+/// The calls of Orleans' streams that our filters act on. <see cref="StreamParts"/> has their names in Orleans.
+/// </summary>
 internal enum StreamMethod
 {
     Other,
@@ -46,7 +48,9 @@ internal readonly struct StreamCall(IInvokable request, StreamMethod kind, Inter
 
     public IBatchContainer Batch => method!.Read<IBatchContainer>(request);
 
-    /// <summary>Makes a delivery send another batch, and no handshake. A subscriber that has a token refuses it, and returns that.</summary>
+    /// <summary>
+    /// Makes a delivery send another batch, and no handshake. A subscriber that has a token refuses it, and returns that.
+    /// </summary>
     public void ReplaceBatch(IBatchContainer batch)
     {
         // The handshake has the type of the answer.
@@ -55,7 +59,9 @@ internal readonly struct StreamCall(IInvokable request, StreamMethod kind, Inter
     }
 }
 
-/// <summary>Lets a filter send its call several times. A target on the same silo shares the request, and may clear its arguments.</summary>
+/// <summary>
+/// Lets a filter send its call several times. A target on the same silo shares the request, and may clear its arguments.
+/// </summary>
 internal readonly struct RepeatableCall
 {
     private readonly IOutgoingGrainCallContext _call;

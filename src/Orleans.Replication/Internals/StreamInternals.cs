@@ -64,10 +64,13 @@ internal sealed class StreamInternals
         return (Read(StreamParts.StartToken) as StreamSequenceToken,
             Read(StreamParts.StartPosition) is StreamSubscriptionStartPosition.EarliestAvailable);
 
-        object? Read(Part<PropertyInfo> part) => Get(part).DeclaringType!.IsInstanceOfType(answer) ? Get(part).GetValue(answer) : null;
+        object? Read(Part<PropertyInfo> part) =>
+            Get(part).DeclaringType!.IsInstanceOfType(answer) ? Get(part).GetValue(answer) : null;
     }
 
-    /// <summary>Orleans reports success for a batch without an observer. Only the table in its extension tells the difference.</summary>
+    /// <summary>
+    /// Orleans reports success for a batch without an observer. Only the table in its extension tells the difference.
+    /// </summary>
     /// <param name="delivery">An incoming call that has run.</param>
     public bool HasObserver(IInvokable delivery, GuidId subscription) =>
         ((IDictionary)Get(StreamParts.Observers).GetValue(delivery.GetTarget())!).Contains(subscription);
@@ -82,8 +85,10 @@ internal sealed class StreamInternals
 
     /// <summary>Gives an agent a subscription. Call it in a turn of that agent.</summary>
     public Task AddSubscriberAsync(object agent, PubSubSubscriptionState state) =>
-        (Task)Get(StreamParts.AddSubscriber).Invoke(agent, state.SubscriptionId, state.Stream, state.Consumer, state.FilterData);
+        (Task)Get(StreamParts.AddSubscriber).Invoke(
+            agent, state.SubscriptionId, state.Stream, state.Consumer, state.FilterData);
 
     private T Get<T>(Part<T> part)
-        where T : class => _parts.Find(part) ?? throw new InvalidOperationException($"Nothing has required the part {part.Name}.");
+        where T : class =>
+            _parts.Find(part) ?? throw new InvalidOperationException($"Nothing has required the part {part.Name}.");
 }

@@ -17,7 +17,8 @@ internal static class StreamParts
     public static readonly Part<Type> Subscriber = new("IStreamConsumerExtension", () =>
         TypeOf("IStreamConsumerExtension") is { } type
         && type.GetMethods().All(method => method.GetParameters().Count(one => one.ParameterType == typeof(GuidId)) == 1)
-        && type.GetMethods().Count(method => method.GetParameters().Any(one => one.ParameterType == typeof(IBatchContainer))) == 1
+        && type.GetMethods().Count(
+            method => method.GetParameters().Any(one => one.ParameterType == typeof(IBatchContainer))) == 1
             ? type
             : null);
 
@@ -35,20 +36,23 @@ internal static class StreamParts
     public static readonly Part<InternalMethod> AskStart = new("IStreamConsumerExtension.GetSequenceToken", () =>
         TypeOf("StreamHandshakeToken") is { } handshake
             ? InternalMethod.Find(
-                TypeOf("IStreamConsumerExtension"), "GetSequenceToken", typeof(Task<>).MakeGenericType(handshake), typeof(GuidId))
+                TypeOf("IStreamConsumerExtension"), "GetSequenceToken", typeof(Task<>).MakeGenericType(handshake),
+                    typeof(GuidId))
             : null);
 
     public static readonly Part<InternalMethod> ReportError =
         Method<Task>("IStreamConsumerExtension", "ErrorInStream", typeof(GuidId), typeof(Exception));
 
     public static readonly Part<InternalMethod> AddSubscriber = Method<Task>(
-        "IStreamProducerExtension", "AddSubscriber", typeof(GuidId), typeof(QualifiedStreamId), typeof(GrainId), typeof(string));
+        "IStreamProducerExtension", "AddSubscriber", typeof(GuidId), typeof(QualifiedStreamId),
+            typeof(GrainId), typeof(string));
 
     public static readonly Part<InternalMethod> RemoveSubscriber =
         Method<Task>("IStreamProducerExtension", "RemoveSubscriber", typeof(GuidId), typeof(QualifiedStreamId));
 
     public static readonly Part<InternalMethod> Subscribe = Method<Task>(
-        "IPubSubRendezvousGrain", "RegisterConsumer", typeof(GuidId), typeof(QualifiedStreamId), typeof(GrainId), typeof(string));
+        "IPubSubRendezvousGrain", "RegisterConsumer", typeof(GuidId), typeof(QualifiedStreamId),
+            typeof(GrainId), typeof(string));
 
     public static readonly Part<InternalMethod> Unsubscribe =
         Method<Task>("IPubSubRendezvousGrain", "UnregisterConsumer", typeof(GuidId), typeof(QualifiedStreamId));
@@ -91,7 +95,8 @@ internal static class StreamParts
     ];
 
     /// <summary>Without these, events would reach an activation that has no observer.</summary>
-    public static Part[] ForReplicatedSubscribers => [Subscriber, Deliver, IsImplicit, Observers, Registry, Subscribe, Unsubscribe, List];
+    public static Part[] ForReplicatedSubscribers =>
+        [Subscriber, Deliver, IsImplicit, Observers, Registry, Subscribe, Unsubscribe, List];
 
     private static Type? TypeOf(string name) => typeof(IStreamProvider).Assembly.GetType($"Orleans.Streams.{name}");
 
@@ -99,5 +104,6 @@ internal static class StreamParts
         new($"{owner}.{name}", () => InternalMethod.Find(TypeOf(owner), name, typeof(TResult), parameters));
 
     private static Part<PropertyInfo> Property<T>(string owner, string name) => new(
-        $"{owner}.{name}", () => TypeOf(owner)?.GetProperty(name) is { } found && found.PropertyType == typeof(T) ? found : null);
+        $"{owner}.{name}", () =>
+            TypeOf(owner)?.GetProperty(name) is { } found && found.PropertyType == typeof(T) ? found : null);
 }

@@ -3,8 +3,8 @@ using System.Reflection;
 namespace Orleans.Replication.Internals;
 
 /// <summary>
-/// The port allocator of Orleans' <c>InProcessTestClusterBuilder</c>, which has no setter. Only the package for tests references
-/// these types.
+/// The port allocator of Orleans' <c>InProcessTestClusterBuilder</c>, which has no setter. Only the package for tests
+/// references these types.
 /// </summary>
 internal static class TestClusterPorts
 {
@@ -17,5 +17,6 @@ internal static class TestClusterPorts
         parts.Prefer("The folders of a test cluster are deleted only when the process ends.", Allocator);
 
     /// <summary>Does nothing if the part is missing.</summary>
-    public static void TrySet(InternalParts parts, object builder, IDisposable allocator) => parts.Find(Allocator)?.SetValue(builder, allocator);
+    public static void TrySet(InternalParts parts, object builder, IDisposable allocator) =>
+        parts.Find(Allocator)?.SetValue(builder, allocator);
 }

@@ -186,8 +186,8 @@ public sealed partial record RaftReplicationOptions : RaftOptions
 
     /// <summary>
     /// Whether code that probably loses data is refused with a <c>ReplicationConfigurationException</c>. An example is a
-    /// replicated grain that replaces its state without a condition. Otherwise such code runs, and causes one warning. Set it in new
-    /// applications, also on clients and on silos without a replica. Default: false.
+    /// replicated grain that replaces its state without a condition. Otherwise such code runs, and causes one warning.
+    /// Set it in new applications, also on clients and on silos without a replica. Default: false.
     /// </summary>
     public bool StrictGrains { get; set; }
 

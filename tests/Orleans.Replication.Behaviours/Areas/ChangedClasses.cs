@@ -24,7 +24,8 @@ public static class ChangedClasses
         facts.Note("the parameter OldPrice beside a new Price", await ReadAsAsync<Offer, Reoffered>(facts, group, new(10, 3)));
         facts.Note("the build before OldPrice", await ReadAsAsync<Reoffered, Offer>(facts, group, new(10, 3, 12)));
         facts.Note("two names that are exchanged", await ReadAsAsync<Offer, Exchanged>(facts, group, new(10, 3)));
-        facts.Note("a new last parameter in items", await ReadAsAsync<List<Offer>, List<Longer>>(facts, group, [new(10, 3), new(4, 5)]));
+        facts.Note("a new last parameter in items", await ReadAsAsync<List<Offer>, List<Longer>>(
+            facts, group, [new(10, 3), new(4, 5)]));
         facts.Note("a removed name in a new object", await ReadAsAsync<Article, Grouped>(facts, group, new() { Price = 10 }));
     }
 
@@ -44,7 +45,8 @@ public static class ChangedClasses
     {
         var (older, newer) = (group.State<Offer>(facts), group.State<Longer>(facts));
         await newer.WriteAsync(new Longer(10, 3, null));
-        facts.Note("an old operation beside an unused new member", (await older.ApplyAsync(new Sell()), await newer.ReadAsync()));
+        facts.Note("an old operation beside an unused new member",
+            (await older.ApplyAsync(new Sell()), await newer.ReadAsync()));
         await newer.WriteAsync(new Longer(10, 3, "ann"));
         facts.Note("an old caller reads", await older.ReadAsync());
         await older.WriteAsync(new Offer(11, 3));

@@ -19,7 +19,8 @@ public static class Collections
         facts.Note("a prefix", await items.EnumerateAsync(ItemRange.StartsWith("a/")).Select(item => item.Key).ToListAsync());
         facts.Note("several", (await items.GetManyAsync(["sum", "missing", "b"])).Select(item => item.Key));
         var page = await items.GetRangeAsync(maxItems: 3);
-        facts.Note("two pages", (page.Items.Count, (await items.GetRangeAsync(page.Next!.Value)).Items.Select(item => item.Key)));
+        facts.Note("two pages",
+            (page.Items.Count, (await items.GetRangeAsync(page.Next!.Value)).Items.Select(item => item.Key)));
         facts.Note("two removals", (await items.RemoveAsync("b"), await items.RemoveAsync("b"), await items.CountAsync()));
         await items.ClearAsync();
         facts.Note("after a clear", (await items.CountAsync(), await items.TryGetValueAsync("sum")));
@@ -31,7 +32,8 @@ public static class Collections
     [Behaviour]
     public static async Task KeysAndExpiry(Facts facts, IReplicationGroup group)
     {
-        var scores = group.GetDictionary(new DictionaryReference<(Descending<int> Score, string Name), bool>(facts.Grain, "scores"));
+        var scores =
+            group.GetDictionary(new DictionaryReference<(Descending<int> Score, string Name), bool>(facts.Grain, "scores"));
         await scores.SetAsync((new(-1), "ann"), true);
         await scores.SetAsync((new(7), "bob"), true, timeToLive: TimeSpan.FromDays(1));
         await scores.SetAsync((new(7), "al"), true);
@@ -56,7 +58,8 @@ public static class Collections
         await queue.SetLimitsAsync(new LogLimits { MaxItems = 3 });
         await facts.Try("Enqueue when full", () => queue.EnqueueAsync("e").AsTask());
 
-        var take = new GroupTransaction().RequireFirst(queue.Reference, 1).RemoveThrough(queue.Reference, 1).Enqueue(queue.Reference, "f");
+        var take = new GroupTransaction().RequireFirst(queue.Reference, 1).RemoveThrough(
+            queue.Reference, 1).Enqueue(queue.Reference, "f");
         facts.Note("a transaction, twice",
             ((await group.TransactAsync(take)).Committed, (await group.TransactAsync(take)).Committed));
         facts.Note("the rest", (await queue.DequeueManyAsync(9)).Select(item => (item.Offset, item.Value)));

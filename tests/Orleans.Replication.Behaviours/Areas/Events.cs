@@ -28,7 +28,8 @@ public static class Events
         await cluster.Grain<IStockGrain>("tea").Change(10);
         facts.Note("changes of a state", await inbox.ThroughAsync("tea", 20));
         await facts.Try("publishing to the stream of a state", () => cluster.Stream("stock/stock", "tea").OnNextAsync(1));
-        await facts.Try("an event above MaxCommandBytes", () => cluster.Stream<byte[]>("unread", "a").OnNextAsync(new byte[9 << 20]));
+        await facts.Try(
+            "an event above MaxCommandBytes", () => cluster.Stream<byte[]>("unread", "a").OnNextAsync(new byte[9 << 20]));
     }
 
     [Behaviour]
@@ -48,7 +49,8 @@ public static class Events
         await cluster.RestartAsync();
         await cluster.PublishAsync("explicit", "a", 5);
         facts.Note("after a restart", await inbox.ThroughAsync("a:first", 5));
-        facts.Note("the one that has left", (inbox.Of("a:second"), await cluster.Grain<IExplicitGrain>("a:second").Subscriptions()));
+        facts.Note("the one that has left",
+            (inbox.Of("a:second"), await cluster.Grain<IExplicitGrain>("a:second").Subscriptions()));
         await cluster.Grain<IExplicitGrain>("a:third").Subscribe(inbox.TokenOf(1));
         await cluster.PublishAsync("explicit", "a", 6);
         facts.Note("kept for a rewind", await inbox.ThroughAsync("a:third", 6));
@@ -143,12 +145,15 @@ public static class Events
         facts.Note("after the rewind", await ResumeAsync(cluster, inbox, log.Last ?? failed!));
     }
 
-    /// <summary>For one event, a subscriber always starts more writes than may wait. That is its own failure, and no outage.</summary>
+    /// <summary>
+    /// For one event, a subscriber always starts more writes than may wait. That is its own failure, and no outage.
+    /// </summary>
     [Behaviour]
     public static async Task BusySubscriberRepeats(Facts facts)
     {
         var inbox = new Inbox();
-        await using var cluster = await StartAsync(inbox, configure: silo => GiveUpSoon(silo), settings: ["MaxQueuedProposals=16"]);
+        await using var cluster =
+            await StartAsync(inbox, configure: silo => GiveUpSoon(silo), settings: ["MaxQueuedProposals=16"]);
         inbox.Handle = async (number, _) =>
         {
             // How many writes are too many depends on the speed of the disk.
@@ -159,12 +164,15 @@ public static class Events
             }
         };
         await cluster.PublishAsync("implicit", "a", 1);
-        await Wait.For("the next event is accepted", () => TryPublishAsync(() => cluster.Stream("implicit", "a").OnNextAsync(2)));
+        await Wait.For(
+            "the next event is accepted", () => TryPublishAsync(() => cluster.Stream("implicit", "a").OnNextAsync(2)));
         facts.Note("the next event arrives", await Wait.Whether(() => inbox.Of("a").Contains(2)));
         facts.Note("the subscriber has failed at the first", !inbox.Of("a").Contains(1));
     }
 
-    /// <summary>An event waits for a class that no silo has. The subscribers of other streams have nothing to do with that.</summary>
+    /// <summary>
+    /// An event waits for a class that no silo has. The subscribers of other streams have nothing to do with that.
+    /// </summary>
     [Behaviour]
     public static async Task AbsentClassRepeatsOthers(Facts facts)
     {
@@ -209,14 +217,16 @@ public static class Events
     }
 
     private static Task<Cluster> StartAsync(
-        Inbox inbox, Action<RaftStreamOptions>? options = null, Action<ISiloBuilder>? configure = null, string[]? settings = null) =>
+        Inbox inbox, Action<RaftStreamOptions>? options = null, Action<ISiloBuilder>? configure = null,
+            string[]? settings = null) =>
         Cluster.StartAsync(
             silo =>
             {
                 silo.Services.AddSingleton(inbox);
                 silo.AddRaftStreams("events", (RaftStreamOptions stream) =>
                 {
-                    (stream.Queues, stream.StateChanges, stream.CheckpointInterval) = (1, false, TimeSpan.FromMilliseconds(200));
+                    (stream.Queues, stream.StateChanges, stream.CheckpointInterval) =
+                        (1, false, TimeSpan.FromMilliseconds(200));
                     options?.Invoke(stream);
                 });
                 configure?.Invoke(silo);
@@ -258,7 +268,9 @@ public static class Events
         return events == 0;
     }
 
-    /// <summary>Lets a new activation of the subscriber "a" resume with a token. Returns what it gets up to the new event 4.</summary>
+    /// <summary>
+    /// Lets a new activation of the subscriber "a" resume with a token. Returns what it gets up to the new event 4.
+    /// </summary>
     private static async Task<int[]> ResumeAsync(Cluster cluster, Inbox inbox, StreamSequenceToken token)
     {
         await cluster.SettleAsync();
@@ -288,10 +300,12 @@ public static class Events
                 logLevel == LogLevel.Error && category.StartsWith("Orleans.Replication", StringComparison.Ordinal);
 
             public void Log<TState>(
-                LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+                LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+                    Func<TState, Exception?, string> formatter)
             {
                 if (IsEnabled(logLevel) && state is IEnumerable<KeyValuePair<string, object?>> values)
-                    tokens.Last = values.Select(pair => pair.Value).OfType<StreamSequenceToken>().LastOrDefault() ?? tokens.Last;
+                    tokens.Last = values.Select(pair => pair.Value).OfType<StreamSequenceToken>().LastOrDefault()
+                        ?? tokens.Last;
             }
         }
     }

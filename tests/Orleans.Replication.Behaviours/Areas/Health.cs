@@ -9,7 +9,8 @@ public static class Health
     [Behaviour]
     public static async Task Checks(Facts facts, Cluster cluster)
     {
-        foreach (var check in cluster.Get<IOptions<HealthCheckServiceOptions>>().Value.Registrations.OrderBy(check => check.Name))
+        foreach (var check in cluster.Get<IOptions<HealthCheckServiceOptions>>().Value.Registrations.OrderBy(
+            check => check.Name))
             facts.Note($"the tags of {check.Name}", check.Tags.Order());
         facts.Note("live", await BecomesAsync(cluster, "live", HealthStatus.Healthy));
         facts.Note("ready", await BecomesAsync(cluster, "ready", HealthStatus.Healthy));
@@ -35,13 +36,15 @@ public static class Health
     public static async Task HealthWaitsForOtherSilo(Facts facts)
     {
         var silence = Task.CompletedTask;
-        await using var cluster = await Cluster.StartAsync(silos: 3, configure: silo => silo.AddIncomingGrainCallFilter(async call =>
+        await using var cluster =
+            await Cluster.StartAsync(silos: 3, configure: silo => silo.AddIncomingGrainCallFilter(async call =>
         {
             if (call.TargetContext.ActivationServices.GetRequiredService<ILocalSiloDetails>().Name == "silo-2")
                 await silence;
             await call.Invoke();
         }));
-        await Wait.For("each silo knows the others", () => cluster.Silos.All(silo => silo.GetRequiredService<ISiloStatusOracle>()
+        await Wait.For(
+            "each silo knows the others", () => cluster.Silos.All(silo => silo.GetRequiredService<ISiloStatusOracle>()
             .GetApproximateSiloStatuses(onlyActive: true).Count == 3));
 
         var end = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -55,7 +58,8 @@ public static class Health
         {
             for (var probe = 0; probe < 10; probe++)
             {
-                if ((await silo.GetRequiredService<HealthCheckService>().CheckHealthAsync()).TotalDuration < TimeSpan.FromSeconds(1))
+                if ((await silo.GetRequiredService<HealthCheckService>().CheckHealthAsync())
+                    .TotalDuration < TimeSpan.FromSeconds(1))
                     return true;
             }
 
@@ -64,6 +68,7 @@ public static class Health
     }
 
     private static Task<bool> BecomesAsync(Cluster cluster, string tag, HealthStatus status) => Wait.Whether(async () =>
-        await cluster.Get<HealthCheckService>().CheckHealthAsync(check => check.Tags.Contains(tag)) is { Entries.Count: > 0 } report
+        await cluster.Get<HealthCheckService>().CheckHealthAsync(
+            check => check.Tags.Contains(tag)) is { Entries.Count: > 0 } report
         && report.Status == status);
 }

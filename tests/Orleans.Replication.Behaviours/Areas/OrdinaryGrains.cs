@@ -38,7 +38,9 @@ public static class OrdinaryGrains
         }
     }
 
-    /// <summary>The program has JSON settings of its own. A getter of its state works only after the grain has set it up.</summary>
+    /// <summary>
+    /// The program has JSON settings of its own. A getter of its state works only after the grain has set it up.
+    /// </summary>
     [Behaviour(Alone = true)]
     public static async Task ReadCallsGetters(Facts facts)
     {
@@ -124,7 +126,8 @@ public static class OrdinaryGrains
 
         IReplicatedQueue<int> Queue() => cluster.Group.GetQueue(new LogReference<int>(facts.Grain, "queue"));
 
-        IListGrain[] Lists() => [cluster.Grain<ICartGrain>("1"), cluster.Grain<IDiaryGrain>("1"), cluster.Grain<INotesGrain>("1")];
+        IListGrain[] Lists() =>
+            [cluster.Grain<ICartGrain>("1"), cluster.Grain<IDiaryGrain>("1"), cluster.Grain<INotesGrain>("1")];
     }
 
     [Behaviour]
@@ -141,6 +144,7 @@ public static class OrdinaryGrains
         facts.Note("a state below the limit", (await cluster.Group.State<string>(facts).ReadAsync()).Length);
         await facts.Try("a group that does not exist", () => cluster.Get<IReplicationManager>().TakeSnapshotAsync("missing"));
 
-        static async Task StartAndStopAsync(string setting) => await (await Cluster.StartAsync(settings: [setting])).DisposeAsync();
+        static async Task StartAndStopAsync(string setting) =>
+            await (await Cluster.StartAsync(settings: [setting])).DisposeAsync();
     }
 }

@@ -17,7 +17,8 @@ public static class ReadyMadeGrains
         facts.Note("the owner gets its token again", (await there.TryAcquire("ann", Long))?.Token == first.Token);
         facts.Note("a renewal", (await there.Renew("ann", first.Token, Long))?.Owner);
         facts.Note("a release with a wrong token", await here.Release("ann", first.Token + 1));
-        facts.Note("two releases", (await here.Release("ann", first.Token), await here.Release("ann", first.Token), await here.Get()));
+        facts.Note("two releases",
+            (await here.Release("ann", first.Token), await here.Release("ann", first.Token), await here.Get()));
         facts.Note("a renewal after the release", await there.Renew("ann", first.Token, Long));
         var second = (await there.TryAcquire("bob", Short))!;
         var third = await here.Acquire("cy", Long, patience: TimeSpan.FromMinutes(2));
@@ -82,7 +83,8 @@ public static class ReadyMadeGrains
     {
         var scheduler = cluster.Grain<ISchedulerGrain>(facts.Name);
         await scheduler.Schedule("later", "", DateTimeOffset.UtcNow.AddDays(1));
-        facts.Note("one id twice", (await scheduler.Schedule("job", "a", maxAttempts: 2), await scheduler.Schedule("job", "b")));
+        facts.Note("one id twice",
+            (await scheduler.Schedule("job", "a", maxAttempts: 2), await scheduler.Schedule("job", "b")));
         var first = (await scheduler.Claim("ann", Long))!;
         facts.Note("two claims", (first.Id, first.Payload, first.Attempt, await scheduler.Claim("bob", Long)));
         await scheduler.Fail("job", first.Token, "broken", retryAfter: TimeSpan.Zero);

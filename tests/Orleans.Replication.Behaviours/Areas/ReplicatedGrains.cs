@@ -16,7 +16,8 @@ public static class ReplicatedGrains
         var reference = new StateReference<Stock>(remote.GetGrainId(), "stock");
         facts.Note("through a reference", await cluster.Group.GetState(reference).ReadAsync());
         var undeclared = cluster.Group.GetState(reference with { StateName = "undeclared" });
-        facts.Note("a name that the class does not declare", (await undeclared.ApplyAsync(new Change(2)), await remote.Count()));
+        facts.Note("a name that the class does not declare",
+            (await undeclared.ApplyAsync(new Change(2)), await remote.Count()));
     }
 
     /// <summary>A program in which the last write is meant to win, such as one that stores when a user was last seen.</summary>

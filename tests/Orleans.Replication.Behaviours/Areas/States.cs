@@ -130,7 +130,8 @@ public static class States
         var changes = await state.WatchAsync(start).Take(3).ToListAsync();
         facts.Note("changes", changes.Select(change => (change.Kind, change.Value)));
         facts.Note("a resumed watch", (await state.WatchAsync(changes[1].Version).FirstAsync()).Value);
-        await facts.Try("changes of the group", () => group.WatchAsync(start).Where(change => change.Grain == facts.Grain).Take(3)
+        await facts.Try(
+            "changes of the group", () => group.WatchAsync(start).Where(change => change.Grain == facts.Grain).Take(3)
             .Select(change => (change.StateName, change.Kind, group.Read<Stock>(change).Value)).ToListAsync().AsTask());
     }
 
@@ -166,7 +167,8 @@ public sealed record Change([property: Id(0)] int By) : IReplicatedOperation<Sto
     public OperationResult<Stock, int> Apply(Stock state, in OperationContext context)
     {
         var count = state.Count + By;
-        return count >= 0 ? (By == 0 ? state : new Stock(count), count) : throw new InvalidOperationException("Not enough in stock.");
+        return count >= 0
+            ? (By == 0 ? state : new Stock(count), count) : throw new InvalidOperationException("Not enough in stock.");
     }
 }
 

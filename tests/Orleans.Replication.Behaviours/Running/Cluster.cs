@@ -112,7 +112,9 @@ public sealed class Cluster : IAsyncDisposable
         await Task.WhenAll(hosts.Select(StopAsync));
     }
 
-    /// <summary>Waits until the group has written nothing for three seconds, so that work in the background is stored.</summary>
+    /// <summary>
+    /// Waits until the group has written nothing for three seconds, so that work in the background is stored.
+    /// </summary>
     public Task SettleAsync()
     {
         var (index, quietLooks) = (0L, 0);
@@ -142,7 +144,9 @@ public sealed class Cluster : IAsyncDisposable
         host.Dispose();
     }
 
-    /// <summary>Linux gives a bound port to no other program that asks for a free one, and lets the silo listen on it.</summary>
+    /// <summary>
+    /// Linux gives a bound port to no other program that asks for a free one, and lets the silo listen on it.
+    /// </summary>
     private static Socket ReservePort()
     {
         var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
@@ -164,7 +168,8 @@ public sealed class Cluster : IAsyncDisposable
         return builder;
     }
 
-    private IHost BuildClient() => NewHost([$"Seeds={Addresses}", "RequestTimeout=3min", "ConnectTimeout=1min", "SilenceTimeout=1min"])
+    private IHost BuildClient() =>
+        NewHost([$"Seeds={Addresses}", "RequestTimeout=3min", "ConnectTimeout=1min", "SilenceTimeout=1min"])
         .UseOrleansClient(client => client
             .AddRaftReplication()
             .UseRaftClustering((RaftGatewayListOptions options) => options.RequestTimeout = TimeSpan.FromMinutes(1))

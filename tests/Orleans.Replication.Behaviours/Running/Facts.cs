@@ -66,7 +66,9 @@ public sealed class Facts(string name)
         return "done";
     });
 
-    /// <summary>Notes that the behaviour did not reach its end. build/compat/compare-behaviours.sh looks for this line.</summary>
+    /// <summary>
+    /// Notes that the behaviour did not reach its end. build/compat/compare-behaviours.sh looks for this line.
+    /// </summary>
     public void Fail(Exception error)
     {
         HasFailed = true;

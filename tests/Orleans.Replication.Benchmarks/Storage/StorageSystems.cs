@@ -101,7 +101,8 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
             var (own, keys) = (pair[0].Silos, load.Keys);
             comparisons.Add(Compare("operation", pair.Select(system => system.Silos.Target<IAppliedGrain>(system.Name, keys))));
             comparisons.Add(Compare(
-                "operation in this build", [own.Target<IMethodGrain>("method", keys), own.Target<IAppliedGrain>("class", keys)]));
+                "operation in this build",
+                    [own.Target<IMethodGrain>("method", keys), own.Target<IAppliedGrain>("class", keys)]));
         }
 
         return comparisons;

@@ -76,7 +76,8 @@ internal sealed partial class PackageLayers
     /// <param name="within">Counts only the references from this folder to itself, with its subfolders.</param>
     public IEnumerable<string> UpwardReferences(string within = "") =>
         _uses.Where(use => use.ToLayer is not null && !MayUse(use.FromLayer, use.ToLayer))
-            .Where(use => use.FromLayer.StartsWith(within, StringComparison.Ordinal) && use.ToLayer!.StartsWith(within, StringComparison.Ordinal))
+            .Where(use => use.FromLayer.StartsWith(within, StringComparison.Ordinal)
+                && use.ToLayer!.StartsWith(within, StringComparison.Ordinal))
             .Select(use => $"{NameOf(use.From)} -> {NameOf(use.To)}").Distinct().Order();
 
     /// <summary>The using lines that name such a layer. They also show the use of constants, which the compiler inlines.</summary>

@@ -49,7 +49,8 @@ public sealed class KindChangeTests
 
         IBonusGrain Grain(string key) => silo.Grains.GetGrain<IBonusGrain>(key);
 
-        Task<string[]> ReadAllAsync() => Task.WhenAll(Grain("kept").Read(), Grain("cleared").Read(), Grain("later cleared").Read());
+        Task<string[]> ReadAllAsync() =>
+            Task.WhenAll(Grain("kept").Read(), Grain("cleared").Read(), Grain("later cleared").Read());
 
         async Task<string> ExportAsync(string provider)
         {
@@ -60,7 +61,8 @@ public sealed class KindChangeTests
 
         async Task RefuseAsync(string export, string message, Action<JsonNode> edit)
         {
-            var line = JsonNode.Parse((await File.ReadAllLinesAsync(export)).First(text => text.Contains("/kept", StringComparison.Ordinal)))!;
+            var line = JsonNode.Parse(
+                (await File.ReadAllLinesAsync(export)).First(text => text.Contains("/kept", StringComparison.Ordinal)))!;
             edit(line);
             await silo.FailAsync(2, message, "import", silo.Save(line.ToJsonString()), "--map", "storage/plain=states/default");
         }
@@ -100,7 +102,8 @@ public sealed class KindChangeTests
     [Replicated, GrainType("bonus")]
     private sealed class Everywhere([ReplicatedState("bonus")] IReplicatedState<Bonus> bonus) : Grain, IBonusGrain
     {
-        public Task Set(int? points) => points is { } value ? bonus.OverwriteAsync(Bonus.Of(value)).AsTask() : bonus.ClearAsync().AsTask();
+        public Task Set(int? points) =>
+            points is { } value ? bonus.OverwriteAsync(Bonus.Of(value)).AsTask() : bonus.ClearAsync().AsTask();
 
         public async Task<string> Read() => $"{await bonus.ReadAsync()}";
     }

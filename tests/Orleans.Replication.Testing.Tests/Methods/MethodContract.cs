@@ -109,7 +109,8 @@ public abstract class MethodContract(IReplicationGroup group)
     [Fact]
     public async Task A_method_that_throws_rejects_its_whole_transaction()
     {
-        var error = await Assert.ThrowsAsync<TransactionRejectedException>(async () => await group.TransactAsync(new GroupTransaction()
+        var error = await Assert.ThrowsAsync<TransactionRejectedException>(
+            async () => await group.TransactAsync(new GroupTransaction()
             .Apply(Apples.Reference, s => s.Restock(1))
             .Apply(Create<Stock>().Reference, s => s.Take(1))));
 
@@ -124,7 +125,8 @@ public abstract class MethodContract(IReplicationGroup group)
         [
             async () => await Apples.ApplyAsync(s => s.Send(new WithoutSerializer())),
             async () => await Apples.ApplyAsync(s => s.Receive()),
-            async () => await group.TransactAsync(new GroupTransaction().Apply(Apples.Reference, s => s.Send(new WithoutSerializer()))),
+            async () => await group.TransactAsync(
+                new GroupTransaction().Apply(Apples.Reference, s => s.Send(new WithoutSerializer()))),
         ];
 
         foreach (var call in calls)
@@ -136,23 +138,27 @@ public abstract class MethodContract(IReplicationGroup group)
         Assert.False((await Apples.ReadVersionedAsync()).Exists);
     }
 
-    private IReplicatedState<T> Create<T>() => group.GetState(new StateReference<T>(GrainId.Create("shop", Guid.NewGuid().ToString()), "state"));
+    private IReplicatedState<T> Create<T>() =>
+        group.GetState(new StateReference<T>(GrainId.Create("shop", Guid.NewGuid().ToString()), "state"));
 }
 
 public sealed class InMemoryMethodTests() : MethodContract(new InMemoryReplicationGroup());
 
 public sealed class ClientMethodTests(SiloMethodTests.Silos silos)
-    : MethodContract(silos.Cluster.Client.ServiceProvider.GetRequiredService<IReplicationGroup>()), IClassFixture<SiloMethodTests.Silos>;
+    : MethodContract(
+        silos.Cluster.Client.ServiceProvider.GetRequiredService<IReplicationGroup>()), IClassFixture<SiloMethodTests.Silos>;
 
 public sealed class SiloMethodTests(SiloMethodTests.Silos silos)
-    : MethodContract(silos.Cluster.GetSiloServiceProvider().GetRequiredService<IReplicationGroup>()), IClassFixture<SiloMethodTests.Silos>
+    : MethodContract(
+        silos.Cluster.GetSiloServiceProvider().GetRequiredService<IReplicationGroup>()), IClassFixture<SiloMethodTests.Silos>
 {
     [Fact]
     public async Task Concurrent_buyers_on_all_silos_get_exactly_what_is_in_stock()
     {
         await Activations("apples").First().Restock(40);
 
-        var sold = await Task.WhenAll(Activations("apples").SelectMany(grain => Enumerable.Range(0, 30).Select(_ => grain.Reserve(1).AsTask())));
+        var sold = await Task.WhenAll(
+            Activations("apples").SelectMany(grain => Enumerable.Range(0, 30).Select(_ => grain.Reserve(1).AsTask())));
 
         Assert.Equal(40, sold.Count(got => got));
     }
@@ -171,7 +177,8 @@ public sealed class SiloMethodTests(SiloMethodTests.Silos silos)
     public sealed class Silos : IAsyncLifetime
     {
         public InProcessTestCluster Cluster { get; } =
-            new InProcessTestClusterBuilder(3).AddRaftReplication().ConfigureClient(client => client.AddRaftReplication()).Build();
+            new InProcessTestClusterBuilder(3).AddRaftReplication().ConfigureClient(
+                client => client.AddRaftReplication()).Build();
 
         public async ValueTask InitializeAsync() => await Cluster.DeployAsync();
 

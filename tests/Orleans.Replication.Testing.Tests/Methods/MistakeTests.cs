@@ -77,7 +77,8 @@ public sealed class MistakeTests
     public async Task A_silo_does_not_start_if_a_state_of_its_grains_has_such_a_method()
     {
         var builder = new InProcessTestClusterBuilder(1).AddRaftReplication();
-        builder.ConfigureSilo((_, silo) => silo.Services.Configure<GrainTypeOptions>(types => types.Classes.Add(typeof(WrongGrain))));
+        builder.ConfigureSilo(
+            (_, silo) => silo.Services.Configure<GrainTypeOptions>(types => types.Classes.Add(typeof(WrongGrain))));
         await using var cluster = builder.Build();
 
         var error = await Assert.ThrowsAsync<ReplicationConfigurationException>(() => cluster.DeployAsync());
@@ -87,7 +88,8 @@ public sealed class MistakeTests
     }
 
     private static void Refused<T>(Expression<Action<T>> call, string reason) => Assert.Contains(
-        reason, Assert.Throws<ArgumentException>(() => new GroupTransaction().Apply(default, call)).Message, StringComparison.Ordinal);
+        reason, Assert.Throws<ArgumentException>(() => new GroupTransaction().Apply(default, call)).Message,
+            StringComparison.Ordinal);
 
     /// <summary>Has no grain interface, so that only one test has it as a grain class.</summary>
     public sealed class WrongGrain([ReplicatedState("wrong")] IReplicatedState<Wrong> state)

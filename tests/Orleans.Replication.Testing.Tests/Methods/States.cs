@@ -47,7 +47,8 @@ public sealed class Stock : Shelf
     }
 
     [Operation]
-    public string Show(int? limit, string? note, decimal price = 2.5m, Priority? priority = Priority.High, TimeSpan wait = default) =>
+    public string Show(
+        int? limit, string? note, decimal price = 2.5m, Priority? priority = Priority.High, TimeSpan wait = default) =>
         $"{Available} {limit} {note} {price} {priority} {wait.Ticks}";
 
     [Operation]

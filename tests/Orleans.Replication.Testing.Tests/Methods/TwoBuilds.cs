@@ -26,7 +26,8 @@ public sealed class TwoBuilds : IAsyncLifetime
 
     public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
-    private static void Name(IServiceCollection services, params Type[] builds) => services.PostConfigure<TypeManifestOptions>(types =>
+    private static void Name(IServiceCollection services, params Type[] builds) =>
+        services.PostConfigure<TypeManifestOptions>(types =>
     {
         foreach (var (index, build) in builds.Index())
         {
@@ -148,7 +149,9 @@ public static class Newer
 
         [Operation] public string Send(string to, string from) => $"{from} to {to}";
 
-        [Operation] public string Pay(int amount, bool dryRun = false, Level level = Level.High) => dryRun ? "checked" : $"paid {amount} {level}";
+        [Operation]
+        public string Pay(int amount, bool dryRun = false, Level level = Level.High) =>
+            dryRun ? "checked" : $"paid {amount} {level}";
 
         [Operation] public string Lend(int amount, int days) => $"lent {amount} for {days}";
 

@@ -3,7 +3,9 @@ using System.Linq.Expressions;
 
 namespace Orleans.Replication.Testing.Tests.Methods;
 
-/// <summary>Calls during a rollout. A call on a class of <see cref="Older"/> runs on that of <see cref="Newer"/>, and the reverse.</summary>
+/// <summary>
+/// Calls during a rollout. A call on a class of <see cref="Older"/> runs on that of <see cref="Newer"/>, and the reverse.
+/// </summary>
 public sealed class TwoBuildsTests(TwoBuilds builds) : IClassFixture<TwoBuilds>
 {
     private static readonly Dictionary<string, Action<Newer.Cart>> Uses = new()
@@ -35,13 +37,16 @@ public sealed class TwoBuildsTests(TwoBuilds builds) : IClassFixture<TwoBuilds>
 
     [Fact]
     public async Task Parameters_in_another_order_get_the_right_values() => Assert.Equal(
-        ("ann to bob", "ann to bob"), (await Old.ApplyAsync(a => a.Send("ann", "bob")), await New.ApplyAsync(a => a.Send("bob", "ann"))));
+        ("ann to bob", "ann to bob"),
+            (await Old.ApplyAsync(a => a.Send("ann", "bob")), await New.ApplyAsync(a => a.Send("bob", "ann"))));
 
     [Fact]
-    public async Task A_further_optional_parameter_gets_its_default() => Assert.Equal("paid 5 High", await Old.ApplyAsync(a => a.Pay(5)));
+    public async Task A_further_optional_parameter_gets_its_default() =>
+        Assert.Equal("paid 5 High", await Old.ApplyAsync(a => a.Pay(5)));
 
     [Fact]
-    public async Task An_argument_with_its_default_value_needs_no_parameter() => Assert.Equal("paid 5", await New.ApplyAsync(a => a.Pay(5)));
+    public async Task An_argument_with_its_default_value_needs_no_parameter() =>
+        Assert.Equal("paid 5", await New.ApplyAsync(a => a.Pay(5)));
 
     [Fact]
     public async Task Any_other_argument_needs_a_parameter_and_a_required_parameter_an_argument()
@@ -91,7 +96,8 @@ public sealed class TwoBuildsTests(TwoBuilds builds) : IClassFixture<TwoBuilds>
         await RefusedAsync(Old, a => a.Due(), "Fee.Amount has another type");
 
         var wallet = State<Newer.Wallet>();
-        var error = await Assert.ThrowsAsync<OperationNotYetAvailableException>(async () => await wallet.ApplyAsync(w => w.Fill()));
+        var error = await Assert.ThrowsAsync<OperationNotYetAvailableException>(
+            async () => await wallet.ApplyAsync(w => w.Fill()));
         Assert.Equal(("Wallet.Fill", "Its Wallet.Money has another type."), (error.Operation, error.Reason));
         Assert.False((await wallet.ReadVersionedAsync()).Exists);
     }
@@ -130,7 +136,8 @@ public sealed class TwoBuildsTests(TwoBuilds builds) : IClassFixture<TwoBuilds>
 
         // The key is the same object as the owner, so Orleans writes the owner as a reference to it.
         var saved = ImmutableDictionary<int, Newer.Entry>.Empty.Add(1, new(1));
-        await cart.WriteAsync(new() { Sum = 1, Entries = { ["nobody"] = new(1) }, Payment = new Newer.Card(), Saved = saved, Wished = saved });
+        await cart.WriteAsync(
+            new() { Sum = 1, Entries = { ["nobody"] = new(1) }, Payment = new Newer.Card(), Saved = saved, Wished = saved });
 
         Assert.Equal(3, await cart.ApplyAsync(c => c.Add(2)));
         Assert.Equal((3L, "nobody"), await cart.ReadAsync(c => (c.Sum, c.Owner)));

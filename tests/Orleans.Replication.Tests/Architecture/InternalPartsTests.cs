@@ -32,7 +32,8 @@ public sealed class InternalPartsTests
         var version = typeof(Grain).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion;
         Part[] needed = [new Part<object>("Present", () => 1), new Part<object>("Gone", () => null)];
 
-        var error = Assert.Throws<NotSupportedException>(() => new InternalParts(NullLoggerFactory.Instance).Require("It", needed));
+        var error = Assert.Throws<NotSupportedException>(
+            () => new InternalParts(NullLoggerFactory.Instance).Require("It", needed));
 
         var tested = $"Orleans {string.Join('.', version.Split('.', '+')[..3])} on .NET 10";
         Assert.Contains($"changed: Gone. This process has {tested}", error.Message, StringComparison.Ordinal);

@@ -23,7 +23,8 @@ public sealed partial class InternalsAccessTests
     public void Only_one_folder_uses_internal_parts() => AssertOnly(
         from file in Directory.EnumerateFiles(Source, "*.cs", SearchOption.AllDirectories)
         let path = Path.GetRelativePath(Source, file).Replace('\\', '/')
-        where path.Split('/')[1] is not ("bin" or "obj") && !Exempt.Any(folder => path.StartsWith(folder, StringComparison.Ordinal))
+        where path.Split('/')[1] is not ("bin" or "obj")
+            && !Exempt.Any(folder => path.StartsWith(folder, StringComparison.Ordinal))
         from use in FindUses(File.ReadAllText(file))
         select $"{Path.GetFileName(path)}: {use}",
         // The types of the application.
@@ -31,7 +32,8 @@ public sealed partial class InternalsAccessTests
         "ObjectJson.cs: StoredMembers.Own", "ObjectJson.cs: GetField", "ObjectJson.cs: GetProperty",
         "StateMethod.cs: NonPublic", "Immutability.cs: StoredMembers.Own",
         // Our own generic methods.
-        "ReplicatedStateAttributeMapper.cs: GetMethod", "ReplicatedStateAttributeMapper.cs: NonPublic", "StateStream.cs: NonPublic",
+        "ReplicatedStateAttributeMapper.cs: GetMethod", "ReplicatedStateAttributeMapper.cs: "
+        + "NonPublic", "StateStream.cs: NonPublic",
         // Forwards any call, and does not look at its interface.
         "StreamSilo.cs: GetInterfaceType",
         // Public parts of optional packages: database drivers, Orleans' test host, Nethermind.Libp2p.

@@ -16,7 +16,8 @@ internal sealed class MissingPart(string name) : ILoggerProvider, ILogger
 
     public void AddTo(IServiceCollection services) => services.AddSingleton(Parts);
 
-    public async Task AssertRefusesAsync(Func<Task> start) => AssertNamed((await Assert.ThrowsAsync<NotSupportedException>(start)).Message);
+    public async Task AssertRefusesAsync(Func<Task> start) =>
+        AssertNamed((await Assert.ThrowsAsync<NotSupportedException>(start)).Message);
 
     public void AssertWarned() => AssertNamed(Assert.Single(_warnings));
 
@@ -27,7 +28,8 @@ internal sealed class MissingPart(string name) : ILoggerProvider, ILogger
 
     public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Warning;
 
-    public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
+    public void Log<TState>(
+        LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
         _warnings.Enqueue(formatter(state, exception));
 
     public void Dispose()

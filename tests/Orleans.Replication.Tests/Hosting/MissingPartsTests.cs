@@ -14,7 +14,10 @@ using Orleans.TestingHost;
 
 namespace Orleans.Replication.Tests.Hosting;
 
-/// <summary>A silo refuses or warns while an internal part of Orleans is missing. <see cref="WebServerFirstTests"/> has those of the host.</summary>
+/// <summary>
+/// A silo refuses or warns while an internal part of Orleans is missing. <see cref="WebServerFirstTests"/> has those of
+/// the host.
+/// </summary>
 public sealed class MissingPartsTests : IDisposable
 {
     private readonly TestFolder _folder = new();
@@ -25,12 +28,14 @@ public sealed class MissingPartsTests : IDisposable
 
     public static TheoryData<string> WithFallback => [.. NamesOf(typeof(SystemStates), typeof(SiloEnd))];
 
-    public static TheoryData<string> OfOtherFeatures => [.. NamesOf(typeof(TimerTicks), typeof(HostedServices), typeof(TestClusterPorts))];
+    public static TheoryData<string> OfOtherFeatures =>
+        [.. NamesOf(typeof(TimerTicks), typeof(HostedServices), typeof(TestClusterPorts))];
 
     public void Dispose() => _folder.Dispose();
 
     [Theory, MemberData(nameof(OfOtherFeatures))]
-    public async Task A_silo_without_the_feature_works_and_does_not_warn(string part) => Assert.Empty((await RunAsync(part)).Warnings);
+    public async Task A_silo_without_the_feature_works_and_does_not_warn(string part) =>
+        Assert.Empty((await RunAsync(part)).Warnings);
 
     [Theory, MemberData(nameof(WithFallback))]
     public async Task A_silo_with_a_fallback_works_and_warns(string part) => (await RunAsync(part)).AssertWarned();
@@ -39,7 +44,8 @@ public sealed class MissingPartsTests : IDisposable
     public async Task A_directory_refuses_unless_its_lease_is_off(string part)
     {
         await AssertRefusesAsync(part, silo => silo.AddRaftGrainDirectory("raft"));
-        await RunAsync(part, silo => silo.AddRaftGrainDirectory("raft").AddRaftReplication(options => options.ActivationLease = TimeSpan.Zero));
+        await RunAsync(part, silo =>
+            silo.AddRaftGrainDirectory("raft").AddRaftReplication(options => options.ActivationLease = TimeSpan.Zero));
     }
 
     [Theory, MemberData(nameof(OfSystemStates))]
@@ -71,7 +77,8 @@ public sealed class MissingPartsTests : IDisposable
         await using (var cluster = builder.Build())
         {
             await cluster.DeployAsync(TestContext.Current.CancellationToken);
-            folder = cluster.Silos[0].ServiceProvider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.DataDirectory!;
+            folder = cluster.Silos[0].ServiceProvider.GetRequiredService<IOptions<RaftReplicationOptions>>()
+                .Value.DataDirectory!;
         }
 
         Assert.True(Directory.Exists(folder));
@@ -82,11 +89,13 @@ public sealed class MissingPartsTests : IDisposable
     public void The_public_class_of_the_ADO_NET_provider_is_recognized_by_its_name() =>
         Assert.True(SharedRows.AreCommonIn((IGrainStorage)RuntimeHelpers.GetUninitializedObject(typeof(AdoNetGrainStorage))));
 
-    private static IEnumerable<string> NamesOf(params Type[] owners) => InternalPartsTests.PartsOf(owners).Select(part => part.Name);
+    private static IEnumerable<string> NamesOf(params Type[] owners) =>
+        InternalPartsTests.PartsOf(owners).Select(part => part.Name);
 
     private TestSilo Create(MissingPart missing, Action<ISiloBuilder>? configure) => TestSilo.Create(silo =>
     {
-        silo.UseRaftClustering().AddRaftReplication(options => options.DataDirectory = _folder.Sub("0")).AddRaftGrainStorageAsDefault();
+        silo.UseRaftClustering().AddRaftReplication(options => options.DataDirectory = _folder.Sub("0"))
+            .AddRaftGrainStorageAsDefault();
         missing.AddTo(silo.Services);
         configure?.Invoke(silo);
     });

@@ -4,8 +4,8 @@ using Orleans.Replication.Tests.Silos;
 namespace Orleans.Replication.Tests.Upgrades;
 
 /// <summary>
-/// Two builds with <c>StrictGrains</c> roll out and back under load. Release 2 adds a member to a state and one to an operation.
-/// It also removes a member that release 1 has marked as obsolete, and still fills.
+/// Two builds with <c>StrictGrains</c> roll out and back under load. Release 2 adds a member to a state and one to an
+/// operation. It also removes a member that release 1 has marked as obsolete, and still fills.
 /// </summary>
 [Trait("Takes", "long")]
 public sealed class ChangedMembersTests : IAsyncLifetime
@@ -55,13 +55,17 @@ public sealed class ChangedMembersTests : IAsyncLifetime
         Assert.All(await _cluster.AskAllAsync("status"), status => Assert.Equal("healthy", status));
     }
 
-    private static IEnumerable<string> UsesOf(SiloProcess silo) => Right.Keys.Where(key => key.Release == silo.Release).Select(key => key.Use);
+    private static IEnumerable<string> UsesOf(SiloProcess silo) =>
+        Right.Keys.Where(key => key.Release == silo.Release).Select(key => key.Use);
 
     /// <summary>True for an error that any restart of a silo can cause.</summary>
     private static bool IsOfRestart(string answer) => answer.Split(' ')[0]
         is $"!{nameof(ReplicationUnavailableException)}" or $"!{nameof(ReplicationOutcomeUnknownException)}";
 
-    /// <summary>Each call of each silo has its one right answer under this leader. A busy machine may replace the leader meanwhile.</summary>
+    /// <summary>
+    /// Each call of each silo has its one right answer under this leader. A busy machine may replace the leader
+    /// meanwhile.
+    /// </summary>
     private async Task CheckWithLeaderAsync(SiloProcess leader)
     {
         List<(string Expected, string Answer)> calls = [];
@@ -71,7 +75,8 @@ public sealed class ChangedMembersTests : IAsyncLifetime
             var term = await leader.AskAsync("lead");
             if (!long.TryParse(term, out _))
                 return false;
-            foreach (var (silo, use, way) in from silo in _cluster.Running from use in UsesOf(silo) from way in Ways select (silo, use, way))
+            var all = from silo in _cluster.Running from use in UsesOf(silo) from way in Ways select (silo, use, way);
+            foreach (var (silo, use, way) in all)
                 calls.Add((Right[(silo.Release, use)][leader.Release == 2 ? 0 : ^1], await ChargeAsync(silo, use, way)));
             return term == await leader.AskAsync("lead") && !calls.Exists(call => IsOfRestart(call.Answer));
         });

@@ -44,7 +44,8 @@ internal sealed class Questions(IServiceProvider services)
     };
 
     private IReplicatedState<Wallet> WalletOf(string key) =>
-        services.GetRequiredService<IReplicationGroup>().GetState(new StateReference<Wallet>(GrainId.Create("wallet", key), "wallet"));
+        services.GetRequiredService<IReplicationGroup>().GetState(
+            new StateReference<Wallet>(GrainId.Create("wallet", key), "wallet"));
 
     /// <summary>Returns the term if this silo leads. Otherwise it asks for the leadership.</summary>
     private async Task<string> LeadAsync()

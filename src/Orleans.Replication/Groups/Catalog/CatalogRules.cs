@@ -141,7 +141,9 @@ internal static class CatalogRules
                 + "Update the settings or the program of the caller.",
         })).ToLookup(fence => fence.Place, fence => fence.Fence, StringComparer.Ordinal);
 
-    /// <summary>False for the refusal of a fence that the catalog no longer wants. The group's leader removes it within moments.</summary>
+    /// <summary>
+    /// False for the refusal of a fence that the catalog no longer wants. The group's leader removes it within moments.
+    /// </summary>
     public static bool Explains(CatalogContent catalog, string refusal) =>
         catalog.Entries.Any(entry => entry.Left.Any(left => refusal.Contains(HasLeft(entry, left), StringComparison.Ordinal)));
 

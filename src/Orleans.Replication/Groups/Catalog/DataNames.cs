@@ -45,8 +45,11 @@ internal static class DataNames
 
     public static string KindOf(string name) => Split(name).Kind;
 
-    /// <summary>True from grain storage to replicated states, and back. Only between these two kinds can an import convert values.</summary>
-    public static bool ChangesKind(string from, string to) => (KindOf(from), KindOf(to)) is (Storage, States) or (States, Storage);
+    /// <summary>
+    /// True from grain storage to replicated states, and back. Only between these two kinds can an import convert values.
+    /// </summary>
+    public static bool ChangesKind(string from, string to) =>
+        (KindOf(from), KindOf(to)) is (Storage, States) or (States, Storage);
 
     /// <summary>True for the mark of a move from or to another store. It names no data.</summary>
     public static bool IsMove(string name) => KindOf(name) is MoveIn or MoveOut;

@@ -47,8 +47,12 @@ internal sealed class CollectionClient(IGroupClient group, byte[] header, GrainI
     public ValueTask<ReadOnlyMemory<byte>> ProposeAsync(FieldWriter change, CancellationToken cancellationToken) =>
         ProposeAsync(change, layout: [], cancellationToken);
 
-    /// <summary>Commits an operation. Repeats it with its layout, if the leader <see cref="Rejection.AsksForLayout">asks for that</see>.</summary>
-    public async ValueTask<ReadOnlyMemory<byte>> ProposeAsync(FieldWriter change, byte[] layout, CancellationToken cancellationToken)
+    /// <summary>
+    /// Commits an operation. Repeats it with its layout, if the leader <see cref="Rejection.AsksForLayout">asks for
+    /// that</see>.
+    /// </summary>
+    public async ValueTask<ReadOnlyMemory<byte>> ProposeAsync(
+        FieldWriter change, byte[] layout, CancellationToken cancellationToken)
     {
         if ((CollectionRequest)change.WrittenMemory.Span[0] is CollectionRequest.Set or CollectionRequest.Append or CollectionRequest.Apply)
             BeforeAdding?.Invoke();

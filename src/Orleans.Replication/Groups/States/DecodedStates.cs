@@ -29,7 +29,8 @@ internal sealed class DecodedStates<TState>
         {
             var known = Volatile.Read(ref slot);
             if (known is not null && known.Hash == hash && known.Version >= version)
-                return known.Version == version && known.Has(body) ? known.GetValue(key, states) : Miss(ref slot, known, key, body, states);
+                return known.Version == version && known.Has(body)
+                    ? known.GetValue(key, states) : Miss(ref slot, known, key, body, states);
             if (!_share.HasRoomFor(body.Length - (known?.Body.Length ?? 0)) && !TryMakeRoom(body.Length))
                 return states.DeserializeBody(body, key);
             var added = new Entry(hash, version, body);
@@ -39,7 +40,8 @@ internal sealed class DecodedStates<TState>
     }
 
     /// <summary>Decodes an older version, or a state of another group. That one gets the slot if it comes again and again.</summary>
-    private TState Miss(ref Entry? slot, Entry known, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> body, StateSerializer<TState> states)
+    private TState Miss(
+        ref Entry? slot, Entry known, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> body, StateSerializer<TState> states)
     {
         const int MaxMisses = 64;
         if (++known.Misses > MaxMisses)

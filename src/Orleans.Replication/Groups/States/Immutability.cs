@@ -53,26 +53,34 @@ internal static class Immutability
 
     private static bool IsMarked(MemberInfo member) => member.IsDefined(typeof(ImmutableAttribute), inherit: false);
 
-    /// <returns>A path such as ".Lines.Count"; empty if the type itself is a mutable collection; null if nothing can change.</returns>
+    /// <returns>
+    /// A path such as ".Lines.Count"; empty if the type itself is a mutable collection; null if nothing can change.
+    /// </returns>
     private static string? FindMutable(Type type, HashSet<Type> seen)
     {
         if (IsValue(type) || seen.Count >= MaxTypes || !seen.Add(type))
             return null;
         if (IsMutableCollection(type) || (type.IsClass && IsMutableCollection(type.BaseType)))
             return string.Empty;
-        var paths = StoredMembers.Of(type)?.All.SelectMany(Reachable).Select(one => FindMutable(one.Member, one.Type, type, seen))
+        var paths = StoredMembers.Of(type)?.All.SelectMany(Reachable).Select(
+            one => FindMutable(one.Member, one.Type, type, seen))
             ?? type.GenericTypeArguments.Select(argument => FindMutable(argument, seen));
         return paths.FirstOrDefault(path => path is not null);
     }
 
     /// <summary>Returns a stored member. For a private one, it returns all properties that could expose it.</summary>
     private static IEnumerable<(MemberInfo Member, Type Type)> Reachable(StoredMember stored) =>
-        IsMarked(stored.Member) || stored.Member is not (FieldInfo { IsPrivate: true } or PropertyInfo { GetMethod.IsPrivate: true })
+        IsMarked(stored.Member)
+            || stored.Member is not (FieldInfo { IsPrivate: true } or PropertyInfo { GetMethod.IsPrivate: true })
             ? [(stored.Member, stored.Type)]
             : stored.Member.DeclaringType!.GetProperties(StoredMembers.Own)
-                .Where(property => property.GetMethod is { IsPrivate: false }).Select(property => ((MemberInfo)property, property.PropertyType));
+                .Where(property => property.GetMethod is { IsPrivate: false }).Select(
+                    property => ((MemberInfo)property, property.PropertyType));
 
-    /// <remarks>A caller changes only its own copy of a struct. With the attribute on a member, its author vouches for the content.</remarks>
+    /// <remarks>
+    /// A caller changes only its own copy of a struct. With the attribute on a member, its author vouches for the
+    /// content.
+    /// </remarks>
     private static string? FindMutable(MemberInfo member, Type type, Type owner, HashSet<Type> seen) =>
         !owner.IsValueType && IsWritable(member) ? $".{member.Name}"
         : !IsMarked(member) && FindMutable(type, seen) is { } path ? $".{member.Name}{path}"
@@ -82,12 +90,13 @@ internal static class Immutability
         || (member is PropertyInfo { SetMethod: { IsPublic: true } setter }
             && !setter.ReturnParameter.GetRequiredCustomModifiers().Any(modifier => modifier.Name == nameof(IsExternalInit)));
 
-    private static bool IsMutableCollection(Type? type) => (type is { IsGenericType: true } ? type.GetGenericTypeDefinition() : type) switch
-    {
-        null => false,
-        var kind when kind == typeof(Memory<>) || kind == typeof(Span<>) => true,
-        { IsArray: true } => true,
-        var kind => kind.IsAssignableTo(typeof(IEnumerable)) && !ReadOnlyCollections.Contains(kind)
-            && !kind.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) && !IsMarked(kind),
-    };
+    private static bool IsMutableCollection(Type? type) =>
+        (type is { IsGenericType: true } ? type.GetGenericTypeDefinition() : type) switch
+        {
+            null => false,
+            var kind when kind == typeof(Memory<>) || kind == typeof(Span<>) => true,
+            { IsArray: true } => true,
+            var kind => kind.IsAssignableTo(typeof(IEnumerable)) && !ReadOnlyCollections.Contains(kind)
+                && !kind.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) && !IsMarked(kind),
+        };
 }

@@ -9,8 +9,8 @@ namespace Orleans.Replication.Groups.States;
 internal static class InitialState
 {
     /// <summary>
-    /// Returns what <c>new TState()</c> would do, if that compiles: a public constructor whose parameters are all optional runs,
-    /// also of a struct. An activator that is registered for the type comes first.
+    /// Returns what <c>new TState()</c> would do, if that compiles: a public constructor whose parameters are all
+    /// optional runs, also of a struct. An activator that is registered for the type comes first.
     /// </summary>
     /// <remarks>Orleans creates any other class without a constructor. Strings, arrays and interfaces start as null.</remarks>
     public static Func<TState> FactoryOf<TState>(IActivatorProvider activators)
@@ -29,7 +29,8 @@ internal static class InitialState
                 : () => Construct(constructor, fallback);
     }
 
-    [SuppressMessage("Design", "CA1031", Justification = "A constructor may refuse its own defaults. Such a state must stay readable.")]
+    [SuppressMessage(
+        "Design", "CA1031", Justification = "A constructor may refuse its own defaults. Such a state must stay readable.")]
     private static TState Construct<TState>(ConstructorInfo constructor, Func<TState> fallback)
     {
         try

@@ -36,7 +36,9 @@ internal sealed class MemberNote(string shape, string names, string className)
     public static MemberNote? Parse(string text) =>
         text.Split(' ', 3) is [var shape, var names, var className] ? new(shape, names, className) : null;
 
-    /// <summary>Returns a name by which <c>Sold</c>, <c>_sold</c> and the compiler's field for it differ only in their case.</summary>
+    /// <summary>
+    /// Returns a name by which <c>Sold</c>, <c>_sold</c> and the compiler's field for it differ only in their case.
+    /// </summary>
     public static string Plain(string? member) =>
         (member ?? "").Split('.')[^1].Replace(">k__BackingField", "", StringComparison.Ordinal).TrimStart('<', '_');
 
@@ -50,7 +52,9 @@ internal sealed class MemberNote(string shape, string names, string className)
         _ => type.GetCustomAttributes<AliasAttribute>(inherit: false).FirstOrDefault()?.Alias ?? type.FullName!,
     };
 
-    /// <summary>Parses the one shape of some notes. Each of its objects gets their <see cref="WireShape.NotedNames"/>.</summary>
+    /// <summary>
+    /// Parses the one shape of some notes. Each of its objects gets their <see cref="WireShape.NotedNames"/>.
+    /// </summary>
     public static WireShape Combine(List<MemberNote> notes)
     {
         var parsed = WireShape.Parse(notes[0].Shape);

@@ -30,7 +30,9 @@ internal sealed partial class MemberNotes(INoteStore store, Strictness strictnes
     private const int MaxNamesOfType = 64;
     private const int MaxOtherShapes = 256;
 
-    /// <summary>How often notes are read again while records of another shape are read. Their note may have come later.</summary>
+    /// <summary>
+    /// How often notes are read again while records of another shape are read. Their note may have come later.
+    /// </summary>
     private static readonly TimeSpan Lifetime = TimeSpan.FromSeconds(1);
 
     /// <summary>How long a process without a replica waits for the notes of a shape that it meets for the first time.</summary>
@@ -59,7 +61,9 @@ internal sealed partial class MemberNotes(INoteStore store, Strictness strictnes
         use.IsWritten = true;
     }
 
-    /// <summary>Returns a stored shape that the class does not have in this build, with its names; null if it has no note.</summary>
+    /// <summary>
+    /// Returns a stored shape that the class does not have in this build, with its names; null if it has no note.
+    /// </summary>
     /// <param name="key">Starts with a <see cref="StateKey"/>, or is empty.</param>
     /// <param name="className">See <see cref="MemberNote.ClassName"/>.</param>
     /// <param name="recorded">What the record has for it: the text, or the <see cref="MemberNote.Stamp"/>.</param>
@@ -99,7 +103,8 @@ internal sealed partial class MemberNotes(INoteStore store, Strictness strictnes
     }
 
     private void Report(Scope scope, Misreading doubt) => strictness.Report(
-        (scope, doubt), () => $"The class of the state '{scope.StateName}' of the grain type '{scope.GrainType}' has changed. {doubt}");
+        (scope, doubt), () =>
+            $"The class of the state '{scope.StateName}' of the grain type '{scope.GrainType}' has changed. {doubt}");
 
     private Usage? FindUse(ReadOnlySpan<byte> key, OwnClass own)
     {
@@ -115,7 +120,8 @@ internal sealed partial class MemberNotes(INoteStore store, Strictness strictnes
     private Scope? FindScope(ReadOnlySpan<byte> key)
     {
         Split(key, out var grainType, out var stateName);
-        if (!_scopes.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(grainType, out var names) && _scopes.Count < MaxGrainTypes)
+        if (!_scopes.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(grainType, out var names)
+            && _scopes.Count < MaxGrainTypes)
             names = _scopes.GetOrAdd(grainType.ToArray(), _ => new(concurrencyLevel: 1, capacity: 1, ByteKeyComparer.Instance));
         if (names is not null && names.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(stateName, out var scope))
             return scope;
@@ -146,7 +152,9 @@ internal sealed partial class MemberNotes(INoteStore store, Strictness strictnes
         }
     }
 
-    /// <summary>Members of one kind can change places without a change of the shape. Then no record shows which order it has.</summary>
+    /// <summary>
+    /// Members of one kind can change places without a change of the shape. Then no record shows which order it has.
+    /// </summary>
     private async Task<Misreading?> FindSwapAsync(Scope scope, OwnClass own)
     {
         await LoadAsync(scope).ConfigureAwait(false);
@@ -169,7 +177,8 @@ internal sealed partial class MemberNotes(INoteStore store, Strictness strictnes
     }
 
     [LoggerMessage(Level = LogLevel.Warning,
-        Message = "The member names of {State} are not noted, because this process has used more than {Names} state names of one grain "
+        Message = "The member names of {State} are not noted, because this process has used more "
+            + "than {Names} state names of one grain "
             + "type, or more than {GrainTypes} grain types. In further states, not every moved member is detected.")]
     private partial void LogTooManyNames(string state, int names, int grainTypes);
 
@@ -195,7 +204,9 @@ internal sealed partial class MemberNotes(INoteStore store, Strictness strictnes
     }
 
     /// <summary>A shape that another build has written in one scope.</summary>
-    /// <param name="firstLoad">Reads the notes once after this shape was met, because they may be newer than the last read.</param>
+    /// <param name="firstLoad">
+    /// Reads the notes once after this shape was met, because they may be newer than the last read.
+    /// </param>
     internal sealed class OtherShape(Scope scope, string className, string recorded, Lazy<Task> firstLoad)
     {
         private Tuple<int, WireShape?>? _built;
@@ -203,7 +214,8 @@ internal sealed partial class MemberNotes(INoteStore store, Strictness strictnes
         public Task FirstLoad => firstLoad.Value;
 
         /// <summary>Null if no note fits. Notes are only added, so their number shows when to look again.</summary>
-        public WireShape? Named => scope.Stored.Count + scope.Written.Count is var count && _built is { } built && built.Item1 == count
+        public WireShape? Named =>
+            scope.Stored.Count + scope.Written.Count is var count && _built is { } built && built.Item1 == count
             ? built.Item2
             : (_built = new(count, Build())).Item2;
 
@@ -229,7 +241,8 @@ internal sealed partial class MemberNotes(INoteStore store, Strictness strictnes
 
         public ConcurrentDictionary<OwnClass, Usage> Uses { get; } = Small<OwnClass, Usage>();
 
-        public ConcurrentDictionary<(string ClassName, string Recorded), OtherShape> Others { get; } = Small<(string, string), OtherShape>();
+        public ConcurrentDictionary<(string ClassName, string Recorded), OtherShape> Others { get; } =
+            Small<(string, string), OtherShape>();
 
         public Task Loading { get; set; } = Task.CompletedTask;
 

@@ -13,7 +13,8 @@ internal sealed record Misreading(string? Path, string Problem, bool IsDoubt = f
     public static Misreading? Graver(Misreading? first, Misreading? second) =>
         first is null || (first.IsDoubt && second?.IsDoubt == false) ? second : first;
 
-    public Misreading In(string? member) => member is null ? this : this with { Path = Path is null ? member : $"{member}.{Path}" };
+    public Misreading In(string? member) =>
+        member is null ? this : this with { Path = Path is null ? member : $"{member}.{Path}" };
 
     public override string ToString() => $"{(Path is null ? "The value" : $"The member '{Path}'")} {Problem}";
 }
@@ -25,7 +26,8 @@ internal sealed record Misreading(string? Path, string Problem, bool IsDoubt = f
 internal static class MovedMembers
 {
     private const string Remedy =
-        "Give it its former position, [Id] and class again. Add a new parameter at the end, and a new property with a new [Id].";
+        "Give it its former position, [Id] and class again. Add a new parameter at the end, and a "
+        + "new property with a new [Id].";
 
     /// <param name="written">The stored object, with its <see cref="WireShape.NotedNames"/>.</param>
     /// <param name="read">The class that reads it.</param>
@@ -34,16 +36,19 @@ internal static class MovedMembers
         if (!read.HasNames || written.Members.Count == 0)
             return null;
 
-        // Several builds can have one shape. Those with the most names in common are the likely ancestors, and one that fits is enough.
+        // Several builds can have one shape. Those with the most names in common are the likely ancestors, and one that
+        // fits is enough.
         var shared = written.NotedNames.ConvertAll(names => names.Values.Count(name => Has(read, name)));
         var most = shared.DefaultIfEmpty().Max();
-        var found = Enumerable.Range(0, shared.Count).Where(note => shared[note] == most).Select(note => Find(written, note, read))
+        var found = Enumerable.Range(0, shared.Count).Where(note => shared[note] == most).Select(
+            note => Find(written, note, read))
             .OrderBy(one => one is null ? 0 : one.IsDoubt ? 1 : 2).FirstOrDefault();
         return most > 0 ? found : FindOtherSection(written, read) ?? found;
     }
 
     private static bool AreSame(string? name, string? other) =>
-        !string.IsNullOrEmpty(name) && MemberNote.Plain(name).Equals(MemberNote.Plain(other), StringComparison.OrdinalIgnoreCase);
+        !string.IsNullOrEmpty(name)
+            && MemberNote.Plain(name).Equals(MemberNote.Plain(other), StringComparison.OrdinalIgnoreCase);
 
     private static bool Has(WireShape read, string? name) => read.Members.Values.Any(member => AreSame(name, member.Name));
 
@@ -51,7 +56,8 @@ internal static class MovedMembers
     {
         var names = written.NotedNames[note];
         Misreading? found = null;
-        foreach (var (place, name) in names.Where(stored => !AreSame(stored.Value, read.Members.GetValueOrDefault(stored.Key).Name)))
+        foreach (var (place, name) in names.Where(
+            stored => !AreSame(stored.Value, read.Members.GetValueOrDefault(stored.Key).Name)))
         {
             foreach (var (now, member) in read.Members)
             {
@@ -75,7 +81,8 @@ internal static class MovedMembers
         // "Price" was renamed to "OldPrice", beside a new "Price". The builds before and after that read each other's records.
         if (AreSame(taken ?? successor, $"Old{name}"))
             return null;
-        var renamed = $"was stored in the place of '{successor}', which reads its value. If that is meant, name the latter 'Old{name}'. "
+        var renamed = $"was stored in the place of '{successor}', which reads its value. If that is "
+            + $"meant, name the latter 'Old{name}'. "
             + $"If not: {Remedy}";
         if (now.Section != before.Section || !read.ExplicitIds.Contains(now))
         {
@@ -94,7 +101,9 @@ internal static class MovedMembers
         static Misreading Doubt(string problem) => new(null, problem, IsDoubt: true);
     }
 
-    /// <summary>Without names, a move is only certain if no stored member is read, and another section has room for them all.</summary>
+    /// <summary>
+    /// Without names, a move is only certain if no stored member is read, and another section has room for them all.
+    /// </summary>
     private static Misreading? FindOtherSection(WireShape written, WireShape read)
     {
         var sections = read.Members.Keys.Select(place => place.Section).ToHashSet();
@@ -104,7 +113,8 @@ internal static class MovedMembers
             || stored.Exists(kind => kinds[kind.Key].Count() < kind.Value)
             ? null
             : new(kinds[stored[0].Key].First().Name,
-                "and all others have moved between parameters, properties with [Id] or base classes, so Orleans would read none of "
+                "and all others have moved between parameters, properties with [Id] or base classes, "
+                + "so Orleans would read none of "
                 + $"their values. {Remedy}");
     }
 
@@ -118,9 +128,11 @@ internal static class MovedMembers
         return (from stored in lost
                 from member in added
                 where AreSame(stored.Name, member.Name) && stored.Kind == member.Kind && stored.IsInner != member.IsInner
-                where stored.IsInner ? !written.NotedNames[note].Values.Any(name => AreSame(name, stored.Name)) : !Has(read, stored.Name)
+                where stored.IsInner
+                    ? !written.NotedNames[note].Values.Any(name => AreSame(name, stored.Name)) : !Has(read, stored.Name)
                 select new Misreading(member.Name,
-                    "was stored in another object, and does not get that value. Keep the former member, and fill the new one from it.",
+                    "was stored in another object, and does not get that value. Keep the former "
+                    + "member, and fill the new one from it.",
                     IsDoubt: true)).FirstOrDefault();
     }
 

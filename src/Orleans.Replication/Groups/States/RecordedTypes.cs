@@ -49,7 +49,8 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
     /// <param name="start">Where the value starts.</param>
     /// <param name="state">The grain and the name under which the members are noted; default for none.</param>
     public ReadOnlyMemory<byte> Append<T>(
-        IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, int start = 0, (GrainId Grain, string Name) state = default)
+        IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, int start = 0,
+            (GrainId Grain, string Name) state = default)
     {
         if (serializer is not OrleansGrainStorageSerializer)
             return record;
@@ -73,7 +74,9 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
     /// <param name="stored">The value and its suffix.</param>
     /// <param name="key">Starts with the <see cref="StateKey"/>. Without it, no notes are used.</param>
     /// <exception cref="InvalidDataException">As this type, it would be another value.</exception>
-    /// <exception cref="ReplicationConfigurationException">It may be another value, and <see cref="Strictness"/> refuses that.</exception>
+    /// <exception cref="ReplicationConfigurationException">
+    /// It may be another value, and <see cref="Strictness"/> refuses that.
+    /// </exception>
     public void Check(Type type, in ReadOnlySequence<byte> stored, ReadOnlySpan<byte> key = default)
     {
         var (shape, own, declared, _) = Describe(type);
@@ -89,7 +92,8 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
         var bytes = stored.Whole().Span;
         var (_, length, namesTypes) = Nesting.Measure(bytes);
         var suffix = bytes[length..].StartsWith(Marker) ? bytes[length..] : [];
-        if (suffix.IsEmpty ? !namesTypes && !own.Contains((byte)WireKind.Fraction) : IsOwn(suffix, type, bytes[..length], namesTypes, key))
+        if (suffix.IsEmpty ? !namesTypes && !own.Contains((byte)WireKind.Fraction) : IsOwn(
+            suffix, type, bytes[..length], namesTypes, key))
             return;
         if (Compare(type, bytes, length, key, failedAt: 0) is not { } found)
             return;
@@ -118,7 +122,9 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
 
     public WireShape ShapeOf(Type type) => Describe(type).Shape;
 
-    /// <summary>Reads the recorded shape of a type, and moves past it. If this build has another one, it gets its noted names.</summary>
+    /// <summary>
+    /// Reads the recorded shape of a type, and moves past it. If this build has another one, it gets its noted names.
+    /// </summary>
     /// <param name="isNamed">False for the declared type.</param>
     public WireShape ReadShape(ref ReadOnlySpan<byte> shapes, Type type, bool isNamed, ReadOnlySpan<byte> key)
     {
@@ -132,7 +138,8 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
             return own.Shape;
         }
 
-        if ((isNamed ? own.Named : own.Declared) is not { } now || (written.Kind != WireKind.Object && text[0] < MemberNote.FirstStamp))
+        if ((isNamed ? own.Named : own.Declared) is not { } now
+            || (written.Kind != WireKind.Object && text[0] < MemberNote.FirstStamp))
             return written;
         return notes?.Find(key, now.Note.ClassName, Encoding.Latin1.GetString(text)) ?? written;
     }
@@ -222,7 +229,8 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
         var shape = WireShape.Of(writtenAs, sessions.CodecProvider);
         var (declared, named) = (MemberNote.Of(shape, named: null), MemberNote.Of(shape, type));
 
-        // Release 0.3.0 has one letter for a collection expression. So that records do not grow, only its note has the whole shape.
+        // Release 0.3.0 has one letter for a collection expression. So that records do not grow, only its note has the
+        // whole shape.
         byte[] suffix = writtenAs == type ? [Marker, .. Encoding.ASCII.GetBytes(shape.ToString())]
             : [Marker, named?.Stamp ?? (byte)WireKind.Unknown];
         return _types.GetOrAdd(type, new Described(shape, suffix, ClassOf(declared), ClassOf(named)));
@@ -232,5 +240,6 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
 
     /// <param name="Declared">Null if no member has a name.</param>
     /// <param name="Named">The same, for a value that names this type.</param>
-    private sealed record Described(WireShape Shape, byte[] Suffix, MemberNotes.OwnClass? Declared, MemberNotes.OwnClass? Named);
+    private sealed record Described(
+        WireShape Shape, byte[] Suffix, MemberNotes.OwnClass? Declared, MemberNotes.OwnClass? Named);
 }

@@ -37,7 +37,8 @@ internal static class Rejection
     private const byte LayoutNeeded = 6;
 
     /// <summary>True if the caller should repeat the operation with the layout of its types.</summary>
-    public static bool AsksForLayout(ReadOnlyMemory<byte> rejection) => rejection.Span is [FieldWriter.Format, LayoutNeeded, ..];
+    public static bool AsksForLayout(ReadOnlyMemory<byte> rejection) =>
+        rejection.Span is [FieldWriter.Format, LayoutNeeded, ..];
 
     /// <summary>Like <see cref="Encode(Exception)"/>, but keeps the types of the errors that collections have.</summary>
     public static byte[] OfCollection(Exception error) => error switch

@@ -23,7 +23,8 @@ internal ref struct ShapeComparison(
     private static readonly Misreading OtherSections = new(
         null, $"has changed between a class and a record, or has other base classes, {OtherValue} Give it {FormerType}");
 
-    private static readonly Misreading Failure = new(null, $"cannot take its stored value. If its type has changed, give it {FormerType}");
+    private static readonly Misreading Failure =
+        new(null, $"cannot take its stored value. If its type has changed, give it {FormerType}");
 
     private readonly ReadOnlySpan<byte> _value = value;
     private readonly ReadOnlySpan<byte> _key = key;
@@ -33,7 +34,9 @@ internal ref struct ShapeComparison(
 
     public static bool NamesType(Field field) => field.WireType != WireType.Extended && field.SchemaType == SchemaType.Encoded;
 
-    /// <summary>Returns the gravest difference; null if there is none, or if Orleans has failed outside of all members.</summary>
+    /// <summary>
+    /// Returns the gravest difference; null if there is none, or if Orleans has failed outside of all members.
+    /// </summary>
     public Misreading? Run(Type type)
     {
         var written = _shapes.IsEmpty ? null : types.ReadShape(ref _shapes, type, isNamed: false, _key);
@@ -88,7 +91,8 @@ internal ref struct ShapeComparison(
             read = read is { IsScalar: false } ? actual : read;
         }
 
-        var found = field.WireType == WireType.TagDelimited ? VisitMembers(written, read) : VisitScalar(written, read, field.WireType);
+        var found = field.WireType == WireType.TagDelimited
+            ? VisitMembers(written, read) : VisitScalar(written, read, field.WireType);
         return Misreading.Graver(found, start < failedAt && failedAt <= _reader.Position ? Failure : null);
     }
 
@@ -107,7 +111,8 @@ internal ref struct ShapeComparison(
         RuntimeHelpers.EnsureSufficientExecutionStack();
         var (section, id, items) = (0, 0u, 0u);
         var found = written is null || read is null || written == read ? null : written.FindMove(read);
-        var hasOtherSections = written?.Kind == WireKind.Object && read?.Kind == WireKind.Object && read.Sections != written.Sections;
+        var hasOtherSections = written?.Kind == WireKind.Object && read?.Kind == WireKind.Object
+            && read.Sections != written.Sections;
         for (var start = _reader.Position; _reader.ReadFieldHeader() is { IsEndObject: false } field; start = _reader.Position)
         {
             if (field.IsEndBaseFields)
@@ -119,12 +124,14 @@ internal ref struct ShapeComparison(
             id += field.FieldIdDelta;
             var place = (section, read?.HasPairs == true && id == WireShape.PairId ? id + (items++ % 2) : id);
             var (before, now) = (written?.Members.GetValueOrDefault(place), read?.Members.GetValueOrDefault(place));
-            found = Misreading.Graver(found, Visit(before?.Shape, now?.Shape, field, start)?.In(read?.HasNames == true ? now?.Name : null));
+            found = Misreading.Graver(
+                found, Visit(before?.Shape, now?.Shape, field, start)?.In(read?.HasNames == true ? now?.Name : null));
             if (hasOtherSections && before?.Shape is not null && now?.Shape is null && read!.Members.Count > 0)
                 found = Misreading.Graver(found, OtherSections);
         }
 
-        // Orleans counts the ends of sections. With another number, it takes the fields that follow for those of another object.
+        // Orleans counts the ends of sections. With another number, it takes the fields that follow for those of another
+        // object.
         if (hasOtherSections && (failedAt > 0 || _value[(int)_reader.Position..].ContainsAnyExcept(EndOfObject, EndOfSection)))
             found = Misreading.Graver(found, OtherSections);
 

@@ -4,7 +4,9 @@ using Orleans.Configuration;
 
 namespace Orleans.Replication.Groups.States;
 
-/// <summary>Answers code that is probably wrong, but may be right: with one warning, or with an exception. Thread-safe.</summary>
+/// <summary>
+/// Answers code that is probably wrong, but may be right: with one warning, or with an exception. Thread-safe.
+/// </summary>
 /// <param name="isStrict">See <see cref="RaftReplicationOptions.StrictGrains"/>.</param>
 internal sealed partial class Strictness(bool isStrict, ILogger logger)
 {
@@ -21,7 +23,8 @@ internal sealed partial class Strictness(bool isStrict, ILogger logger)
     public void Report(object subject, Func<string> describe)
     {
         if (isStrict)
-            throw new ReplicationConfigurationException($"{describe()} {nameof(RaftReplicationOptions.StrictGrains)} refuses this. Nothing was written.");
+            throw new ReplicationConfigurationException(
+                $"{describe()} {nameof(RaftReplicationOptions.StrictGrains)} refuses this. Nothing was written.");
         if (IsFirst(subject))
             LogDoubt(describe().ReplaceLineEndings(" "));
     }
@@ -33,7 +36,8 @@ internal sealed partial class Strictness(bool isStrict, ILogger logger)
             LogUnshared(state, member);
     }
 
-    private bool IsFirst(object subject) => !_logged.ContainsKey(subject) && _logged.Count < MaxWarnings && _logged.TryAdd(subject, true);
+    private bool IsFirst(object subject) =>
+        !_logged.ContainsKey(subject) && _logged.Count < MaxWarnings && _logged.TryAdd(subject, true);
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "{Problem} The option StrictGrains would refuse this.")]
     private partial void LogDoubt(string problem);

@@ -69,7 +69,9 @@ internal sealed class WireShape(WireKind kind)
     /// <summary>The members with an <see cref="IdAttribute"/>. The others are numbered by their position.</summary>
     public HashSet<(int Section, uint Id)> ExplicitIds => field ??= [];
 
-    /// <summary>For an object that was parsed: the names of its members, from each <see cref="MemberNote"/> of its shape.</summary>
+    /// <summary>
+    /// For an object that was parsed: the names of its members, from each <see cref="MemberNote"/> of its shape.
+    /// </summary>
     public List<Dictionary<(int Section, uint Id), string>> NotedNames => field ??= [];
 
     public static WireShape Of(Type type, IFieldCodecProvider codecs) => Create(type, codecs, [], depth: 0);
@@ -99,9 +101,12 @@ internal sealed class WireShape(WireKind kind)
         where collection.IsAssignableTo(declared)
         select collection).FirstOrDefault() ?? named;
 
-    /// <summary>Compares this stored object with a class. The answer is kept, because many records and items have one shape.</summary>
+    /// <summary>
+    /// Compares this stored object with a class. The answer is kept, because many records and items have one shape.
+    /// </summary>
     public Misreading? FindMove(WireShape read) =>
-        (_moves ??= new(concurrencyLevel: 1, capacity: 1)).GetOrAdd(read, static (read, written) => MovedMembers.Find(written, read), this);
+        (_moves ??= new(concurrencyLevel: 1, capacity: 1)).GetOrAdd(
+            read, static (read, written) => MovedMembers.Find(written, read), this);
 
     /// <summary>Returns each object of this shape once, in the order of the text.</summary>
     public List<WireShape> Objects()
@@ -149,7 +154,8 @@ internal sealed class WireShape(WireKind kind)
         foreach (var member in members?.All.OrderBy(member => (member.Section, member.Id)).ToList() ?? [])
             shape.Members[(member.Section, member.Id)] = (Create(member.Type, codecs, known, depth + 1), member.Member.Name);
         shape.HasNames = shape.Members.Count > 0 && type.Assembly != typeof(IFieldCodec).Assembly;
-        shape.ExplicitIds.UnionWith(members?.All.Where(member => member.HasId).Select(member => (member.Section, member.Id)) ?? []);
+        shape.ExplicitIds.UnionWith(
+            members?.All.Where(member => member.HasId).Select(member => (member.Section, member.Id)) ?? []);
         if (firstItem is { } id)
         {
             shape.HasPairs = id == PairId && type.GenericTypeArguments.Length == 2;
@@ -175,7 +181,8 @@ internal sealed class WireShape(WireKind kind)
     {
         for (var codec = codecs.TryGetCodec(type)?.GetType(); codec is not null; codec = codec.BaseType)
         {
-            if (codec.GenericTypeArguments is [_, var surrogate, ..] && SurrogateCodecs.Contains(codec.GetGenericTypeDefinition()))
+            if (codec.GenericTypeArguments is [_, var surrogate, ..]
+                && SurrogateCodecs.Contains(codec.GetGenericTypeDefinition()))
                 return surrogate;
         }
 

@@ -7,8 +7,9 @@ namespace Orleans.Replication.Groups.TypeNames;
 
 /// <summary>Keeps the notes of member names in the <see cref="TypeNameTable"/>. Thread-safe.</summary>
 /// <remarks>
-/// Nobody removes a note, because a backup or a grain that is never called can still have a record of its shape. So their size is
-/// limited. The limit also protects silos of 0.3.0, which read the whole table at their start, and copy it into each export.
+/// Nobody removes a note, because a backup or a grain that is never called can still have a record of its shape. So their
+/// size is limited. The limit also protects silos of 0.3.0, which read the whole table at their start, and copy it into
+/// each export.
 /// </remarks>
 internal sealed partial class NoteStore(TypeNameClient table, LifecycleLoops loops, TimeProvider time, ILogger logger)
     : INoteStore, IDisposable
@@ -41,7 +42,8 @@ internal sealed partial class NoteStore(TypeNameClient table, LifecycleLoops loo
         List<TypeAlias>? notes = null;
         await RepeatAsync(async () =>
         {
-            notes = await table.ReadOwnCopyAsync(TypeNameTable.Prefix(NameOf(grainType, stateName)), _stopping.Token).ConfigureAwait(false);
+            notes = await table.ReadOwnCopyAsync(
+                TypeNameTable.Prefix(NameOf(grainType, stateName)), _stopping.Token).ConfigureAwait(false);
             return true;
         }).ConfigureAwait(false);
         return notes?.ConvertAll(note => note.Alias) ?? [];
@@ -58,7 +60,8 @@ internal sealed partial class NoteStore(TypeNameClient table, LifecycleLoops loo
         }
 
         // The caller may be the leader's loop.
-        _ = Task.Run(() => loops.Run("noting of member names", _ => AddWaitingAsync(), _stopping.Token), CancellationToken.None);
+        _ = Task.Run(
+            () => loops.Run("noting of member names", _ => AddWaitingAsync(), _stopping.Token), CancellationToken.None);
     }
 
     /// <remarks>The source has no timer, and running tasks still ask it for its token. So it is only cancelled.</remarks>
@@ -68,7 +71,9 @@ internal sealed partial class NoteStore(TypeNameClient table, LifecycleLoops loo
 
     private static string TypeOf(TypeAlias note) => note.Name.Split('/')[0];
 
-    /// <summary>Runs while a note waits. A note leaves the list only after it is stored, so that no second run starts.</summary>
+    /// <summary>
+    /// Runs while a note waits. A note leaves the list only after it is stored, so that no second run starts.
+    /// </summary>
     private async Task AddWaitingAsync()
     {
         while (true)
@@ -114,7 +119,8 @@ internal sealed partial class NoteStore(TypeNameClient table, LifecycleLoops loo
 
     private async Task RepeatAsync(Func<Task<bool>> attempt)
     {
-        for (var pause = TypeNameClient.Pauses.First; !_stopping.IsCancellationRequested; pause = TypeNameClient.Pauses.After(pause))
+        for (var pause = TypeNameClient.Pauses.First; !_stopping.IsCancellationRequested; pause = TypeNameClient.Pauses.After(
+            pause))
         {
             try
             {
@@ -128,7 +134,8 @@ internal sealed partial class NoteStore(TypeNameClient table, LifecycleLoops loo
             catch (Exception error)
                 when (error is ReplicationException or ArgumentException or InvalidOperationException or OperationCanceledException)
             {
-                // The names are too long, or this process cannot use the group, or it stops. Another attempt would end the same.
+                // The names are too long, or this process cannot use the group, or it stops. Another attempt would end
+                // the same.
                 LogFailed(error);
                 return;
             }
@@ -138,7 +145,8 @@ internal sealed partial class NoteStore(TypeNameClient table, LifecycleLoops loo
     }
 
     [LoggerMessage(Level = LogLevel.Warning,
-        Message = "The member names of '{State}' are not noted. The limits are {Bytes} bytes in all, {NoteBytes} bytes for one class, and "
+        Message = "The member names of '{State}' are not noted. The limits are {Bytes} bytes in all, "
+            + "{NoteBytes} bytes for one class, and "
             + "{Notes} notes for one grain type. Without a note, not every moved member is detected.")]
     private partial void LogFull(string state, int bytes, int noteBytes, int notes);
 

@@ -68,7 +68,9 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     /// <param name="state">The grain and the name under which the members are noted; default for none.</param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
     /// <exception cref="ReplicationUnavailableException">A name must be looked up, and the group <c>default</c> did not answer.</exception>
-    /// <exception cref="InvalidDataException">No class was found for a name, or two; or a member has another type or place.</exception>
+    /// <exception cref="InvalidDataException">
+    /// No class was found for a name, or two; or a member has another type or place.
+    /// </exception>
     public async ValueTask<T?> ReadAsync<T>(
         IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, Reader<T>? read = null,
         (GrainId Grain, string Name) state = default, CancellationToken cancellationToken = default)

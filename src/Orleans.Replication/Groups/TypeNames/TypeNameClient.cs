@@ -24,7 +24,8 @@ internal sealed class TypeNameClient(IServiceProvider services)
 
     public async Task AddAsync(IEnumerable<TypeAlias> pairs, CancellationToken stopping)
     {
-        var limit = Math.Min(MaxBatchBytes, services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.MaxCommandBytes);
+        var limit = Math.Min(
+            MaxBatchBytes, services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.MaxCommandBytes);
         var (batch, bytes) = (new List<TypeAlias>(), 0);
         foreach (var pair in pairs)
         {
@@ -47,7 +48,9 @@ internal sealed class TypeNameClient(IServiceProvider services)
     public Task<List<TypeAlias>?> ReadAsync(byte[] prefix, CancellationToken cancellationToken) =>
         ReadAsync(prefix, mayBeStale: false, cancellationToken);
 
-    /// <summary>Like <see cref="ReadAsync(byte[], CancellationToken)"/>, but a replica in this process answers without its leader.</summary>
+    /// <summary>
+    /// Like <see cref="ReadAsync(byte[], CancellationToken)"/>, but a replica in this process answers without its leader.
+    /// </summary>
     public Task<List<TypeAlias>?> ReadOwnCopyAsync(byte[] prefix, CancellationToken cancellationToken) =>
         ReadAsync(prefix, mayBeStale: true, cancellationToken);
 
@@ -65,7 +68,8 @@ internal sealed class TypeNameClient(IServiceProvider services)
     private async Task<bool> HasTableAsync(CancellationToken cancellationToken)
     {
         if (services.GetService<AccessClient>() is not { } access)
-            return services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default).ClusterVersion >= TypeNameTable.Since;
+            return services.GetRequiredService<IReplicationHost>().GetGroup(
+                ReplicationGroups.Default).ClusterVersion >= TypeNameTable.Since;
 
         // Each answer of a silo reports the version.
         if (!access.HasVersion3)

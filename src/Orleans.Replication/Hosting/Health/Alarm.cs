@@ -75,7 +75,9 @@ internal sealed record Alarm(string Name, bool IsFailure, string Title, string M
         }
     }
 
-    /// <summary>The registration needs the result of <see cref="CreateRunner"/> as a singleton, with the name as its key.</summary>
+    /// <summary>
+    /// The registration needs the result of <see cref="CreateRunner"/> as a singleton, with the name as its key.
+    /// </summary>
     public HealthCheckRegistration ToRegistration(HealthStatus failureStatus = HealthStatus.Unhealthy) => new(
         $"raft-replication-{Name}", services => services.GetRequiredKeyedService<CheckRunner>(Name),
         IsFailure ? failureStatus : HealthStatus.Degraded, Tags);
@@ -83,7 +85,9 @@ internal sealed record Alarm(string Name, bool IsFailure, string Title, string M
     public CheckRunner CreateRunner(IServiceProvider services) =>
         new(() => Check!(services), services.GetService<TimeProvider>() ?? TimeProvider.System);
 
-    /// <summary>Runs the check without the application's health service, which may be missing. Waits for a current result.</summary>
+    /// <summary>
+    /// Runs the check without the application's health service, which may be missing. Waits for a current result.
+    /// </summary>
     /// <returns>Null if it is healthy.</returns>
     public async Task<CheckProblem?> FindAsync(IServiceProvider services, TimeProvider time, CancellationToken cancellationToken)
     {

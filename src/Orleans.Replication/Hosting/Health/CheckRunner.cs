@@ -35,13 +35,15 @@ internal sealed class CheckRunner(Func<IHealthCheck> create, TimeProvider time) 
         return (run.IsCompleted ? run.Result : previous)?.Result;
     }
 
-    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    public async Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context, CancellationToken cancellationToken = default)
     {
         var (run, startedAt, previous) = Start();
         var isRecent = previous is not null && time.GetElapsedTime(previous.EndedAt) < MaxAge;
 
         // While the peers are known to be slow, a probe does not wait at all.
-        if (!run.IsCompleted && !(isRecent && previous!.WasSlow) && MaxWait - time.GetElapsedTime(startedAt) is { Ticks: > 0 } wait)
+        if (!run.IsCompleted && !(isRecent && previous!.WasSlow)
+            && MaxWait - time.GetElapsedTime(startedAt) is { Ticks: > 0 } wait)
         {
             await ((Task)run).WaitAsync(wait, time, cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellationToken.ThrowIfCancellationRequested();
@@ -49,14 +51,17 @@ internal sealed class CheckRunner(Func<IHealthCheck> create, TimeProvider time) 
 
         // An old healthy result from peers that were fast proves nothing, now that they are not.
         var result = run.IsCompleted ? (await run.ConfigureAwait(false)).Result
-            : previous is not null && (isRecent || previous.WasSlow || previous.Result.Status != HealthStatus.Healthy) ? previous.Result
+            : previous is not null && (isRecent || previous.WasSlow || previous.Result.Status != HealthStatus.Healthy)
+                ? previous.Result
             : HealthCheckResult.Degraded(Pending);
         return result.Status == HealthStatus.Unhealthy
             ? new(context.Registration.FailureStatus, result.Description, result.Exception, result.Data)
             : result;
     }
 
-    /// <remarks>A check that does not wait ends within the lock. So no other probe finds it in progress, and takes it for slow.</remarks>
+    /// <remarks>
+    /// A check that does not wait ends within the lock. So no other probe finds it in progress, and takes it for slow.
+    /// </remarks>
     private (Task<Outcome> Run, long StartedAt, Outcome? Previous) Start()
     {
         lock (_lock)

@@ -140,7 +140,8 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     /// <exception cref="ArgumentException">The event is too large, or its objects are nested too deeply.</exception>
     protected override JournalSubmission<TEvent> MakeSubmissionEntry(TEvent entry)
     {
-        var bytes = renamed.Members.Append<TEvent>(serializer, Nesting.Serialize(serializer, entry, "The event").ToMemory(), state: Noted);
+        var bytes = renamed.Members.Append<TEvent>(
+            serializer, Nesting.Serialize(serializer, entry, "The event").ToMemory(), state: Noted);
         return bytes.Length <= _maxEventBytes
             ? new() { Entry = entry, Bytes = bytes }
             : throw new ArgumentException(

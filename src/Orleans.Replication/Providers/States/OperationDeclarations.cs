@@ -14,9 +14,11 @@ internal sealed class OperationDeclarations(IOptions<GrainTypeOptions> grains) :
             from constructor in grainClass.GetConstructors()
             from parameter in constructor.GetParameters()
             let type = parameter.ParameterType
-            where type.IsGenericType && type.GetGenericTypeDefinition() == typeof(IReplicatedState<>) && !type.ContainsGenericParameters
+            where type.IsGenericType && type.GetGenericTypeDefinition() == typeof(IReplicatedState<>)
+                && !type.ContainsGenericParameters
             select type.GenericTypeArguments[0];
-        var problems = states.Distinct().SelectMany(state => new StateMethods(state).All).Select(method => method.Problem).OfType<string>();
+        var problems = states.Distinct().SelectMany(state => new StateMethods(state).All).Select(
+            method => method.Problem).OfType<string>();
         if (string.Join(' ', problems.Distinct()) is { Length: > 0 } message)
             throw new ReplicationConfigurationException(message);
     }

@@ -95,14 +95,19 @@ internal sealed class OperationRunner(IServiceProvider services)
         return CommandOutcome.Ok(outcome.Result);
     }
 
-    /// <summary>Logs what the application's code has thrown. A refusal of ours reaches the caller in full, and is left out.</summary>
+    /// <summary>
+    /// Logs what the application's code has thrown. A refusal of ours reaches the caller in full, and is left out.
+    /// </summary>
     public void LogFault(ReadOnlyMemory<byte> operation, ReadOnlySpan<byte> key, Exception error)
     {
         if (error is not (OperationNotYetAvailableException or UnreadableStateException or LayoutNeededException))
             Faults.Log(() => TypeOf(operation), key, error);
     }
 
-    /// <summary>Returns the type name of a serialized operation, or the name of its method. The type does not need to exist on this silo.</summary>
+    /// <summary>
+    /// Returns the type name of a serialized operation, or the name of its method. The type does not need to exist on
+    /// this silo.
+    /// </summary>
     public string TypeOf(ReadOnlyMemory<byte> operation)
     {
         if (MethodOf(operation) is { } method)
@@ -136,7 +141,9 @@ internal sealed class OperationRunner(IServiceProvider services)
     }
 
     /// <summary>Deserializes an operation.</summary>
-    /// <returns>The operation, and the number of its bytes. A request for the <see cref="BuildCheck"/> may follow them.</returns>
+    /// <returns>
+    /// The operation, and the number of its bytes. A request for the <see cref="BuildCheck"/> may follow them.
+    /// </returns>
     /// <exception cref="OperationNotYetAvailableException">This build cannot read it.</exception>
     /// <exception cref="LayoutNeededException">The same, and the caller's layout may show why.</exception>
     public (object Operation, int Length) Read(ReadOnlyMemory<byte> operation, ReadOnlySpan<byte> key)
@@ -144,7 +151,8 @@ internal sealed class OperationRunner(IServiceProvider services)
         var length = Nesting.Check(operation.Span, "An operation on", key).Length;
         try
         {
-            return (_serializer.Deserialize<object>(operation) ?? throw new InvalidOperationException("The operation is null."), length);
+            return (_serializer.Deserialize<object>(operation)
+                ?? throw new InvalidOperationException("The operation is null."), length);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -172,7 +180,9 @@ internal sealed class OperationRunner(IServiceProvider services)
         }
     }
 
-    /// <summary>Returns a name such as "Stock.Reserve"; null if the operation is not a call on a state that this build has.</summary>
+    /// <summary>
+    /// Returns a name such as "Stock.Reserve"; null if the operation is not a call on a state that this build has.
+    /// </summary>
     private string? MethodOf(ReadOnlyMemory<byte> operation)
     {
         using var session = _serializer.SessionPool.GetSession();
@@ -189,7 +199,9 @@ internal sealed class OperationRunner(IServiceProvider services)
         }
     }
 
-    /// <summary>Finds the types of an operation without reading its members. Returns null if this build lacks its class.</summary>
+    /// <summary>
+    /// Finds the types of an operation without reading its members. Returns null if this build lacks its class.
+    /// </summary>
     private OperationTypes? TypesOf(ReadOnlyMemory<byte> operation)
     {
         using var session = _serializer.SessionPool.GetSession();
@@ -271,7 +283,8 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
         var isSame = mayOnlyLook && unchanged.Length <= record.Length && record.Span.StartsWith(unchanged.Whole().Span);
 
         // Another build has written the record. An operation that only looks must not drop the members that this build lacks.
-        if (!isSame && (mayOnlyLook || typeof(TState).IsValueType) && !before.IsEmpty && !RecordedTypes.AreSame(before, record.Span))
+        if (!isSame && (mayOnlyLook || typeof(TState).IsValueType) && !before.IsEmpty
+            && !RecordedTypes.AreSame(before, record.Span))
         {
             record = record.ToArray();
             isSame = record.Span.SequenceEqual(Write(Read(key, before), key).Span);
@@ -280,9 +293,12 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
         return (answer.WrittenMemory.ToArray(), isSame ? default : record, after);
     }
 
-    /// <summary>False if the operation's <c>Apply</c> declares the state that it returns as a reference that is not nullable.</summary>
+    /// <summary>
+    /// False if the operation's <c>Apply</c> declares the state that it returns as a reference that is not nullable.
+    /// </summary>
     private bool AllowsNull(Type operation) => _allowsNull ??=
-        new NullabilityInfoContext().Create(operation.GetInterfaceMap(typeof(IReplicatedOperation<TState, TResult>)).TargetMethods[0].ReturnParameter)
+        new NullabilityInfoContext().Create(
+            operation.GetInterfaceMap(typeof(IReplicatedOperation<TState, TResult>)).TargetMethods[0].ReturnParameter)
             .GenericTypeArguments[0].ReadState != NullabilityState.NotNull;
 
     private TState Read(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before)

@@ -13,7 +13,9 @@ internal sealed class OperationSender(Serializer serializer, BuildCheck builds, 
     private readonly Serializer<object> _operations = serializer.GetSerializer<object>();
 
     /// <summary>Serializes an operation, and requests the <see cref="BuildCheck"/>.</summary>
-    /// <returns>What to append to these bytes if the leader <see cref="Rejection.AsksForLayout">asks for the layout</see>.</returns>
+    /// <returns>
+    /// What to append to these bytes if the leader <see cref="Rejection.AsksForLayout">asks for the layout</see>.
+    /// </returns>
     /// <exception cref="ArgumentException">Its objects are nested too deeply.</exception>
     public byte[] Write<TState, TResult>(object operation, FieldWriter destination, ReadOnlySpan<byte> key)
     {
@@ -40,6 +42,7 @@ internal sealed class OperationSender(Serializer serializer, BuildCheck builds, 
     }
 
     private void Warn(Type operation, string loss) => strictness?.Report((operation, loss), () =>
-        $"The operation {operation} has run on a leader with another build, and may have lost a value. {loss} Finish the rollout "
+        $"The operation {operation} has run on a leader with another build, and may have lost a "
+        + $"value. {loss} Finish the rollout "
         + "before you use a new member. To remove a member, mark it [Obsolete] one release earlier.");
 }

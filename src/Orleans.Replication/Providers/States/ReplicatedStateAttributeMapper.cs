@@ -43,7 +43,8 @@ internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper
         var group = context.ActivationServices.GetRoute(DataNames.States, metadata.Group, metadata.Group).For(context.GrainId);
         var reference = new StateReference<TState>(context.GrainId, metadata.StateName, metadata.Group);
         var state = new ReplicatedState<TState>(
-            group, reference, context.GrainId, context.ActivationServices, metadata.Consistency, MaxStalenessOf(metadata), isReplicatedGrain)
+            group, reference, context.GrainId, context.ActivationServices, metadata.Consistency,
+                MaxStalenessOf(metadata), isReplicatedGrain)
         {
             Guard = GuardOf(context, isReplicatedGrain),
         };
@@ -59,10 +60,12 @@ internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper
             .Open(new DictionaryReference<TKey, TValue>(context.GrainId, metadata.StateName, metadata.Group));
 
     private static ReplicatedLog<T> CreateLog<T>(IGrainContext context, ReplicatedStateAttribute metadata, bool _) =>
-        CollectionsOf(context, metadata, guard: null).Open(new LogReference<T>(context.GrainId, metadata.StateName, metadata.Group));
+        CollectionsOf(context, metadata, guard: null).Open(
+            new LogReference<T>(context.GrainId, metadata.StateName, metadata.Group));
 
     private static WriteGuard? GuardOf(IGrainContext context, bool isReplicatedGrain) =>
-        isReplicatedGrain ? new(context.ActivationServices.GetRequiredService<Strictness>(), isReplicatedGrain, declarations: null) : null;
+        isReplicatedGrain
+            ? new(context.ActivationServices.GetRequiredService<Strictness>(), isReplicatedGrain, declarations: null) : null;
 
     private static CollectionSource CollectionsOf(IGrainContext context, ReplicatedStateAttribute metadata, WriteGuard? guard)
     {

@@ -57,7 +57,8 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
     {
         var encoder = TransactionEncoder.Of(transaction, name, Guard, services);
         var group = FindRoute().For(encoder.Grains);
-        return await encoder.ProposeAsync(group, OriginFormat.Encode(new(group.PeerId, Caller)), cancellationToken).ConfigureAwait(false);
+        return await encoder.ProposeAsync(group, OriginFormat.Encode(new(group.PeerId, Caller)), cancellationToken)
+            .ConfigureAwait(false);
     }
 
     /// <inheritdoc/>
@@ -147,7 +148,8 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     public WriteGuard? Guard { get; private init; }
 
     /// <summary>Null also if the transaction may replace data. Its conditions are added before its steps.</summary>
-    public WriteGuard? OverwriteGuard => MayOverwrite || _required.Exists(condition => condition.Version is not null) ? null : Guard;
+    public WriteGuard? OverwriteGuard =>
+        MayOverwrite || _required.Exists(condition => condition.Version is not null) ? null : Guard;
 
     private bool MayOverwrite { get; init; }
 
@@ -158,7 +160,8 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
 
     /// <summary>Encodes the parts of a transaction.</summary>
     /// <exception cref="ArgumentException">The transaction is invalid.</exception>
-    public static TransactionEncoder Of(GroupTransaction transaction, string group, WriteGuard? guard, IServiceProvider services)
+    public static TransactionEncoder Of(
+        GroupTransaction transaction, string group, WriteGuard? guard, IServiceProvider services)
     {
         ArgumentNullException.ThrowIfNull(transaction);
         if (transaction.Parts is 0 or > GroupTransaction.MaxParts)
@@ -227,14 +230,17 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
 
     /// <summary>Commits the transaction, and creates the result for the caller.</summary>
     /// <exception cref="TransactionRejectedException">An operation was rejected.</exception>
-    public async ValueTask<TransactionResult> ProposeAsync(IGroupClient client, byte[] origin, CancellationToken cancellationToken)
+    public async ValueTask<TransactionResult> ProposeAsync(
+        IGroupClient client, byte[] origin, CancellationToken cancellationToken)
     {
-        var answer = TransactionAnswer.Parse((await client.ProposeAsync(Encode(origin), cancellationToken).ConfigureAwait(false)).Payload);
+        var answer = TransactionAnswer.Parse(
+            (await client.ProposeAsync(Encode(origin), cancellationToken).ConfigureAwait(false)).Payload);
         if (answer.Rejected is not { } rejected || !Rejection.AsksForLayout(rejected.Rejection))
             return Decode(answer);
         foreach (var (layout, step) in _layouts)
             _steps[step] = _steps[step] with { Body = (byte[])[.. _steps[step].Body.Span, .. layout] };
-        return Decode(TransactionAnswer.Parse((await client.ProposeAsync(Encode(origin), cancellationToken).ConfigureAwait(false)).Payload));
+        return Decode(TransactionAnswer.Parse(
+            (await client.ProposeAsync(Encode(origin), cancellationToken).ConfigureAwait(false)).Payload));
     }
 
     private TransactionResult Decode(TransactionAnswer answer)

@@ -61,7 +61,8 @@ internal static class JsonDefaults
         async Task<int> CountLostWithoutDefaultsAsync()
         {
             using var written = new MemoryStream();
-            var copy = new Copy(await json.DeserializeAsync<T>(stored.ToStream(), cancellationToken).ConfigureAwait(false), typeof(T));
+            var copy = new Copy(
+                await json.DeserializeAsync<T>(stored.ToStream(), cancellationToken).ConfigureAwait(false), typeof(T));
             await json.SerializeAsync(copy, written, cancellationToken).ConfigureAwait(false);
             return copy.CountLost(stored, new(written.ToArray()));
         }
@@ -116,7 +117,8 @@ internal static class JsonDefaults
             return whole;
         }
 
-        public override void WriteJson(JsonWriter writer, object? value, JsonSerializer serializer) => throw new NotSupportedException();
+        public override void WriteJson(JsonWriter writer, object? value, JsonSerializer serializer) =>
+            throw new NotSupportedException();
     }
 
     /// <summary>Converts nothing, but is asked about each type. It notes those that can skip a name without an error.</summary>
@@ -138,7 +140,8 @@ internal static class JsonDefaults
         public override object ReadJson(JsonReader reader, Type objectType, object? existingValue, JsonSerializer serializer) =>
             throw new NotSupportedException();
 
-        public override void WriteJson(JsonWriter writer, object? value, JsonSerializer serializer) => throw new NotSupportedException();
+        public override void WriteJson(JsonWriter writer, object? value, JsonSerializer serializer) =>
+            throw new NotSupportedException();
     }
 
     /// <summary>A reading that is serialized only for its names. A member whose getter throws counts as found.</summary>
@@ -149,7 +152,8 @@ internal static class JsonDefaults
 
         public void Write(JsonWriter writer, JsonSerializer serializer)
         {
-            (serializer.DefaultValueHandling, serializer.NullValueHandling) = (DefaultValueHandling.Include, NullValueHandling.Include);
+            (serializer.DefaultValueHandling, serializer.NullValueHandling) =
+                (DefaultValueHandling.Include, NullValueHandling.Include);
             serializer.Error += (_, failure) =>
             {
                 _failed.Add($"{failure.ErrorContext.Member}");
@@ -158,7 +162,8 @@ internal static class JsonDefaults
             serializer.Serialize(writer, value, type);
         }
 
-        public int CountLost(BinaryData stored, BinaryData written) => NamesIn(stored).Except(NamesIn(written).Concat(_failed)).Count();
+        public int CountLost(BinaryData stored, BinaryData written) =>
+            NamesIn(stored).Except(NamesIn(written).Concat(_failed)).Count();
 
         private static IEnumerable<string> NamesIn(BinaryData json)
         {
@@ -173,9 +178,11 @@ internal static class JsonDefaults
 
     private sealed class CopyWriter : JsonConverter<Copy>
     {
-        public override void WriteJson(JsonWriter writer, Copy? value, JsonSerializer serializer) => value!.Write(writer, serializer);
+        public override void WriteJson(JsonWriter writer, Copy? value, JsonSerializer serializer) =>
+            value!.Write(writer, serializer);
 
-        public override Copy ReadJson(JsonReader reader, Type objectType, Copy? existingValue, bool hasExistingValue, JsonSerializer serializer) =>
+        public override Copy ReadJson(
+            JsonReader reader, Type objectType, Copy? existingValue, bool hasExistingValue, JsonSerializer serializer) =>
             throw new NotSupportedException();
     }
 }

@@ -152,7 +152,8 @@ internal sealed partial class RaftGrainStorage(
         string stateName, GrainId grainId, T state, CancellationToken cancellationToken)
     {
         var record = await GrainStateSerializer.WriteAsync(options.GrainStorageSerializer, state, cancellationToken).ConfigureAwait(false);
-        return Renamed?.Members.Append<T>(options.GrainStorageSerializer, record, GrainRecord.HeaderBytes, (grainId, stateName)) ?? record;
+        return Renamed?.Members.Append<T>(
+            options.GrainStorageSerializer, record, GrainRecord.HeaderBytes, (grainId, stateName)) ?? record;
     }
 
     private async ValueTask<T?> DeserializeAsync<T>(string stateName, GrainId grainId, ReadOnlyMemory<byte> state, long version, CancellationToken cancellationToken)
@@ -160,7 +161,8 @@ internal sealed partial class RaftGrainStorage(
         try
         {
             var reading = Renamed?.ReadAsync<T>(
-                    options.GrainStorageSerializer, state, GrainStateSerializer.ReadAsync<T>, (grainId, stateName), cancellationToken)
+                    options.GrainStorageSerializer, state, GrainStateSerializer.ReadAsync<T>,
+                        (grainId, stateName), cancellationToken)
                 ?? GrainStateSerializer.ReadAsync<T>(options.GrainStorageSerializer, state, cancellationToken);
             return await reading.ConfigureAwait(false);
         }

@@ -24,7 +24,8 @@ namespace Orleans.Replication.Providers.Streams;
 internal sealed class StreamFilters(InternalParts parts, IServiceProvider services)
     : IConfigurationValidator, ILifecycleParticipant<ISiloLifecycle>
 {
-    private bool HasStreams => services.GetRequiredService<IServiceProviderIsService>().IsService(typeof(IStreamSubscriptionManagerAdmin));
+    private bool HasStreams =>
+        services.GetRequiredService<IServiceProviderIsService>().IsService(typeof(IStreamSubscriptionManagerAdmin));
 
     /// <summary>Replicated grains need the filters for the streams of any provider.</summary>
     public static void AddTo(IServiceCollection services)
@@ -49,7 +50,9 @@ internal sealed class StreamFilters(InternalParts parts, IServiceProvider servic
         services.Insert(0, ServiceDescriptor.Singleton<IOutgoingGrainCallFilter, DeliveryFilter>());
     }
 
-    /// <exception cref="NotSupportedException">A feature of this silo would lose events with this version of Orleans.</exception>
+    /// <exception cref="NotSupportedException">
+    /// A feature of this silo would lose events with this version of Orleans.
+    /// </exception>
     public void ValidateConfiguration()
     {
         foreach (var name in services.GetServices<RaftStreamProvider>().Select(provider => provider.Name))
@@ -57,13 +60,16 @@ internal sealed class StreamFilters(InternalParts parts, IServiceProvider servic
             var kinds = services.GetRequiredService<IOptionsMonitor<StreamPubSubOptions>>().Get(name).PubSubType;
             parts.Require(
                 $"Stream provider '{name}'",
-                [.. StreamParts.ForDelivery, .. kinds == StreamPubSubType.ImplicitOnly ? [] : StreamParts.ForExplicitSubscriptions]);
-            parts.Prefer("When a silo stops, subscribers can get an error for an event that still arrives.", StreamParts.ReportError);
+                [.. StreamParts.ForDelivery,
+                    .. kinds == StreamPubSubType.ImplicitOnly ? [] : StreamParts.ForExplicitSubscriptions]);
+            parts.Prefer(
+                "When a silo stops, subscribers can get an error for an event that still arrives.", StreamParts.ReportError);
             parts.Prefer("A stopping silo leaves all its streams at once, which can make their group busy.", StreamParts.Leave);
         }
 
         // With the registry's interface, the SubscriptionFilter refuses only those grains that really subscribe.
-        if (HasStreams && services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes.Any(ReplicatedSubscribers.IsReplicated))
+        if (HasStreams && services.GetRequiredService<IOptions<GrainTypeOptions>>().Value.Classes.Any(
+            ReplicatedSubscribers.IsReplicated))
             parts.Require("A silo with streams and [Replicated] grains", StreamParts.Registry);
     }
 

@@ -10,10 +10,12 @@ namespace Orleans.Replication.Providers.Streams;
 
 /// <inheritdoc cref="IStreamSilo"/>
 [Alias("Orleans.Replication.StreamSilo")]
-internal sealed class StreamSilo(GrainId id, Silo silo, ILoggerFactory loggers, ReplicatedSubscribers subscribers, IServiceProvider services)
+internal sealed class StreamSilo(
+    GrainId id, Silo silo, ILoggerFactory loggers, ReplicatedSubscribers subscribers, IServiceProvider services)
     : GrainService(id, silo, loggers), IStreamSilo
 {
-    public Task<byte[]> Report() => Task.FromResult(services.GetService<StreamAdministration>()?.DescribeLocal().ToByteArray() ?? []);
+    public Task<byte[]> Report() =>
+        Task.FromResult(services.GetService<StreamAdministration>()?.DescribeLocal().ToByteArray() ?? []);
 
     public Task<bool> RefusesWrites() => Task.FromResult(services.GetRequiredService<Outages>().RefusesWrites());
 
@@ -26,7 +28,8 @@ internal sealed class StreamSilo(GrainId id, Silo silo, ILoggerFactory loggers, 
         if (!subscribers.Owns(grain, subscription))
             return (false, null);
         var (runtime, call) = (services.GetRequiredService<IGrainReferenceRuntime>(), (IInvokable)request);
-        var target = (GrainReference)runtime.Cast(services.GetRequiredService<IGrainFactory>().GetGrain(grain), call.GetInterfaceType());
+        var target = (GrainReference)runtime.Cast(
+            services.GetRequiredService<IGrainFactory>().GetGrain(grain), call.GetInterfaceType());
         return (true, await runtime.InvokeMethodAsync<object>(target, call, InvokeMethodOptions.None).ConfigureAwait(true));
     }
 }

@@ -185,7 +185,8 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     {
         try
         {
-            var reading = Renamed?.ReadAsync<TState>(states, state, state: Noted) ?? new(states.Deserialize<TState>(new BinaryData(state)));
+            var reading = Renamed?.ReadAsync<TState>(states, state, state: Noted)
+                ?? new(states.Deserialize<TState>(new BinaryData(state)));
             return await reading.ConfigureAwait(false) ?? throw new InvalidDataException("The state is null.");
         }
         catch (Exception error) when (error is not (OutOfMemoryException or ReplicationUnavailableException))

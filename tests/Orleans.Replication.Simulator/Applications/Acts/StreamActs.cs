@@ -32,7 +32,8 @@ internal sealed class StreamActs(ApplicationWorld world)
         if (_sim.Chance(0.3))
             await world.Deployment.RestartAsync(world.Settings);
         await world.Healed;
-        await RequireAsync("the rewind", ApplicationRules.Kept, key, async grain => (await grain.Read()).SequenceEqual(numbers));
+        await RequireAsync(
+            "the rewind", ApplicationRules.Kept, key, async grain => (await grain.Read()).SequenceEqual(numbers));
     }
 
     private async Task RequireAsync(string step, string rule, string key, Func<IRewinder, Task<bool>> call)
@@ -40,8 +41,10 @@ internal sealed class StreamActs(ApplicationWorld world)
         var problem = await Patience.RetryAsync(_sim, async () =>
         {
             var calling = await Task.WhenAny(
-                world.Deployment.CallAsync(services => call(services.GetRequiredService<IGrainFactory>().GetGrain<IRewinder>(key))));
-            return !calling.IsCompletedSuccessfully ? $"{calling.Exception?.InnerException}" : await calling ? null : "Events are missing.";
+                world.Deployment.CallAsync(
+                    services => call(services.GetRequiredService<IGrainFactory>().GetGrain<IRewinder>(key))));
+            return !calling.IsCompletedSuccessfully ? $"{calling.Exception?.InnerException}" : await calling
+                ? null : "Events are missing.";
         });
         _sim.Require(problem is null, $"{rule}: {step} of '{key}' has failed. {problem}");
     }

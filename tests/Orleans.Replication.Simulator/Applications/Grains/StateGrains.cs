@@ -3,7 +3,9 @@ using Orleans.Replication.Recipes;
 
 namespace Orleans.Replication.Simulator.Applications;
 
-/// <summary>Changes a replicated state by a method, a class, an update, a conditional write and a transaction, in turn.</summary>
+/// <summary>
+/// Changes a replicated state by a method, a class, an update, a conditional write and a transaction, in turn.
+/// </summary>
 [Replicated]
 internal sealed class ReplicatedGrain([ReplicatedState("numbers")] IReplicatedState<Numbers> state, IReplicationGroup group)
     : Grain, INumbers

@@ -41,10 +41,12 @@ internal static class Alarms
         await Task.WhenAll(nodes.Select(async node =>
         {
             var first = await ProbeAsync(node);
-            sim.Require(first.Entries["raft-replication-reach"].Status == HealthStatus.Degraded, $"The first probe of {node} shows nothing.");
+            sim.Require(first.Entries["raft-replication-reach"].Status == HealthStatus.Degraded,
+                $"The first probe of {node} shows nothing.");
             await sim.Delay(Seconds(3));
             var reach = (await ProbeAsync(node)).Entries["raft-replication-reach"];
-            sim.Require(reach.Description?.Contains("do not answer", StringComparison.Ordinal) == true, $"{node}: {reach.Description}");
+            sim.Require(reach.Description?.Contains("do not answer", StringComparison.Ordinal) == true,
+                $"{node}: {reach.Description}");
         }));
 
         async Task<HealthReport> ProbeAsync(Node node)

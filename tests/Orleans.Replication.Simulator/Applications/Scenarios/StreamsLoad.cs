@@ -13,7 +13,8 @@ internal static class StreamsLoad
     public static async Task Subscribers_that_overload_their_group_do_not_block_their_streams(Simulation sim)
     {
         var (app, group) = await StartAsync(sim, silos: 1);
-        app.Before = number => Task.WhenAll(Enumerable.Range(0, number == 1 ? 4 * MaxQueued : 0).Select(key => WriteAsync(sim, group, key)));
+        app.Before = number =>
+            Task.WhenAll(Enumerable.Range(0, number == 1 ? 4 * MaxQueued : 0).Select(key => WriteAsync(sim, group, key)));
         await app.PublishAsync("inbox", 1);
         await app.PublishAsync("inbox", 2);
         await app.RequireAsync("inbox", [2], seconds: 30);
@@ -48,7 +49,8 @@ internal static class StreamsLoad
     {
         try
         {
-            await group.GetState(new StateReference<int>(GrainId.Create("load", $"{key}"), "number", Settings.Group)).WriteAsync(key);
+            await group.GetState(new StateReference<int>(GrainId.Create("load", $"{key}"), "number", Settings.Group))
+                .WriteAsync(key);
         }
         catch (Exception error) when (error is not ReplicationBusyException)
         {

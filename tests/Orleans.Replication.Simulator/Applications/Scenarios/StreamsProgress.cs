@@ -12,7 +12,8 @@ internal static class StreamsProgress
     public static Task An_absent_class_makes_no_other_get_events_again(Simulation sim) => BystandersAsync(sim, batchSize: 1);
 
     [Scenario]
-    public static Task An_absent_class_makes_no_other_get_events_again_in_batches(Simulation sim) => BystandersAsync(sim, batchSize: 8);
+    public static Task An_absent_class_makes_no_other_get_events_again_in_batches(Simulation sim) =>
+        BystandersAsync(sim, batchSize: 8);
 
     [Scenario]
     public static async Task An_absent_explicit_subscriber_makes_no_other_get_events_again(Simulation sim)
@@ -130,7 +131,8 @@ internal static class StreamsProgress
         foreach (var type in new[] { "inbox", "rareinbox" })
         {
             await app.RequireAsync(type, numbers);
-            app.Cluster.Sim.Require(app.Count(type) == numbers.Length * Inboxes.Streams, $"'{type}' got {app.Count(type)} events.");
+            app.Cluster.Sim.Require(
+                app.Count(type) == numbers.Length * Inboxes.Streams, $"'{type}' got {app.Count(type)} events.");
         }
     }
 }

@@ -36,7 +36,8 @@ internal static class StreamsRewinds
         await Task.WhenAll(app.SubscribeAsync("inbox", "users"), app.SubscribeAsync("rareinbox", "users"));
         await sim.Delay(Seconds(10));
         sim.Require(await CountRewindsAsync(app) == 2 * Inboxes.Streams, "The rewinds are not stored.");
-        await Inboxes.ForEachKeyAsync(app.Cluster.Silos[0], (services, key) => Inboxes.GrainOf(services, "inbox", key).Unsubscribe("users"));
+        await Inboxes.ForEachKeyAsync(
+            app.Cluster.Silos[0], (services, key) => Inboxes.GrainOf(services, "inbox", key).Unsubscribe("users"));
         await sim.Delay(Seconds(70));
         sim.Require(await CountRewindsAsync(app) == Inboxes.Streams, $"{await CountRewindsAsync(app)} rewinds are stored.");
     }
@@ -47,7 +48,8 @@ internal static class StreamsRewinds
         var app = await StartAsync(sim);
         await app.Cluster.CallAsync(async services =>
         {
-            await Task.WhenAll(Enumerable.Range(0, TooMany).Select(i => Inboxes.StreamOf(services, "users", $"many{i}").OnNextAsync(7)));
+            await Task.WhenAll(
+                Enumerable.Range(0, TooMany).Select(i => Inboxes.StreamOf(services, "users", $"many{i}").OnNextAsync(7)));
             return true;
         });
         await sim.Delay(Seconds(5));
@@ -57,7 +59,8 @@ internal static class StreamsRewinds
         sim.Require(await CountRewindsAsync(app) == TooMany, $"{await CountRewindsAsync(app)} rewinds are stored.");
         await app.Cluster.StartAsync();
         app.Before = _ => Task.CompletedTask;
-        sim.Require(await sim.UntilAsync(Seconds(60), () => app.Count("inbox") >= TooMany), $"{app.Count("inbox")} events have arrived.");
+        sim.Require(await sim.UntilAsync(Seconds(60), () => app.Count("inbox") >= TooMany),
+            $"{app.Count("inbox")} events have arrived.");
         await RequireTidyAsync(app);
     }
 
@@ -73,7 +76,8 @@ internal static class StreamsRewinds
                 item.Guid(IdOf(i)).Int64(0);
             await logs.Open("rewinds-0").AppendAsync([item.ToArray()], null, default);
             for (var i = 330; i < TooMany; i++)
-                await logs.Open(0).AppendAsync([EventPack.Encode([EventBatch.EncodeRewind(StreamId.Create("users", "k0"), IdOf(i), 0)])], null, default);
+                await logs.Open(0).AppendAsync(
+                    [EventPack.Encode([EventBatch.EncodeRewind(StreamId.Create("users", "k0"), IdOf(i), 0)])], null, default);
             return true;
         });
         await app.Cluster.StartAsync();
@@ -100,16 +104,19 @@ internal static class StreamsRewinds
     }
 
     [Scenario]
-    public static Task The_token_in_the_log_brings_a_skipped_event_back(Simulation sim) => SkippedAsync(sim, startsAtToken: false);
+    public static Task The_token_in_the_log_brings_a_skipped_event_back(Simulation sim) =>
+        SkippedAsync(sim, startsAtToken: false);
 
     [Scenario]
-    public static Task An_option_starts_an_implicit_subscriber_at_its_token(Simulation sim) => SkippedAsync(sim, startsAtToken: true);
+    public static Task An_option_starts_an_implicit_subscriber_at_its_token(Simulation sim) =>
+        SkippedAsync(sim, startsAtToken: true);
 
     private static async Task SkippedAsync(Simulation sim, bool startsAtToken)
     {
         using var log = new TokenLog(startsAtToken ? "Token" : "RewindToken");
         var app = await StartAsync(sim, more: silo => silo.Services.AddSingleton<ILoggerFactory>(new LoggerFactory([log]))
-            .Configure<RaftStreamOptions>(Settings.Streams, options => options.ImplicitSubscribersStartAtToken = startsAtToken));
+            .Configure<RaftStreamOptions>(
+                Settings.Streams, options => options.ImplicitSubscribersStartAtToken = startsAtToken));
         app.Before = number => number == 2 ? throw new InvalidOperationException() : Task.CompletedTask;
         for (var number = 1; number <= 3; number++)
             await app.PublishAsync("inbox", number);
@@ -123,7 +130,9 @@ internal static class StreamsRewinds
         sim.Require(app.Count("inbox") == 5 * Inboxes.Streams, $"{app.Count("inbox")} events have arrived.");
     }
 
-    /// <summary>Starts one silo with one queue. The streams of the namespace "users" have one event, before the checkpoint.</summary>
+    /// <summary>
+    /// Starts one silo with one queue. The streams of the namespace "users" have one event, before the checkpoint.
+    /// </summary>
     private static async Task<Inboxes> StartAsync(Simulation sim, TimeSpan? retention = null, Action<ISiloBuilder>? more = null)
     {
         var settings = Settings.Default(sim) with
@@ -141,7 +150,8 @@ internal static class StreamsRewinds
         return app;
     }
 
-    private static Task<bool> ForManyAsync(Inboxes app, params Func<IInbox, Task>[] calls) => app.Cluster.CallAsync(async services =>
+    private static Task<bool> ForManyAsync(Inboxes app, params Func<IInbox, Task>[] calls) =>
+        app.Cluster.CallAsync(async services =>
     {
         await Task.WhenAll(Enumerable.Range(0, TooMany).Select(async i =>
         {
@@ -182,9 +192,11 @@ internal static class StreamsRewinds
 
         public bool IsEnabled(LogLevel logLevel) => logLevel == LogLevel.Error;
 
-        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+            Func<TState, Exception?, string> formatter)
         {
-            if (eventId.Name == "LogSkipped" && state is IEnumerable<KeyValuePair<string, object?>> pairs && pairs.ToDictionary() is var values)
+            if (eventId.Name == "LogSkipped" && state is IEnumerable<KeyValuePair<string, object?>> pairs
+                && pairs.ToDictionary() is var values)
                 Tokens[$"{values["Stream"]}".Split('/')[^1]] = (StreamSequenceToken)values[name]!;
         }
 

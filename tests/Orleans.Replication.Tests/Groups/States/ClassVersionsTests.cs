@@ -13,7 +13,9 @@ using static Orleans.Replication.Tests.Groups.States.StockVersions.Around;
 
 namespace Orleans.Replication.Tests.Groups.States;
 
-/// <summary>Each version of a class reads what each other one has stored, with seeded values, and with <c>StrictGrains</c>.</summary>
+/// <summary>
+/// Each version of a class reads what each other one has stored, with seeded values, and with <c>StrictGrains</c>.
+/// </summary>
 public sealed class ClassVersionsTests(OrdinaryCodeTests.Strict silo) : IClassFixture<OrdinaryCodeTests.Strict>
 {
     private static readonly Type[] Versions = [.. typeof(StockVersions).GetNestedTypes().Where(type => type != typeof(Around))];
@@ -49,7 +51,8 @@ public sealed class ClassVersionsTests(OrdinaryCodeTests.Strict silo) : IClassFi
             typeof(Version<>).MakeGenericType(type), silo.Services(0), position)!);
         foreach (var (before, now) in Versions.SelectMany(before => Versions.Select(now => (before, now))))
         {
-            var (value, key) = (Create(before, random), StateKey.Encode(GrainId.Create($"{position}-{before.Name}", "1"), "stock"));
+            var (value, key) =
+                (Create(before, random), StateKey.Encode(GrainId.Create($"{position}-{before.Name}", "1"), "stock"));
             var record = versions[before].Write(value, key);
             var shared = NamesOf(before).Intersect(NamesOf(now)).ToList();
             bool Keeps(object? read, IEnumerable<string> names) =>
@@ -67,12 +70,14 @@ public sealed class ClassVersionsTests(OrdinaryCodeTests.Strict silo) : IClassFi
             {
                 refusals++;
                 var hasOtherSections = refusal.Message.Contains("other base classes", StringComparison.Ordinal);
-                if (!refusal.Message.Contains("The member '", StringComparison.Ordinal) && !(hasOtherSections && position == Position.State))
+                if (!refusal.Message.Contains("The member '", StringComparison.Ordinal)
+                    && !(hasOtherSections && position == Position.State))
                     faults.Add($"{now.Name} names no member of {before.Name}: {refusal.Message}");
 
                 // A renamed member with another type is misread too, but the two versions share no name for it.
                 var isRetyped = refusal.Message.Contains("and is now", StringComparison.Ordinal);
-                if (!hasOtherSections && !isRetyped && shared.Count > 0 && Keeps(versions[now].Read(record, key, isChecked: false), shared))
+                if (!hasOtherSections && !isRetyped && shared.Count > 0
+                    && Keeps(versions[now].Read(record, key, isChecked: false), shared))
                     faults.Add($"{now.Name} refuses {before.Name} without need: {refusal.Message}");
             }
         }
@@ -84,7 +89,8 @@ public sealed class ClassVersionsTests(OrdinaryCodeTests.Strict silo) : IClassFi
     private static PropertyInfo[] MembersOf(Type type) => type.GetProperties();
 
     private static IEnumerable<string> NamesOf(Type type) =>
-        MembersOf(type).SelectMany(member => Versions.Contains(member.PropertyType) ? NamesOf(member.PropertyType) : [member.Name]);
+        MembersOf(type).SelectMany(
+            member => Versions.Contains(member.PropertyType) ? NamesOf(member.PropertyType) : [member.Name]);
 
     private static string? Find(object? value, string name) => value is null ? null : MembersOf(value.GetType())
         .Select(member => Versions.Contains(member.PropertyType) ? Find(member.GetValue(value), name)

@@ -37,7 +37,8 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
         await RefusedAsync("Sold", () => EditAsync<Plain, Inserted>(new(10, 3)));
         await RefusedAsync("Sold", () => EditAsync<Plain, WithoutFirst>(new(10, 3)));
         await RefusedAsync("Available", () => EditAsync<AsClass, WithBase>(new() { Available = 10, Sold = 3 }));
-        await RefusedAsync("Item.Sold", () => EditAsync<Shelf<ImmutableList<Plain>>, Shelf<ImmutableList<Inserted>>>(new([new(10, 3)], 1)));
+        await RefusedAsync(
+            "Item.Sold", () => EditAsync<Shelf<ImmutableList<Plain>>, Shelf<ImmutableList<Inserted>>>(new([new(10, 3)], 1)));
         await RefusedAsync("Item", () => EditAsync<Shelf<AsClass>, Shelf<PulledUp>>(new(new(), 1)));
     }
 
@@ -93,22 +94,28 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
     public async Task Items_of_collections_and_binary_grain_storage_refuse_it()
     {
         var storage = silo.Services(0).GetRequiredService<IGrainStorage>();
-        await Group.GetDictionary(new DictionaryReference<int, Plain>(_grain, "map")).SetAsync(1, new(10, 3), cancellationToken: Cancelled);
+        await Group.GetDictionary(new DictionaryReference<int, Plain>(_grain, "map")).SetAsync(
+            1, new(10, 3), cancellationToken: Cancelled);
         await Group.GetLog(new LogReference<Plain>(_grain, "log")).AppendAsync(new(10, 3), Cancelled);
         await storage.WriteStateAsync("stored", _grain, new GrainState<Plain>(new(10, 3)));
 
         await RefusedAsync("Sold", async () => await Group.GetDictionary(new DictionaryReference<int, Inserted>(_grain, "map"))
             .TryGetValueAsync(1, cancellationToken: Cancelled));
-        await RefusedAsync("Sold", async () => await Group.GetQueue(new LogReference<Inserted>(_grain, "log")).DequeueAsync(Cancelled));
-        await RefusedAsync<UnreadableRecordException>("Sold", () => storage.ReadStateAsync("stored", _grain, new GrainState<Inserted>()));
-        await RefusedAsync<UnreadableRecordException>("Available", () => storage.ReadStateAsync("stored", _grain, new GrainState<Worded>()));
+        await RefusedAsync(
+            "Sold", async () => await Group.GetQueue(new LogReference<Inserted>(_grain, "log")).DequeueAsync(Cancelled));
+        await RefusedAsync<UnreadableRecordException>(
+            "Sold", () => storage.ReadStateAsync("stored", _grain, new GrainState<Inserted>()));
+        await RefusedAsync<UnreadableRecordException>(
+            "Available", () => storage.ReadStateAsync("stored", _grain, new GrainState<Worded>()));
     }
 
     [Fact]
     public async Task A_transactional_state_refuses_it()
     {
-        var factory = (RaftTransactionalStateStorageFactory)silo.Services(0).GetRequiredService<ITransactionalStateStorageFactory>();
-        PendingTransactionState<AsClass> pending = new() { SequenceId = 1, TransactionId = "first", State = new() { Available = 10 } };
+        var factory =
+            (RaftTransactionalStateStorageFactory)silo.Services(0).GetRequiredService<ITransactionalStateStorageFactory>();
+        PendingTransactionState<AsClass> pending =
+            new() { SequenceId = 1, TransactionId = "first", State = new() { Available = 10 } };
         await factory.Create<AsClass>("stock", _grain).Store(null, new(), [pending], commitUpTo: 1, abortAfter: null);
 
         await RefusedAsync<UnreadableRecordException>("Available", factory.Create<WithBase>("stock", _grain).Load);
@@ -141,7 +148,8 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
     {
         var record = Write(new Plain(10, 3), key: []);
         Assert.Contains(
-            "'Available'", Assert.Throws<UnreadableStateException>(() => Read<WithIds>(record)).Message, StringComparison.Ordinal);
+            "'Available'", Assert.Throws<UnreadableStateException>(() => Read<WithIds>(record)).Message,
+                StringComparison.Ordinal);
         Assert.Equal(new(10, 3, 0), Read<Inserted>(record));
     }
 
@@ -164,14 +172,16 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
         var before = NewGrain();
         var value = new Stocks<Appended>([new(10, 3, 1)]);
         var record = Write(value, StateKey.Encode(before, "stock"));
-        Assert.Equal(1 + silo.Services(0).GetRequiredService<Serializer>().SerializeToArray(value).Length + "_{?|}?".Length, record.Length);
+        Assert.Equal(1 + silo.Services(0).GetRequiredService<Serializer>().SerializeToArray(value).Length + "_{?|}?".Length,
+            record.Length);
         foreach (var note in await NotesAsync(silo.Services(0), before, count: 2))
             await NoteAsync(Edit(note));
         var edited = Encoding.Latin1.GetBytes(Edit(Encoding.Latin1.GetString(record)));
 
         // Both classes have one shape, so only the notes tell them apart.
         Assert.Equal(new(10, 3, 1), Read<Stocks<Inserted>>(edited).Items[0]);
-        Assert.Contains("'Sold'", Assert.Single(silo.Log.Of(LogLevel.Warning, _grain.Type.ToString()!)), StringComparison.Ordinal);
+        Assert.Contains(
+            "'Sold'", Assert.Single(silo.Log.Of(LogLevel.Warning, _grain.Type.ToString()!)), StringComparison.Ordinal);
 
         record = Write(new Stocks<Plain>([new(10, 3)]), StateKey.Encode(before, "stock"));
         foreach (var note in await NotesAsync(silo.Services(0), before, count: 3))
@@ -182,7 +192,8 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
             Assert.Throws<UnreadableStateException>(() => Read<Stocks<Exact>>(edited)).Message, StringComparison.Ordinal);
 
         static string Edit(string text) =>
-            text.Replace("+Appended", "+Inserted", StringComparison.Ordinal).Replace("+Plain", "+Exact", StringComparison.Ordinal);
+            text.Replace("+Appended", "+Inserted", StringComparison.Ordinal).Replace(
+                "+Plain", "+Exact", StringComparison.Ordinal);
     }
 
     [Fact]
@@ -194,14 +205,16 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
         for (var i = 0; i < 100; i++)
             Write(new Plain(10, 3), StateKey.Encode(_grain, $"made-{i}"));
 
-        await Wait.UntilAsync("the limit is logged", () => Task.FromResult(silo.Log.Of(LogLevel.Warning, "The limits are").Any()));
+        await Wait.UntilAsync(
+            "the limit is logged", () => Task.FromResult(silo.Log.Of(LogLevel.Warning, "The limits are").Any()));
         Assert.Equal(NoteStore.MaxNotesOfType, (await NotesAsync(silo.Services(0), _grain, NoteStore.MaxNotesOfType)).Count);
         Assert.Single(silo.Log.Of(LogLevel.Warning, "state names of one grain type"));
     }
 
     internal static GrainId NewGrain() => GrainId.Create($"stock-{Guid.NewGuid():N}", "1");
 
-    internal static async Task<IReadOnlyList<string>> NotesAsync(IServiceProvider services, GrainId grain, int count, string name = "stock")
+    internal static async Task<IReadOnlyList<string>> NotesAsync(
+        IServiceProvider services, GrainId grain, int count, string name = "stock")
     {
         IReadOnlyList<string> notes = [];
         await Wait.UntilAsync("the members are noted", async () =>
@@ -209,7 +222,8 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
         return notes;
     }
 
-    internal static Task RefusedAsync(string member, Func<Task> read) => RefusedAsync<ReplicationConfigurationException>(member, read);
+    internal static Task RefusedAsync(string member, Func<Task> read) =>
+        RefusedAsync<ReplicationConfigurationException>(member, read);
 
     private static async Task RefusedAsync<TError>(string member, Func<Task> read) where TError : Exception =>
         Assert.Contains($"The member '{member}'", (await Assert.ThrowsAsync<TError>(read)).Message, StringComparison.Ordinal);
@@ -225,7 +239,8 @@ public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture
     }
 
     private async Task NoteAsync(string note) =>
-        await silo[0].Group.ProposeAsync(TypeNameTable.Add([new(NoteStore.NameOf(_grain.Type.ToString()!, "stock"), note)]), Cancelled);
+        await silo[0].Group.ProposeAsync(
+            TypeNameTable.Add([new(NoteStore.NameOf(_grain.Type.ToString()!, "stock"), note)]), Cancelled);
 
     private T Read<T>(byte[] record) =>
         silo.Services(0).GetRequiredService<StateSerializer<T>>().Deserialize(new(record), StateKey.Encode(_grain, "stock"));

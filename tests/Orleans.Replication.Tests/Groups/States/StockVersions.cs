@@ -1,6 +1,8 @@
 namespace Orleans.Replication.Tests.Groups.States;
 
-/// <summary>Versions of one class, as the builds of an application could have them. A name has the same meaning in all of them.</summary>
+/// <summary>
+/// Versions of one class, as the builds of an application could have them. A name has the same meaning in all of them.
+/// </summary>
 public static class StockVersions
 {
     [GenerateSerializer]

@@ -95,10 +95,13 @@ public sealed class CheckRunnerTests
 
         public int Questions { get; private set; }
 
-        /// <summary>Outside the test's synchronization context, the run continues on the answering thread, and ends first.</summary>
+        /// <summary>
+        /// Outside the test's synchronization context, the run continues on the answering thread, and ends first.
+        /// </summary>
         public Task AnswerAsync(HealthStatus status) => Task.Run(() => _answer.SetResult(new(status)));
 
-        public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+        public Task<HealthCheckResult> CheckHealthAsync(
+            HealthCheckContext context, CancellationToken cancellationToken = default)
         {
             Questions++;
             return (_answer = new()).Task;

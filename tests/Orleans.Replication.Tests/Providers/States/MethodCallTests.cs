@@ -21,14 +21,17 @@ public sealed class MethodCallTests
 
     public MethodCallTests()
     {
-        var transaction = new GroupTransaction().Apply(new StateReference<Basket>(GrainId.Create("shop", "1"), "basket"), basket => basket.Double());
-        var command = TransactionEncoder.Of(transaction, ReplicationGroups.Default, guard: null, StateServices.Shared).Encode([]);
+        var transaction = new GroupTransaction().Apply(
+            new StateReference<Basket>(GrainId.Create("shop", "1"), "basket"), basket => basket.Double());
+        var command =
+            TransactionEncoder.Of(transaction, ReplicationGroups.Default, guard: null, StateServices.Shared).Encode([]);
         _call = TransactionBody.Parse(StateCommand.Parse(command.Payload).Body).Steps[0].Body.ToArray();
     }
 
     [Fact]
     public void Messages_name_the_method() =>
-        Assert.StartsWith("operation Basket.Double on ", new StatesTable(_runner).Describe(CommandOf(_call)), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "operation Basket.Double on ", new StatesTable(_runner).Describe(CommandOf(_call)), StringComparison.Ordinal);
 
     [Fact]
     public async Task A_leader_of_a_release_without_methods_refuses_the_call()
@@ -46,7 +49,8 @@ public sealed class MethodCallTests
         await Gen.Select(Gen.Int[0, layout.Length - 1], Gen.Byte, Gen.Bool).SampleAsync(async (position, value, isCut) =>
         {
             byte[] changed = [.. layout[..position], value, .. isCut ? [] : layout[(position + 1)..]];
-            var damaged = new FieldWriter().Rest(_call.AsSpan(..^sizeof(long))).Int64(OperationLayout.HashOf(changed)).Rest(changed).ToArray();
+            var damaged = new FieldWriter().Rest(_call.AsSpan(..^sizeof(long))).Int64(
+                OperationLayout.HashOf(changed)).Rest(changed).ToArray();
             if (await RunAsync(damaged) is { Status: not CommandStatus.Ok } refused)
                 Assert.IsType<OperationNotYetAvailableException>(Rejection.Decode(refused.Payload));
         }, iter: 2_000);
@@ -60,5 +64,6 @@ public sealed class MethodCallTests
         new(StatesTable.TableName, Key, StateCommand.Begin(StateCommandKind.Apply, []).Rest(call).WrittenMemory);
 
     private ValueTask<CommandResult> RunAsync(byte[] call) =>
-        new InMemoryGroup(ReplicationGroups.Default, _runner, TimeProvider.System).ProposeAsync(CommandOf(call), CancellationToken.None);
+        new InMemoryGroup(ReplicationGroups.Default, _runner, TimeProvider.System).ProposeAsync(
+            CommandOf(call), CancellationToken.None);
 }

@@ -12,7 +12,9 @@ using Orleans.TestingHost;
 
 namespace Orleans.Replication.Tests.Providers.States;
 
-/// <summary>Code that is right in an ordinary grain, or a slip. It is right here too, or it gets a warning or an error.</summary>
+/// <summary>
+/// Code that is right in an ordinary grain, or a slip. It is right here too, or it gets a warning or an error.
+/// </summary>
 public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryCodeTests.Lenient lenient)
     : IClassFixture<OrdinaryCodeTests.Strict>, IClassFixture<OrdinaryCodeTests.Lenient>
 {
@@ -122,10 +124,13 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
             async () => await group.GetState(hits with { StateName = "Hits" }).WriteAsync(new(), 0, Cancelled),
             async () => await group.GetState(new StateReference<int>(Declaring, "hits")).WriteAsync(1, 0, Cancelled),
             async () => await group.TransactAsync(
-                new GroupTransaction().Apply(hits, one => one.Add()).Apply(hits with { StateName = "Hits" }, one => one.Add()), Cancelled),
-            async () => await group.GetDictionary(new DictionaryReference<string, int>(Declaring, "Items")).AddAsync("a", 1, null, Cancelled),
+                new GroupTransaction().Apply(hits, one => one.Add()).Apply(
+                    hits with { StateName = "Hits" }, one => one.Add()), Cancelled),
+            async () => await group.GetDictionary(new DictionaryReference<string, int>(Declaring, "Items")).AddAsync(
+                "a", 1, null, Cancelled),
             async () => await group.GetLog(new LogReference<int>(Declaring, "items")).AppendAsync(1, Cancelled),
-            async () => await group.TransactAsync(new GroupTransaction().Enqueue(new LogReference<int>(Declaring, "log"), 1), Cancelled),
+            async () => await group.TransactAsync(
+                new GroupTransaction().Enqueue(new LogReference<int>(Declaring, "log"), 1), Cancelled),
         ];
         foreach (var write in writes)
         {
@@ -137,13 +142,15 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
 
         // What such a reference has written earlier can still be read and deleted.
         Assert.False(await group.GetState(hits with { StateName = "Hits" }).ClearAsync(Cancelled));
-        Assert.Equal(1, await group.GetState(hits with { Grain = GrainId.Create("no class", _key) }).ApplyAsync(one => one.Add(), Cancelled));
+        Assert.Equal(1, await group.GetState(hits with { Grain = GrainId.Create("no class", _key) }).ApplyAsync(
+            one => one.Add(), Cancelled));
     }
 
     [Fact]
     public async Task By_default_an_undeclared_name_works_with_one_warning()
     {
-        var state = lenient.Services(0).GetRequiredService<IReplicationGroup>().GetState(new StateReference<Hits>(Declaring, "further"));
+        var state = lenient.Services(0).GetRequiredService<IReplicationGroup>().GetState(
+            new StateReference<Hits>(Declaring, "further"));
         await state.ApplyAsync(one => one.Add(), Cancelled);
         Assert.Equal(2, await state.ApplyAsync(one => one.Add(), Cancelled));
         Assert.Single(lenient.Log.Of(LogLevel.Warning, "the state 'further'"));
@@ -173,12 +180,14 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
     [Fact]
     public async Task States_in_memory_have_the_same_checks()
     {
-        var (state, group) = (new InMemoryReplicatedState<Hits> { StrictGrains = true }, new InMemoryReplicationGroup { StrictGrains = true });
+        var (state, group) =
+            (new InMemoryReplicatedState<Hits> { StrictGrains = true }, new InMemoryReplicationGroup { StrictGrains = true });
         var hits = group.ReferenceOf<Hits>(Declaring);
         Assert.Equal("hits", hits.StateName);
         foreach (var one in new[] { state, group.GetState(hits) })
         {
-            await Assert.ThrowsAsync<ReplicationConfigurationException>(async () => await one.WriteAsync(new(), null, Cancelled));
+            await Assert.ThrowsAsync<ReplicationConfigurationException>(
+                async () => await one.WriteAsync(new(), null, Cancelled));
             Assert.NotEqual(0, await one.OverwriteAsync(new(), Cancelled));
         }
     }
@@ -187,10 +196,12 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
     public async Task A_default_result_does_not_erase_a_state_that_cannot_be_null()
     {
         var (hits, maybe, number) = (StateOf<Hits>("hits"), StateOf<Hits?>("maybe"), StateOf<int>("number"));
-        await Task.WhenAll(hits.WriteAsync(new() { Count = 3 }, 0, Cancelled).AsTask(), maybe.WriteAsync(new(), 0, Cancelled).AsTask());
+        await Task.WhenAll(
+            hits.WriteAsync(new() { Count = 3 }, 0, Cancelled).AsTask(), maybe.WriteAsync(new(), 0, Cancelled).AsTask());
         await number.WriteAsync(3, 0, Cancelled);
 
-        var error = await Assert.ThrowsAsync<OperationRejectedException>(async () => await hits.ApplyAsync(new NothingToDo(), Cancelled));
+        var error = await Assert.ThrowsAsync<OperationRejectedException>(
+            async () => await hits.ApplyAsync(new NothingToDo(), Cancelled));
         await maybe.ApplyAsync(new Forget(), Cancelled);
         await number.ApplyAsync(new Zero(), Cancelled);
 
@@ -225,12 +236,15 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
         var items = group.GetDictionary(new DictionaryReference<string, int>(GrainId.Create("no class", _key), "items"));
         for (var i = 0; i < 2; i++)
         {
-            await Assert.ThrowsAsync<OperationRejectedException>(async () => await hits.ApplyAsync(one => one.Redeem(null!), Cancelled));
-            await Assert.ThrowsAsync<OperationRejectedException>(async () => await hits.ApplyAsync(one => one.Redeem(""), Cancelled));
+            await Assert.ThrowsAsync<OperationRejectedException>(
+                async () => await hits.ApplyAsync(one => one.Redeem(null!), Cancelled));
+            await Assert.ThrowsAsync<OperationRejectedException>(
+                async () => await hits.ApplyAsync(one => one.Redeem(""), Cancelled));
             await Assert.ThrowsAsync<OperationRejectedException>(async () => await items.ApplyAsync(new Buggy(), Cancelled));
         }
 
-        var warnings = lenient.Log.Of(LogLevel.Warning, _key).Where(text => text.Contains(nameof(LengthOf), StringComparison.Ordinal));
+        var warnings =
+            lenient.Log.Of(LogLevel.Warning, _key).Where(text => text.Contains(nameof(LengthOf), StringComparison.Ordinal));
         Assert.Collection(
             warnings.Distinct(),
             text => Assert.Contains("Hits.Redeem on state 'hits'", text, StringComparison.Ordinal),
@@ -241,9 +255,11 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
     [MethodImpl(MethodImplOptions.NoInlining)]
     private static int LengthOf(string text) => text.Length;
 
-    private IReplicatedState<T> StateOf<T>(string name) => Group.GetState(new StateReference<T>(GrainId.Create("no class", _key), name));
+    private IReplicatedState<T> StateOf<T>(string name) =>
+        Group.GetState(new StateReference<T>(GrainId.Create("no class", _key), name));
 
-    public sealed class Strict() : TestSilos(1, silo => silo.Configure<RaftReplicationOptions>(options => options.StrictGrains = true));
+    public sealed class Strict()
+        : TestSilos(1, silo => silo.Configure<RaftReplicationOptions>(options => options.StrictGrains = true));
 
     public sealed class Lenient : TestSilos
     {
@@ -254,8 +270,10 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
 
         private Lenient(Entries log)
             : base(1, silo => silo
-                .ConfigureLogging(logging => logging.AddProvider(log).AddFilter("Orleans.Replication.Operations", LogLevel.Debug))
-                .Configure<GrainTypeOptions>(types => types.Classes.UnionWith([typeof(StoredGrain), typeof(ForgetfulGrain)]))) => Log = log;
+                .ConfigureLogging(
+                    logging => logging.AddProvider(log).AddFilter("Orleans.Replication.Operations", LogLevel.Debug))
+                .Configure<GrainTypeOptions>(
+                    types => types.Classes.UnionWith([typeof(StoredGrain), typeof(ForgetfulGrain)]))) => Log = log;
 
         internal Entries Log { get; }
     }
@@ -348,8 +366,10 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
                 Habit.Overwrite => hits.OverwriteAsync(one).AsTask(),
                 Habit.Update => hits.UpdateAsync(_ => one).AsTask(),
                 Habit.WriteWithVersion => hits.WriteAsync(one, 0).AsTask(),
-                Habit.OverwriteInTransaction => TransactAsync(new GroupTransaction().AllowOverwrite().Write(hits.Reference, one)),
-                Habit.RequireInTransaction => TransactAsync(new GroupTransaction().Write(hits.Reference, one).Require(hits.Reference, 0)),
+                Habit.OverwriteInTransaction =>
+                    TransactAsync(new GroupTransaction().AllowOverwrite().Write(hits.Reference, one)),
+                Habit.RequireInTransaction =>
+                    TransactAsync(new GroupTransaction().Write(hits.Reference, one).Require(hits.Reference, 0)),
                 Habit.ReadThenOverwrite => items.OverwriteAsync("a", 1).AsTask(),
                 _ => items.SetAsync("a", 1).AsTask(),
             });
@@ -381,7 +401,8 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
 
         public bool IsEnabled(LogLevel logLevel) => true;
 
-        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
+        public void Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception,
+            Func<TState, Exception?, string> formatter) =>
             Enqueue((logLevel, $"{formatter(state, exception)} {exception}"));
 
         public void Dispose()

@@ -30,7 +30,8 @@ public sealed class FullDiskTests
         await cluster.Grains(0).GetGrain<IVaultGrain>("1").ClearAsync();
         await Assert.ThrowsAsync<ReplicationDiskFullException>(async () => await Basket().ApplyAsync(new Add(1)));
         Assert.True(await Basket().ApplyAsync(new Take(1)));
-        await Assert.ThrowsAsync<ReplicationDiskFullException>(async () => await Basket().ApplyAsync(basket => basket.Double()));
+        await Assert.ThrowsAsync<ReplicationDiskFullException>(
+            async () => await Basket().ApplyAsync(basket => basket.Double()));
         Assert.Equal(2, await Basket().ApplyAsync(basket => basket.Halve()));
         Assert.True(await Basket().ClearAsync());
 

@@ -164,7 +164,8 @@ public sealed class JsonDefaultsTests : IDisposable
 
     private sealed class ShortNotes(bool canWrite) : JsonConverter<Note>
     {
-        public override Note ReadJson(JsonReader reader, Type type, Note? existing, bool hasExisting, JsonSerializer serializer) =>
+        public override Note ReadJson(
+            JsonReader reader, Type type, Note? existing, bool hasExisting, JsonSerializer serializer) =>
             new() { FullText = (string?)JObject.Load(reader)["t"] ?? "" };
 
         public override void WriteJson(JsonWriter writer, Note? value, JsonSerializer serializer) =>

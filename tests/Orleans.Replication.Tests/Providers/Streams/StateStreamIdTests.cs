@@ -44,7 +44,8 @@ public sealed class StateStreamIdTests
     public void The_error_for_a_subscription_with_another_type_contains_the_correct_type()
     {
         var change = new GroupChange { Group = "default", Grain = GrainId.Create("stock", "1"), StateName = "basket", Kind = StateChangeKind.Cleared, Version = 7 };
-        var batch = new StateChangeBatch(StateStreams.IdOf(change.Grain, change.StateName), change, new(start: null), SiloServices.Provider);
+        var batch = new StateChangeBatch(
+            StateStreams.IdOf(change.Grain, change.StateName), change, new(start: null), SiloServices.Provider);
         Assert.Equal(7, batch.SequenceToken.SequenceNumber);
         Assert.Equal(7, Assert.Single(batch.GetEvents<StateChange<Basket>>()).Item1.Version);
         var error = Assert.Throws<ReplicationConfigurationException>(() => batch.GetEvents<Basket>());

@@ -33,13 +33,15 @@ public sealed class StreamInternalsTests
     }
 
     public static TheoryData<string> Required =>
-        [.. InternalPartsTests.PartsOf(typeof(StreamParts)).Except([.. OnlyForReplicated, .. Optional]).Select(part => part.Name)];
+        [.. InternalPartsTests.PartsOf(typeof(StreamParts)).Except([.. OnlyForReplicated, .. Optional]).Select(
+            part => part.Name)];
 
     public static TheoryData<string> WithFallback => [.. Optional.Select(part => part.Name)];
 
     public static TheoryData<string> OfReplicated => [.. StreamParts.ForReplicatedSubscribers.Select(part => part.Name)];
 
-    public static TheoryData<string> OfFilters => [.. InternalPartsTests.PartsOf(typeof(CallFilterLists)).Select(part => part.Name)];
+    public static TheoryData<string> OfFilters =>
+        [.. InternalPartsTests.PartsOf(typeof(CallFilterLists)).Select(part => part.Name)];
 
     [Theory]
     [MemberData(nameof(Required))]
@@ -64,7 +66,8 @@ public sealed class StreamInternalsTests
     {
         await using var silo = new Without(
             StreamParts.ListWhole.Name,
-            silo => silo.AddRaftStreams(Provider, configureStream: streams => streams.ConfigureStreamPubSub(StreamPubSubType.ImplicitOnly)));
+            silo => silo.AddRaftStreams(
+                Provider, configureStream: streams => streams.ConfigureStreamPubSub(StreamPubSubType.ImplicitOnly)));
         await silo.InitializeAsync();
         Assert.Empty(silo.Warnings);
     }
@@ -139,7 +142,8 @@ public sealed class StreamInternalsTests
         {
             var script = new SubscriberScript(Provider);
             await Grains(0).GetGrain<IScriptedGrain>(script.Key, typeof(TGrain).FullName).SubscribeAsync();
-            await Services(0).GetRequiredKeyedService<IStreamProvider>(Provider).GetStream<int>(script.Space, script.Key).OnNextAsync(1);
+            await Services(0).GetRequiredKeyedService<IStreamProvider>(Provider).GetStream<int>(
+                script.Space, script.Key).OnNextAsync(1);
             await script.ExpectAsync(1);
         }
     }

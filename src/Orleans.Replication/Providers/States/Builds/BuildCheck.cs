@@ -30,7 +30,9 @@ internal sealed class BuildCheck(SerializerSessionPool sessions, TypeConverter n
     /// <summary>The flag of a caller that accepts a loss, and wants a report of it.</summary>
     private const byte MayLose = 1;
 
-    /// <summary>A leader sees one layout for each operation of each build. At this number, it forgets all comparisons.</summary>
+    /// <summary>
+    /// A leader sees one layout for each operation of each build. At this number, it forgets all comparisons.
+    /// </summary>
     private const int MaxComparisons = 4096;
 
     // These two grow only with the types and methods of this program.
@@ -68,7 +70,8 @@ internal sealed class BuildCheck(SerializerSessionPool sessions, TypeConverter n
     /// <returns>No differences if there are none, or if the caller has not requested the check.</returns>
     /// <exception cref="LayoutNeededException">The caller must repeat the call with its layout.</exception>
     /// <exception cref="UnreadableStateException">The request is malformed, or has another format.</exception>
-    public (BuildDifferences? Differences, bool MayLose) Compare(object? operation, OperationTypes types, ReadOnlyMemory<byte> request)
+    public (BuildDifferences? Differences, bool MayLose) Compare(
+        object? operation, OperationTypes types, ReadOnlyMemory<byte> request)
     {
         if (request.IsEmpty)
             return default;
@@ -86,7 +89,8 @@ internal sealed class BuildCheck(SerializerSessionPool sessions, TypeConverter n
     }
 
     private WireShape ShapeOf(Type type) =>
-        _shapes.GetOrAdd(type, static (type, codecs) => WireShape.Of(WireShape.WrittenAs(type), codecs), sessions.CodecProvider);
+        _shapes.GetOrAdd(
+            type, static (type, codecs) => WireShape.Of(WireShape.WrittenAs(type), codecs), sessions.CodecProvider);
 
     private bool IsOwn(object? operation, OperationTypes types, long hash)
     {

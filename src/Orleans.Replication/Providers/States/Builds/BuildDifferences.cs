@@ -28,7 +28,8 @@ internal sealed class BuildDifferences
     private readonly Lazy<HashSet<Type>> _stored;
 
     public BuildDifferences(
-        OperationLayout caller, OperationTypes own, SerializerSessionPool sessions, TypeConverter names, Func<Type, WireShape> shapeOf,
+        OperationLayout caller, OperationTypes own, SerializerSessionPool sessions, TypeConverter names,
+        Func<Type, WireShape> shapeOf,
         Func<Type, HashSet<Type>> typesIn)
     {
         (_caller, _own, _sessions, _shapeOf, _stored) = (caller.Types, own, sessions, shapeOf, new(() => typesIn(own.State)));
@@ -37,7 +38,8 @@ internal sealed class BuildDifferences
         // Each pair of types is compared once. So a type that is both sent and stored must come first as a sent one.
         foreach (var isSent in (bool[])[true, false])
         {
-            foreach (var (index, theirs) in _caller.Index().Where(layout => layout.Item.Name.Length > 0 && layout.Index < caller.Sent == isSent))
+            foreach (var (index, theirs) in _caller.Index().Where(
+                layout => layout.Item.Name.Length > 0 && layout.Index < caller.Sent == isSent))
             {
                 if (Resolve(theirs.Name, names) is not { } type)
                 {
@@ -58,7 +60,9 @@ internal sealed class BuildDifferences
     /// <summary>Why one build would misread the operation or its result; null if neither would.</summary>
     public string? Conflict { get; private set; }
 
-    /// <summary>Another difference that may change values, such as a member of the state with another id; null for none.</summary>
+    /// <summary>
+    /// Another difference that may change values, such as a member of the state with another id; null for none.
+    /// </summary>
     public string? Doubt { get; private set; }
 
     public bool IsEmpty => Conflict is null && Doubt is null && _missing.Count == 0 && !_lacksTypes;
@@ -71,7 +75,9 @@ internal sealed class BuildDifferences
 
     /// <summary>Returns which member of the caller this build has not set in a result; null for none.</summary>
     /// <param name="result">The serialized result.</param>
-    /// <param name="isStateWhole">True if nothing was dropped from the state. Then its objects are complete in a result too.</param>
+    /// <param name="isStateWhole">
+    /// True if nothing was dropped from the state. Then its objects are complete in a result too.
+    /// </param>
     public string? FindGap(ReadOnlyMemory<byte> result, bool isStateWhole) =>
         Find(_own.Result, new(result), (type, _, _) => !isStateWhole || !_stored.Value.Contains(type)) is { } unset
             ? $"Its result does not have {unset}."
@@ -83,9 +89,12 @@ internal sealed class BuildDifferences
     private static bool IsUsed(Type _, MemberLayout member, WireField owner) =>
         owner.Members!.Exists(field => field.Place == member.Place && field.Digest != member.Blank);
 
-    /// <summary>Orleans sends a value of an enum as a number, so an inserted value changes the meaning of those after it.</summary>
+    /// <summary>
+    /// Orleans sends a value of an enum as a number, so an inserted value changes the meaning of those after it.
+    /// </summary>
     private static string? CompareValues(TypeLayout theirs, Type own) =>
-        LayoutWriter.ValuesOf(own).Where(mine => theirs.Members.Any(value => value.Name == mine.Name && value.Place != mine.Place))
+        LayoutWriter.ValuesOf(own).Where(
+            mine => theirs.Members.Any(value => value.Name == mine.Name && value.Place != mine.Place))
             .Select(moved => $"Its {own.Name}.{moved.Name} has another number.").FirstOrDefault();
 
     /// <summary>Returns null if this build has no such type, or has it without a serializer.</summary>
@@ -117,7 +126,8 @@ internal sealed class BuildDifferences
         if (theirs.Kind != own.Kind)
         {
             // An object may be read well as an abstract type: a list as IReadOnlyList, for example.
-            Note($"Its {path} has another type.", isSent && (own.IsScalar || theirs.Kind is not (WireKind.Object or WireKind.Unknown)));
+            Note($"Its {path} has another type.", isSent
+                && (own.IsScalar || theirs.Kind is not (WireKind.Object or WireKind.Unknown)));
             return;
         }
 
@@ -150,7 +160,8 @@ internal sealed class BuildDifferences
     }
 
     private string? Find(Type declared, in ReadOnlySequence<byte> value, Func<Type, MemberLayout, WireField, bool> matters) =>
-        _missing.Count > 0 || _lacksTypes ? Find(WireField.Read(value.Whole().Span, _sessions), _shapeOf(declared), matters) : null;
+        _missing.Count > 0 || _lacksTypes
+            ? Find(WireField.Read(value.Whole().Span, _sessions), _shapeOf(declared), matters) : null;
 
     /// <returns>The first missing class, or missing member that matters, in this field or below it.</returns>
     private string? Find(WireField field, WireShape? shape, Func<Type, MemberLayout, WireField, bool> matters)
@@ -181,7 +192,8 @@ internal sealed class BuildDifferences
             var known = shape?.Members.GetValueOrDefault(place).Shape;
 
             // A member that a class lacks was judged above, as a whole.
-            var isSkipped = known is null && shape?.Type?.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) == true;
+            var isSkipped =
+                known is null && shape?.Type?.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) == true;
             if (!isSkipped && Find(inner, known, matters) is { } found)
                 return found;
         }

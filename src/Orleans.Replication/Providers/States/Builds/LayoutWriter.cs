@@ -11,7 +11,9 @@ using Orleans.Serialization.WireProtocol;
 namespace Orleans.Replication.Providers.States.Builds;
 
 /// <summary>Describes the types of one operation, and all types that their values can contain.</summary>
-/// <param name="serialized">Returns all types that have a serializer. Those that derive from a declared type are described too.</param>
+/// <param name="serialized">
+/// Returns all types that have a serializer. Those that derive from a declared type are described too.
+/// </param>
 internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter names, Func<Type[]> serialized)
 {
     /// <summary>A generic class can have members of ever larger types. Further types are not described.</summary>
@@ -34,7 +36,9 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
            select new MemberLayout((0, id), value.Name, Type: 0, Blank: 0, IsObsolete: false),
     ];
 
-    /// <summary>Returns the types that a value of a type can contain. Like <see cref="Describe"/>, it can be called once.</summary>
+    /// <summary>
+    /// Returns the types that a value of a type can contain. Like <see cref="Describe"/>, it can be called once.
+    /// </summary>
     public HashSet<Type> TypesIn(Type root)
     {
         AddAll(root, []);
@@ -62,7 +66,8 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
         _waiting.Enqueue(declared);
 
         // The members of such a class show what it contains. An operation may have a type argument only for its state.
-        var hasOnlyMembers = declared.BaseType == typeof(object) && declared.IsDefined(typeof(GenerateSerializerAttribute), inherit: false);
+        var hasOnlyMembers =
+            declared.BaseType == typeof(object) && declared.IsDefined(typeof(GenerateSerializerAttribute), inherit: false);
         foreach (var part in hasOnlyMembers ? [] : PartsOf(declared))
             Find(part);
         if (!declared.IsSealed && !IsOfFramework(declared))
@@ -111,8 +116,10 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
         stored.ForEach(member => Find(member.Type));
         foreach (var (place, (member, name)) in shape.Members)
         {
-            var isObsolete = stored.Exists(one => (one.Section, one.Id) == place && one.Member.IsDefined(typeof(ObsoleteAttribute), inherit: false));
-            members[next++] = new(place, name ?? "", Add(member), blanks.Find(blank => blank.Place == place).Digest, isObsolete);
+            var isObsolete = stored.Exists(
+                one => (one.Section, one.Id) == place && one.Member.IsDefined(typeof(ObsoleteAttribute), inherit: false));
+            members[next++] =
+                new(place, name ?? "", Add(member), blanks.Find(blank => blank.Place == place).Digest, isObsolete);
         }
 
         return index;

@@ -35,7 +35,8 @@ internal sealed class LossCheck(BuildDifferences differences, bool mayLose, Func
     }
 
     /// <summary>Notes the record of a state or an item that the operation has read.</summary>
-    public void Read(in ReadOnlySequence<byte> record) => _dropped ??= _lost ?? differences.FindLossInState(StateFormat.Body(record));
+    public void Read(in ReadOnlySequence<byte> record) =>
+        _dropped ??= _lost ?? differences.FindLossInState(StateFormat.Body(record));
 
     /// <summary>Returns the answer for the caller.</summary>
     /// <param name="result">The serialized result.</param>

@@ -14,7 +14,9 @@ internal sealed record OperationLayout(TypeLayout[] Types, int Sent, int Result,
 {
     public static long HashOf(ReadOnlySpan<byte> encoded) => unchecked((long)XxHash64.HashToUInt64(encoded));
 
-    /// <summary>Writes <c>format | number of types | types | sent | result | state</c>. A later release may append more.</summary>
+    /// <summary>
+    /// Writes <c>format | number of types | types | sent | result | state</c>. A later release may append more.
+    /// </summary>
     public byte[] Encode()
     {
         var writer = FieldWriter.Record().Count(Types.Length);
@@ -22,7 +24,8 @@ internal sealed record OperationLayout(TypeLayout[] Types, int Sent, int Result,
         {
             writer.Text(type.Name).Byte((byte)type.Kind).Byte(checked((byte)type.Sections)).Count(type.Members.Length);
             foreach (var ((section, id), name, index, blank, isObsolete) in type.Members)
-                writer.Byte((byte)section).UInt32(id).Text(name).UInt32((uint)index).UInt32(blank).Byte(isObsolete ? (byte)1 : (byte)0);
+                writer.Byte((byte)section).UInt32(id).Text(name).UInt32((uint)index).UInt32(blank).Byte(
+                    isObsolete ? (byte)1 : (byte)0);
         }
 
         return writer.UInt32((uint)Sent).UInt32((uint)Result).UInt32((uint)State).ToArray();
@@ -37,13 +40,15 @@ internal sealed record OperationLayout(TypeLayout[] Types, int Sent, int Result,
         {
             types[i] = new(reader.Text(), (WireKind)reader.Byte(), reader.Byte(), new MemberLayout[reader.Count()]);
             foreach (ref var member in types[i].Members.AsSpan())
-                member = new((reader.Byte(), reader.UInt32()), reader.Text(), Index(reader.UInt32()), reader.UInt32(), reader.Byte() == 1);
+                member = new((reader.Byte(), reader.UInt32()), reader.Text(), Index(reader.UInt32()),
+                    reader.UInt32(), reader.Byte() == 1);
         }
 
         return new(types, (int)reader.UInt32(), Index(reader.UInt32()), Index(reader.UInt32()));
 
         int Index(uint index) =>
-            index < types.Length ? (int)index : throw new UnreadableStateException("The layout of an operation lacks one of its types.");
+            index < types.Length
+                ? (int)index : throw new UnreadableStateException("The layout of an operation lacks one of its types.");
     }
 }
 

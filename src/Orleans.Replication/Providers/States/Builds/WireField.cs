@@ -32,7 +32,8 @@ internal readonly record struct WireField((int Section, uint Id) Place, Type? Ty
         return new Parser(value, session).ReadValue();
     }
 
-    private static uint Mix(uint before, ReadOnlySpan<byte> bytes) => Math.Max(Cycle + 1, XxHash32.HashToUInt32(bytes, unchecked((int)before)));
+    private static uint Mix(uint before, ReadOnlySpan<byte> bytes) =>
+        Math.Max(Cycle + 1, XxHash32.HashToUInt32(bytes, unchecked((int)before)));
 
     private ref struct Parser(ReadOnlySpan<byte> bytes, SerializerSession session)
     {
@@ -48,7 +49,9 @@ internal readonly record struct WireField((int Section, uint Id) Place, Type? Ty
 
         public WireField ReadValue() => Read(ReadHeader(), default);
 
-        /// <returns>The header, and a hash of the name of its type. It does not depend on whether this build has that type.</returns>
+        /// <returns>
+        /// The header, and a hash of the name of its type. It does not depend on whether this build has that type.
+        /// </returns>
         private (Field Field, uint Name) ReadHeader()
         {
             var start = (int)_reader.Position;

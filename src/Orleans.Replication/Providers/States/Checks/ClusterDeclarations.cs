@@ -13,8 +13,8 @@ namespace Orleans.Replication.Providers.States.Checks;
 internal sealed class UndeclaredStatesAttribute : Attribute;
 
 /// <summary>
-/// The replicated states that the grain classes of the cluster declare. Each silo publishes its own in its manifest, so a client
-/// knows them without the classes. Silos of release 0.3.0 publish none, and their classes count as unknown. Thread-safe.
+/// The replicated states that the grain classes of the cluster declare. Each silo publishes its own in its manifest, so a
+/// client knows them without the classes. Silos of release 0.3.0 publish none, and their classes count as unknown. Thread-safe.
 /// </summary>
 /// <param name="services">The manifest is made from this object, so it cannot be a parameter.</param>
 internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPropertiesProvider
@@ -37,14 +37,17 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
     /// <remarks>Every silo has the management grain. Its property shows that a class without one declares nothing.</remarks>
     public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
     {
-        var all = Of(grainClass).Select(one => new Declared(one.State.StateName, one.State.Group, KindOf(one.Facet), NameOf(one.Facet)));
+        var all = Of(grainClass).Select(
+            one => new Declared(one.State.StateName, one.State.Group, KindOf(one.Facet), NameOf(one.Facet)));
         if (grainClass.IsAssignableTo(typeof(IManagementGrain)) || grainClass.IsDefined(typeof(UndeclaredStatesAttribute)))
             properties[Property] = Unchecked;
         else if (all.ToList() is [_, ..] declared)
             properties[Property] = JsonSerializer.Serialize(declared);
     }
 
-    /// <summary>Returns how a reference differs from what its grain class declares; null if it fits, or the class is unknown.</summary>
+    /// <summary>
+    /// Returns how a reference differs from what its grain class declares; null if it fits, or the class is unknown.
+    /// </summary>
     public Func<string>? FindMismatch(GrainId grain, string name, string group, Type facet)
     {
         if (Find(grain) is not { } declared)
@@ -64,7 +67,8 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
         var declared = Find(grain) ?? throw new ReplicationConfigurationException(
             $"No running silo has published the states of the grain class '{grain.Type}'. Start a silo with that class and "
             + "release 0.4.0 or later, or create the StateReference with the name of the state.");
-        return declared.Where(one => Fits(one, typeof(IReplicatedState<TState>))).DistinctBy(one => (one.Name, one.Group)).ToList() is [var only]
+        return declared.Where(one => Fits(one, typeof(IReplicatedState<TState>))).DistinctBy(
+            one => (one.Name, one.Group)).ToList() is [var only]
             ? new(grain, only.Name, only.Group)
             : throw new ReplicationConfigurationException(
                 $"The grain class '{grain.Type}' does not declare exactly one state of type {typeof(TState)}. It declares "
@@ -72,26 +76,33 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
     }
 
     private static Func<string> Describe(GrainId grain, Declared used, Declared[] declared) => () =>
-        $"A write goes to {used} of {grain}, but its grain class declares {List(declared)}. So the grain does not see what is written. "
-        + "Correct the reference, or get it with group.ReferenceOf<TState>(grain). For data without a grain, use a grain type without a class.";
+        $"A write goes to {used} of {grain}, but its grain class declares {List(declared)}. So the "
+        + "grain does not see what is written. "
+        + "Correct the reference, or get it with group.ReferenceOf<TState>(grain). For data without "
+        + "a grain, use a grain type without a class.";
 
-    private static string List(Declared[] declared) => declared is [] ? "no replicated state" : string.Join(", ", declared.AsEnumerable());
+    private static string List(Declared[] declared) =>
+        declared is [] ? "no replicated state" : string.Join(", ", declared.AsEnumerable());
 
     /// <summary>A queue and a log are the same data.</summary>
-    private static string KindOf(Type facet) => facet.GetGenericTypeDefinition() is var kind && kind == typeof(IReplicatedState<>) ? "state"
+    private static string KindOf(Type facet) =>
+        facet.GetGenericTypeDefinition() is var kind && kind == typeof(IReplicatedState<>) ? "state"
         : kind == typeof(IReplicatedDictionary<,>) ? "dictionary"
         : "log";
 
     private bool Fits(Declared declared, Type facet) =>
         declared.Kind == KindOf(facet) && (declared.Types is null || NameOf(facet) is not { } types || declared.Types == types);
 
-    /// <summary>Returns the type arguments with their aliases; null if they depend on those of the grain, or have no name.</summary>
+    /// <summary>
+    /// Returns the type arguments with their aliases; null if they depend on those of the grain, or have no name.
+    /// </summary>
     private string? NameOf(Type facet) => _names.GetOrAdd(facet, static (facet, services) =>
     {
         try
         {
             return facet.ContainsGenericParameters ? null
-                : string.Join(", ", facet.GenericTypeArguments.Select(type => services.GetRequiredService<TypeConverter>().Format(type)));
+                : string.Join(", ",
+                    facet.GenericTypeArguments.Select(type => services.GetRequiredService<TypeConverter>().Format(type)));
         }
         catch (InvalidOperationException)
         {
@@ -106,7 +117,8 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
         if (_known is not { } known || known.Item1 != manifest)
             _known = known = new(manifest, Read(manifest));
         return known.Item2.GetValueOrDefault(
-            GenericGrainType.TryParse(grain.Type, out var generic) ? generic.GetUnconstructedGrainType().GrainType : grain.Type);
+            GenericGrainType.TryParse(grain.Type, out var generic) ? generic.GetUnconstructedGrainType()
+                .GrainType : grain.Type);
     }
 
     /// <remarks>During a rollout, a state counts if any build declares it.</remarks>
@@ -123,6 +135,7 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
     private sealed record Declared(string Name, string Group, string Kind, string? Types)
     {
         public override string ToString() =>
-            $"the {Kind} '{Name}'{(Types is null ? null : $" ({Types})")}{(Group == ReplicationGroups.Default ? null : $" in group '{Group}'")}";
+            $"the {Kind} "
+            + $"'{Name}'{(Types is null ? null : $" ({Types})")}{(Group == ReplicationGroups.Default ? null : $" in group '{Group}'")}";
     }
 }

@@ -45,7 +45,9 @@ internal sealed class GrainClassCheck(
         && !parameter.GetCustomAttributes().Any(attribute => attribute is IFacetMetadata or FromKeyedServicesAttribute)
         && !parameter.ParameterType.ContainsGenericParameters && !registered.IsService(parameter.ParameterType);
 
-    /// <summary>In a replicated grain, grain storage is right only if each call reads it again, or nothing changes it.</summary>
+    /// <summary>
+    /// In a replicated grain, grain storage is right only if each call reads it again, or nothing changes it.
+    /// </summary>
     private void CheckGrainStorage(Type grainClass)
     {
         var hasParameter = grainClass.GetConstructors().SelectMany(constructor => constructor.GetParameters())
@@ -54,8 +56,10 @@ internal sealed class GrainClassCheck(
         {
             var storage = hasParameter ? "an IPersistentState<T>" : "the base class Grain<T>";
             strictness.Report((grainClass, storage), () =>
-                $"The grain class {grainClass} has [Replicated], and {storage}. Each silo loads its own copy of that state, and "
-                + "does not see the writes of the others. Use [ReplicatedState] IReplicatedState<T> instead, or remove [Replicated].");
+                $"The grain class {grainClass} has [Replicated], and {storage}. Each silo loads its "
+                + "own copy of that state, and "
+                + "does not see the writes of the others. Use [ReplicatedState] IReplicatedState<T> "
+                + "instead, or remove [Replicated].");
         }
     }
 }

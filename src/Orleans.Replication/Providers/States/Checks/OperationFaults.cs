@@ -7,7 +7,9 @@ namespace Orleans.Replication.Providers.States.Checks;
 /// <summary>
 /// Logs the exceptions of operations on the leader, with their stacks. The caller gets only a type and a message. Thread-safe.
 /// </summary>
-/// <remarks>Operations refuse by throwing, and do so in the leader's loop. So only bugs are warnings, and the rate is limited.</remarks>
+/// <remarks>
+/// Operations refuse by throwing, and do so in the leader's loop. So only bugs are warnings, and the rate is limited.
+/// </remarks>
 internal sealed partial class OperationFaults(ILogger logger, TimeProvider time)
 {
     /// <summary>For each level and interval. Each pair of an operation and a type of exception counts once.</summary>
@@ -23,7 +25,8 @@ internal sealed partial class OperationFaults(ILogger logger, TimeProvider time)
     /// <param name="operation">Its name.</param>
     /// <param name="key">The key of its state or dictionary.</param>
     /// <param name="error">What it has thrown.</param>
-    [SuppressMessage("Design", "CA1031", Justification = "The text of the application's exception may throw. The leader must go on.")]
+    [SuppressMessage(
+        "Design", "CA1031", Justification = "The text of the application's exception may throw. The leader must go on.")]
     public void Log(Func<string> operation, ReadOnlySpan<byte> key, Exception error)
     {
         var level = IsBug(error) ? LogLevel.Warning : LogLevel.Debug;
@@ -42,7 +45,8 @@ internal sealed partial class OperationFaults(ILogger logger, TimeProvider time)
     }
 
     /// <summary>True for the exceptions that the runtime raises, and that code rarely throws on purpose.</summary>
-    private static bool IsBug(Exception error) => error is NullReferenceException or IndexOutOfRangeException or InvalidCastException
+    private static bool IsBug(Exception error) =>
+        error is NullReferenceException or IndexOutOfRangeException or InvalidCastException
         or DivideByZeroException or ArrayTypeMismatchException or KeyNotFoundException or TypeInitializationException
         or TypeLoadException or MissingMemberException or NotImplementedException or DefaultResultException;
 

@@ -4,13 +4,17 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.States.Checks;
 
 /// <summary>Catches writes that compile and succeed, but lose data in most programs. Thread-safe.</summary>
-/// <param name="isReplicatedGrain">True if the caller has an activation on each silo, so that others may write at the same time.</param>
+/// <param name="isReplicatedGrain">
+/// True if the caller has an activation on each silo, so that others may write at the same time.
+/// </param>
 /// <param name="declarations">Null if the caller's references come from declarations, or if no classes are known.</param>
 internal sealed class WriteGuard(Strictness strictness, bool isReplicatedGrain, ClusterDeclarations? declarations)
 {
     private const int MaxReads = 8;
 
-    /// <summary>The items that the current call has read last. The mark ends with the async method that has made the read.</summary>
+    /// <summary>
+    /// The items that the current call has read last. The mark ends with the async method that has made the read.
+    /// </summary>
     private static readonly AsyncLocal<ItemRead[]> Reads = new();
 
     /// <summary>Call it before each write through a reference that the application has made.</summary>
@@ -27,13 +31,16 @@ internal sealed class WriteGuard(Strictness strictness, bool isReplicatedGrain, 
         if (isReplicatedGrain && !Overwriting.IsIntended)
         {
             strictness.Report((grain.Type, name), () =>
-                $"A [Replicated] grain replaces the state '{name}' of {grain} without a condition. Its other activations write too, "
+                $"A [Replicated] grain replaces the state '{name}' of {grain} without a condition. "
+                + "Its other activations write too, "
                 + "so this can undo their changes. Use an operation, or UpdateAsync(state => ...). "
                 + $"Only if the new value does not depend on the former one, {intended}.");
         }
     }
 
-    /// <summary>Notes that this call reads an item. It must not be called from an async method, which would drop the mark.</summary>
+    /// <summary>
+    /// Notes that this call reads an item. It must not be called from an async method, which would drop the mark.
+    /// </summary>
     /// <param name="key">Null for several items.</param>
     public void NoteRead(byte[] header, object? key)
     {
@@ -41,14 +48,18 @@ internal sealed class WriteGuard(Strictness strictness, bool isReplicatedGrain, 
             Reads.Value = [new(header, key), .. (Reads.Value ?? []).Take(MaxReads - 1)];
     }
 
-    /// <summary>Call it before an item is set without a condition. That is right, unless the value was computed from a read.</summary>
+    /// <summary>
+    /// Call it before an item is set without a condition. That is right, unless the value was computed from a read.
+    /// </summary>
     public void CheckItem(GrainId grain, string name, byte[] header, object? key, string intended = "call OverwriteAsync")
     {
         if (isReplicatedGrain && !Overwriting.IsIntended && Reads.Value?.Any(read => read.Covers(header, key)) == true)
         {
             strictness.Report((grain.Type, name), () =>
-                $"A [Replicated] grain reads an item of the dictionary '{name}' of {grain}, and then sets it without a condition. Its "
-                + "other activations write too, so this can undo their changes. Use a dictionary operation or TryAddAsync, or pass the "
+                $"A [Replicated] grain reads an item of the dictionary '{name}' of {grain}, and then "
+                + "sets it without a condition. Its "
+                + "other activations write too, so this can undo their changes. Use a dictionary "
+                + "operation or TryAddAsync, or pass the "
                 + $"version of the item as expectedVersion. If the last write is meant to win, {intended}.");
         }
     }

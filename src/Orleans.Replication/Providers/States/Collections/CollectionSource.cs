@@ -39,16 +39,18 @@ internal sealed class CollectionSource(string group, Func<GrainId, IGroupClient>
     }
 
     public ReplicatedDictionary<TKey, TValue> Open<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) => new(
-        Connect(HeaderOf(dictionary, group), dictionary.Grain, dictionary.StateName, typeof(IReplicatedDictionary<TKey, TValue>)),
+        Connect(HeaderOf(dictionary, group), dictionary.Grain, dictionary.StateName,
+            typeof(IReplicatedDictionary<TKey, TValue>)),
         dictionary, Guard, services);
 
     public ReplicatedLog<T> Open<T>(LogReference<T> log) =>
         new(Connect(HeaderOf(log, group), log.Grain, log.StateName, typeof(IReplicatedLog<T>)), log, services);
 
-    private CollectionClient Connect(byte[] header, GrainId owner, string name, Type facet) => new(clientOf(owner), header, holder, Time)
-    {
-        Consistency = Consistency,
-        MaxStaleness = MaxStaleness,
-        BeforeAdding = Guard is { } guard ? () => guard.CheckReference(owner, name, group, facet) : null,
-    };
+    private CollectionClient Connect(byte[] header, GrainId owner, string name, Type facet) =>
+        new(clientOf(owner), header, holder, Time)
+        {
+            Consistency = Consistency,
+            MaxStaleness = MaxStaleness,
+            BeforeAdding = Guard is { } guard ? () => guard.CheckReference(owner, name, group, facet) : null,
+        };
 }

@@ -19,7 +19,8 @@ internal sealed class CollectionSteps(TransactionEncoder encoder, string group, 
         {
             CheckReference(dictionary);
             encoder.OverwriteGuard?.CheckItem(dictionary.Grain, dictionary.StateName, header, key, TransactionEncoder.Intended);
-            return DictionaryChanges.Set([KeyValuePair.Create(key, value)], new ItemSerializer<TValue>(services, header), null, timeToLive);
+            return DictionaryChanges.Set(
+                [KeyValuePair.Create(key, value)], new ItemSerializer<TValue>(services, header), null, timeToLive);
         });
 
     public void Remove<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key) =>
@@ -30,7 +31,8 @@ internal sealed class CollectionSteps(TransactionEncoder encoder, string group, 
 
     public void Apply<TKey, TValue, TResult>(DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation)
     {
-        Add(dictionary, header => DictionaryChanges.Apply(change => encoder.WriteOperation<TValue, TResult>(operation, change, header)));
+        Add(dictionary, header =>
+            DictionaryChanges.Apply(change => encoder.WriteOperation<TValue, TResult>(operation, change, header)));
         CheckReference(dictionary);
     }
 
@@ -43,7 +45,8 @@ internal sealed class CollectionSteps(TransactionEncoder encoder, string group, 
     public void RemoveThrough<T>(LogReference<T> queue, long offset) => Add(queue, _ => OffsetLog.Trim(Math.Min(offset, long.MaxValue - 1) + 1));
 
     private void CheckReference<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary) =>
-        encoder.Guard?.CheckReference(dictionary.Grain, dictionary.StateName, group, typeof(IReplicatedDictionary<TKey, TValue>));
+        encoder.Guard?.CheckReference(
+            dictionary.Grain, dictionary.StateName, group, typeof(IReplicatedDictionary<TKey, TValue>));
 
     private void Add<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, Func<byte[], FieldWriter> encode) =>
         Add(dictionary.Grain, dictionary.StateName, CollectionSource.HeaderOf(dictionary, group), encode);

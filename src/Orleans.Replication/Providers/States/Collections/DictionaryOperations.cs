@@ -16,7 +16,8 @@ internal sealed class DictionaryOperations(OperationRunner runner)
 
     /// <summary>Runs an operation. An exception rejects it.</summary>
     /// <returns>The result, serialized by Orleans.</returns>
-    public ReadOnlyMemory<byte> Run(ReadOnlyMemory<byte> operation, StoredDictionary dictionary, byte[] header, in OperationContext context)
+    public ReadOnlyMemory<byte> Run(
+        ReadOnlyMemory<byte> operation, StoredDictionary dictionary, byte[] header, in OperationContext context)
     {
         var (read, length) = runner.Read(operation, header);
         try
@@ -47,7 +48,8 @@ internal sealed class DictionaryOperations(OperationRunner runner)
         public abstract OperationTypes Types { get; }
 
         public abstract ReadOnlyMemory<byte> Run(
-            object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services, LossCheck? losses, in OperationContext context);
+            object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services,
+                LossCheck? losses, in OperationContext context);
     }
 
     private sealed class Contract<TKey, TValue, TResult> : Contract
@@ -55,7 +57,8 @@ internal sealed class DictionaryOperations(OperationRunner runner)
         public override OperationTypes Types { get; } = new(typeof(TValue), typeof(TResult));
 
         public override ReadOnlyMemory<byte> Run(
-            object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services, LossCheck? losses, in OperationContext context)
+            object operation, StoredDictionary dictionary, byte[] header, IServiceProvider services,
+                LossCheck? losses, in OperationContext context)
         {
             var items = new Items<TKey, TValue>(dictionary.WithKeys(KeyCodec.Of<TKey>().Name), new(services, header), losses);
             TResult result;
@@ -98,7 +101,8 @@ internal sealed class DictionaryOperations(OperationRunner runner)
             return item is not null;
         }
 
-        public DictionaryItem<TKey, TValue>? Find(TKey key) => FindStored(key) is { } item ? Noted(values.Deserialize<TKey>(item), item) : null;
+        public DictionaryItem<TKey, TValue>? Find(TKey key) =>
+            FindStored(key) is { } item ? Noted(values.Deserialize<TKey>(item), item) : null;
 
         public IReadOnlyList<DictionaryItem<TKey, TValue>> GetRange(ItemRange<TKey> range, int maxItems)
         {

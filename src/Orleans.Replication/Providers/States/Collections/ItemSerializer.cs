@@ -88,7 +88,8 @@ internal sealed class ItemSerializer<T>(IServiceProvider services, byte[] header
     /// <summary>An enum is stored without its type. It is only known not to be a fraction.</summary>
     private string? KindOfStored(in ReadOnlySequence<byte> body) => body.FirstSpan is not [var first, ..] ? null : new Tag(first) switch
     {
-        { SchemaType: SchemaType.WellKnown } => Typed.DeserializeBody(body, header) is { } value ? KindOfNumber(value.GetType()) : null,
+        { SchemaType: SchemaType.WellKnown } =>
+            Typed.DeserializeBody(body, header) is { } value ? KindOfNumber(value.GetType()) : null,
         { WireType: WireType.VarInt } when Number == Fraction => "an integer",
         _ => null,
     };

@@ -97,14 +97,16 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
         for (ItemRange<TKey>? next = range; next is { } rest;)
         {
             cancellationToken.ThrowIfCancellationRequested();
-            var page = await ReadPageAsync(rest, PageItems, OffsetLog.PageBytes, consistency, cancellationToken).ConfigureAwait(false);
+            var page = await ReadPageAsync(rest, PageItems, OffsetLog.PageBytes, consistency, cancellationToken)
+                .ConfigureAwait(false);
             foreach (var item in page.Items)
                 yield return item;
             next = page.Next;
         }
     }
 
-    public async ValueTask<long> SetAsync(TKey key, TValue value, long? expectedVersion, TimeSpan? timeToLive, CancellationToken cancellationToken)
+    public async ValueTask<long> SetAsync(
+        TKey key, TValue value, long? expectedVersion, TimeSpan? timeToLive, CancellationToken cancellationToken)
     {
         if (expectedVersion is null)
             guard?.CheckItem(reference.Grain, reference.StateName, client.Header, key);
@@ -151,8 +153,10 @@ internal sealed class ReplicatedDictionary<TKey, TValue>(
     {
         ArgumentNullException.ThrowIfNull(operation);
         var (sender, layout) = (services.GetRequiredService<OperationRunner>().Sender, Array.Empty<byte>());
-        var change = DictionaryChanges.Apply(change => layout = sender.Write<TValue, TResult>(operation, change, client.Header));
-        return sender.Read<TResult>(operation, await client.ProposeAsync(change, layout, cancellationToken).ConfigureAwait(false));
+        var change =
+            DictionaryChanges.Apply(change => layout = sender.Write<TValue, TResult>(operation, change, client.Header));
+        return sender.Read<TResult>(
+            operation, await client.ProposeAsync(change, layout, cancellationToken).ConfigureAwait(false));
     }
 
     public IAsyncEnumerable<DictionaryChange<TKey, TValue>> WatchAsync(long? fromVersion, CancellationToken cancellationToken) => fromVersion < 0

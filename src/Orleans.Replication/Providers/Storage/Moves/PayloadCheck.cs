@@ -35,6 +35,7 @@ internal sealed class PayloadCheck(IGrainStorageSerializer serializer, RenamedTy
     private sealed class Reader<T> : IReader
     {
         public Task ReadAsync(IGrainStorageSerializer serializer, RenamedTypes renamed, byte[] payload, CancellationToken cancellationToken) =>
-            renamed.ReadAsync<T>(serializer, payload, GrainStateSerializer.ReadAsync<T>, state: default, cancellationToken).AsTask();
+            renamed.ReadAsync<T>(serializer, payload, GrainStateSerializer.ReadAsync<T>, state: default, cancellationToken)
+                .AsTask();
     }
 }

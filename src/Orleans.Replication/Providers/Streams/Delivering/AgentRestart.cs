@@ -17,8 +17,8 @@ namespace Orleans.Replication.Providers.Streams;
 /// It also lacks its <see cref="MissedClasses"/>.
 /// </summary>
 /// <remarks>
-/// Each silo stops and starts its own agents, so the loss of the calling silo cannot leave them stopped. The full name of this class
-/// is sent to other silos, so it must not change.
+/// Each silo stops and starts its own agents, so the loss of the calling silo cannot leave them stopped. The full name of
+/// this class is sent to other silos, so it must not change.
 /// </remarks>
 internal sealed class AgentRestart(IServiceProvider services) : IControllable
 {

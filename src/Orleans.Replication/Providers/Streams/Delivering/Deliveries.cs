@@ -32,7 +32,8 @@ internal sealed class Deliveries(
 
     /// <param name="reader">Null for the changes of a state.</param>
     /// <param name="mayRewind">True if the unread part of the log may have the start of the subscription.</param>
-    public async Task RunAsync(IOutgoingGrainCallContext call, StreamCall request, Progress progress, EventReader? reader, bool mayRewind)
+    public async Task RunAsync(
+        IOutgoingGrainCallContext call, StreamCall request, Progress progress, EventReader? reader, bool mayRewind)
     {
         // Orleans starts some deliveries without the flow of the execution context. A wait then drops the request context.
         var delivery = new Delivery(call, request) { LosesContext = ExecutionContext.IsFlowSuppressed() };
@@ -77,7 +78,8 @@ internal sealed class Deliveries(
         if (Stopping.IsCancellationRequested)
             return;
         if (!_failures.TryGetValue(subscription, out var failure) || failure.Token.SequenceNumber != token.SequenceNumber)
-            failure = new(default, token, [token], new OrleansException("The agent could not send the event. Its log has the cause."));
+            failure = new(
+                default, token, [token], new OrleansException("The agent could not send the event. Its log has the cause."));
         failure.Tokens.ForEach(skipped => status.Skipped(stream, skipped, failure.Subscriber, failure.Error));
     }
 
@@ -136,12 +138,14 @@ internal sealed class Deliveries(
                 }
                 else if (!wasLong && took > maxTime / 2)
                 {
-                    // An outage, or a pause of this silo, may have begun and ended within the call. So it is never the last one.
+                    // An outage, or a pause of this silo, may have begun and ended within the call. So it is never the
+                    // last one.
                     wasLong = true;
                 }
                 else if (delivery.ExcusedAt is not { } since || time.GetElapsedTime(since) > maxTime + pause)
                 {
-                    var failure = new Failure(delivery.Call.TargetId, delivery.Batch.SequenceToken, TokensOf(delivery.Batch), error);
+                    var failure =
+                        new Failure(delivery.Call.TargetId, delivery.Batch.SequenceToken, TokensOf(delivery.Batch), error);
                     _failures.AddOrUpdate(delivery.Subscription, failure);
                     throw;
                 }
@@ -156,7 +160,9 @@ internal sealed class Deliveries(
         ? [.. several.BatchContainers.SelectMany(TokensOf)]
         : [new EventSequenceTokenV2(batch.SequenceToken.SequenceNumber)];
 
-    /// <remarks>A missed class gets nothing from this agent. It would tell the next one that it has the earlier events too.</remarks>
+    /// <remarks>
+    /// A missed class gets nothing from this agent. It would tell the next one that it has the earlier events too.
+    /// </remarks>
     private bool IsAway(GrainType type) => classes.Current.IsAbsent(type) || missed.Contains(type);
 
     /// <returns>False if an operator has released the class.</returns>
@@ -171,7 +177,8 @@ internal sealed class Deliveries(
     }
 
     /// <param name="Token">The token by which Orleans knows the call.</param>
-    private sealed record Failure(GrainId Subscriber, StreamSequenceToken Token, List<StreamSequenceToken> Tokens, Exception Error);
+    private sealed record Failure(
+        GrainId Subscriber, StreamSequenceToken Token, List<StreamSequenceToken> Tokens, Exception Error);
 
     /// <summary>One call of the agent, which can be sent several times.</summary>
     private sealed class Delivery(IOutgoingGrainCallContext call, StreamCall request)
@@ -188,15 +195,18 @@ internal sealed class Deliveries(
 
         public bool LosesContext { get; init; }
 
-        /// <summary>An empty batch before the position at which an earlier agent has left the subscription; mostly null.</summary>
+        /// <summary>
+        /// An empty batch before the position at which an earlier agent has left the subscription; mostly null.
+        /// </summary>
         public EventBatch? Rewind { get; set; }
 
         /// <summary>When the subscriber's own time began; null if Orleans' clock is right.</summary>
         public long? ExcusedAt { get; set; }
 
         /// <remarks>
-        /// For a rewind, it sends the empty batch without a handshake, until the subscriber refuses it. One without a token accepts it
-        /// once. So its refusal names this batch or its own token, and the agent continues there. One without an observer never refuses.
+        /// For a rewind, it sends the empty batch without a handshake, until the subscriber refuses it. One without a
+        /// token accepts it once. So its refusal names this batch or its own token, and the agent continues there. One
+        /// without an observer never refuses.
         /// </remarks>
         public async Task SendAsync()
         {

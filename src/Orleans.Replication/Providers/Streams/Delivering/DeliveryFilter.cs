@@ -8,7 +8,8 @@ using Orleans.Streams;
 namespace Orleans.Replication.Providers.Streams.Delivering;
 
 /// <summary>
-/// Passes the calls of our pulling agents to their <see cref="StreamQueue"/>. The agents of other stream providers are unchanged.
+/// Passes the calls of our pulling agents to their <see cref="StreamQueue"/>. The agents of other stream providers are
+/// unchanged.
 /// </summary>
 /// <param name="services">Orleans creates the filter before most services can be created.</param>
 internal sealed class DeliveryFilter(StreamInternals internals, IServiceProvider services) : IOutgoingGrainCallFilter
@@ -26,7 +27,8 @@ internal sealed class DeliveryFilter(StreamInternals internals, IServiceProvider
             (StreamMethod.Deliver, { } queue) => queue.DeliverAsync(context, call),
             (StreamMethod.AskStart, { } queue) => queue.Handshakes.RunAsync(context, call.Subscription),
             (StreamMethod.Leave, { } queue) => queue.Departures.RunAsync(context),
-            (StreamMethod.ReportError, { Deliveries.Stopping: { IsCancellationRequested: true } stopped }) => Task.FromCanceled(stopped),
+            (StreamMethod.ReportError, { Deliveries.Stopping: { IsCancellationRequested: true } stopped }) =>
+                Task.FromCanceled(stopped),
             (StreamMethod.AddSubscriber or StreamMethod.RemoveSubscriber, _) when FindAgent(context, call.Stream) is { } silo =>
                 NotifyAsync(context, silo, MissedSubscriptions.IsCarrier(call)),
             _ => call.IsToRegistry ? Subscriptions.CallRegistryAsync(context, call) : context.Invoke(),
@@ -35,7 +37,8 @@ internal sealed class DeliveryFilter(StreamInternals internals, IServiceProvider
 
     /// <summary>Returns the silo of the called agent, if it is one of ours.</summary>
     private SiloAddress? FindAgent(IOutgoingGrainCallContext call, QualifiedStreamId stream) =>
-        services.GetKeyedService<EventLogs>(stream.ProviderName) is not null && SystemTargetGrainId.TryParse(call.TargetId, out var agent)
+        services.GetKeyedService<EventLogs>(stream.ProviderName) is not null
+            && SystemTargetGrainId.TryParse(call.TargetId, out var agent)
             ? agent.GetSiloAddress()
             : null;
 
@@ -82,7 +85,8 @@ internal sealed class DeliveryFailures(IServiceProvider services) : IStreamFailu
     public Task OnDeliveryFailure(
         GuidId subscriptionId, string streamProviderName, StreamId streamIdentity, StreamSequenceToken? sequenceToken)
     {
-        if (sequenceToken is not null && StreamQueue.Of(services.GetRequiredService<IGrainContextAccessor>().GrainContext) is { } queue)
+        if (sequenceToken is not null
+            && StreamQueue.Of(services.GetRequiredService<IGrainContextAccessor>().GrainContext) is { } queue)
             queue.Deliveries.OnSkipped(subscriptionId, streamIdentity, sequenceToken);
         return Task.CompletedTask;
     }

@@ -25,10 +25,14 @@ internal sealed class Outages(
     private (Task<bool>? Task, long At) _survey;
     private Task<bool>? _overload;
 
-    /// <summary>True if a write was refused as busy. The subscriber may have caused that itself, with many writes at once.</summary>
+    /// <summary>
+    /// True if a write was refused as busy. The subscriber may have caused that itself, with many writes at once.
+    /// </summary>
     public static bool WasBusy(Exception error) => Causes(error).Any(cause => cause is ReplicationBusyException);
 
-    /// <summary>True if a group has refused the subscriber or refuses writes now, or if an active silo does not answer.</summary>
+    /// <summary>
+    /// True if a group has refused the subscriber or refuses writes now, or if an active silo does not answer.
+    /// </summary>
     /// <remarks>A refusal as busy does not count. Ask <see cref="StaysBusyAsync"/> about it.</remarks>
     public Task<bool> ExplainAsync(Exception error)
     {
@@ -43,8 +47,8 @@ internal sealed class Outages(
     }
 
     /// <summary>
-    /// Returns false as soon as no silo is busy, and true if some are for the <see cref="OverloadTime"/>. All refused deliveries
-    /// of this silo wait for the same result. So they cannot take each other's writes for an overload.
+    /// Returns false as soon as no silo is busy, and true if some are for the <see cref="OverloadTime"/>. All refused
+    /// deliveries of this silo wait for the same result. So they cannot take each other's writes for an overload.
     /// </summary>
     public Task<bool> StaysBusyAsync()
     {
@@ -54,7 +58,8 @@ internal sealed class Outages(
 
     /// <summary>True if this silo refuses writes or events as busy, or has just done so.</summary>
     public bool IsBusy() => access?.IsBusy == true || publishers.Any(publisher => publisher.IsBusy)
-        || host?.Groups.Any(group => group.Started is { } replica && (replica.Proposer.IsBusy || replica.Queue.Waiting.IsFull)) == true;
+        || host?.Groups.Any(
+            group => group.Started is { } replica && (replica.Proposer.IsBusy || replica.Queue.Waiting.IsFull)) == true;
 
     /// <summary>True if a replica of this silo knows no leader, or knows that the disks of its group are nearly full.</summary>
     public bool RefusesWrites() => host is not null && host.Groups.Any(group =>
@@ -84,7 +89,8 @@ internal sealed class Outages(
         return true;
     }
 
-    private static bool IsAny((SiloAddress Silo, bool HasAnswered, bool Answer)[] answers) => answers.Any(one => one.Answer || !one.HasAnswered);
+    private static bool IsAny((SiloAddress Silo, bool HasAnswered, bool Answer)[] answers) =>
+        answers.Any(one => one.Answer || !one.HasAnswered);
 
     private async Task<bool> SurveyAsync()
     {

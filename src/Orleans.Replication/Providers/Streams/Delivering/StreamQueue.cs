@@ -41,7 +41,8 @@ internal sealed partial class StreamQueue(
     public Departures Departures { get; } = new(logs.Time);
 
     public Deliveries Deliveries => field ??=
-        new(_internals, _classes, Missed, _status, services.GetRequiredService<Outages>(), _agent.MaxEventDeliveryTime, logs.Time)
+        new(_internals, _classes, Missed, _status, services.GetRequiredService<Outages>(),
+            _agent.MaxEventDeliveryTime, logs.Time)
         {
             StartsAtToken = logs.Options.ImplicitSubscribersStartAtToken,
         };
@@ -181,7 +182,8 @@ internal sealed partial class StreamQueue(
     {
         if (_classes.Current.FindMisfit(news.StreamId) is not { } misfit)
             return false;
-        foreach (var batch in (((StreamNews)news).Batches?.Cast<IBatchContainer>() ?? [news]).Where(batch => batch is not EventBatch { IsEmpty: true }))
+        foreach (var batch in (((StreamNews)news).Batches?.Cast<IBatchContainer>() ?? [news]).Where(
+            batch => batch is not EventBatch { IsEmpty: true }))
             _status.Skipped(news.StreamId, batch.SequenceToken, default, misfit);
         return true;
     }
@@ -197,7 +199,8 @@ internal sealed partial class StreamQueue(
             var pages = new EventPages(logs.Open(number), services.GetRequiredService<Serializer>(), _status);
             var rewinds = new Rewinds(new(logs.Open($"rewinds-{EventLogs.NameOf(number)}")), this, logs.Time);
             var progress = new Progress(
-                new(logs.Open($"lead-{EventLogs.NameOf(number)}")), rewinds, _status, logs.Options.CheckpointInterval, logs.Time, logger);
+                new(logs.Open($"lead-{EventLogs.NameOf(number)}")), rewinds, _status,
+                    logs.Options.CheckpointInterval, logs.Time, logger);
             _readers[number] = new(logs.Provider, pages, progress, logs.Options.CheckpointInterval, logs.Time, logger)
             {
                 TakesSeveral = _agent.BatchContainerBatchSize > 1,

@@ -13,17 +13,20 @@ internal sealed class StreamSilos(
     public static readonly Announcement ReportsLoad = new("replication-stream-load");
 
     /// <summary>True if the cluster has another silo, running or not.</summary>
-    public bool HasHadOthers => silos.GetApproximateSiloStatuses().Keys.Any(silo => !silo.Endpoint.Equals(silos.SiloAddress.Endpoint));
+    public bool HasHadOthers =>
+        silos.GetApproximateSiloStatuses().Keys.Any(silo => !silo.Endpoint.Equals(silos.SiloAddress.Endpoint));
 
     /// <summary>False while an active silo runs a release without <see cref="IStreamSilo.IsBusy"/>.</summary>
-    public bool AllReportLoad => silos.GetApproximateSiloStatuses(onlyActive: true).Keys.All(silo => ReportsLoad.MayBeMadeBy(silo, manifests));
+    public bool AllReportLoad =>
+        silos.GetApproximateSiloStatuses(onlyActive: true).Keys.All(silo => ReportsLoad.MayBeMadeBy(silo, manifests));
 
     public IStreamSilo Of(SiloAddress silo) => GetGrainService(silo);
 
     public bool IsActive(SiloAddress silo) => silos.GetApproximateSiloStatus(silo) == SiloStatus.Active;
 
     /// <summary>Asks all at once, and never fails. Leaves out silos of earlier releases.</summary>
-    public Task<(SiloAddress Silo, bool HasAnswered, T? Answer)[]> AskOthersAsync<T>(Func<IStreamSilo, Task<T>> ask, TimeSpan patience)
+    public Task<(SiloAddress Silo, bool HasAnswered, T? Answer)[]> AskOthersAsync<T>(
+        Func<IStreamSilo, Task<T>> ask, TimeSpan patience)
     {
         return Task.WhenAll(silos.GetApproximateSiloStatuses(onlyActive: true).Keys.Where(IsAsked).Select(AskAsync));
 

@@ -11,7 +11,8 @@ namespace Orleans.Replication.Providers.Streams.Delivering;
 /// <see cref="ReplicatedSubscribers"/>. All other calls cost one comparison.
 /// </summary>
 internal sealed class SubscriptionFilter(
-    InternalParts parts, StreamInternals internals, SubscriptionStarter starter, ReplicatedSubscribers replicated, IServiceProvider services)
+    InternalParts parts, StreamInternals internals, SubscriptionStarter starter, ReplicatedSubscribers replicated,
+        IServiceProvider services)
     : IIncomingGrainCallFilter
 {
     private readonly bool _servesReplicated = parts.Has(StreamParts.ForReplicatedSubscribers);
@@ -36,7 +37,8 @@ internal sealed class SubscriptionFilter(
         if (context.SourceContext is { } source && replicated.IsReplicated(source))
         {
             if (!_servesReplicated)
-                parts.Require($"The subscription of the [Replicated] grain {source.GrainId}", StreamParts.ForReplicatedSubscribers);
+                parts.Require(
+                    $"The subscription of the [Replicated] grain {source.GrainId}", StreamParts.ForReplicatedSubscribers);
             if (call.Method == StreamMethod.Subscribe && call.Subscriber == source.GrainId)
                 replicated.OnSubscribing(source, call.Subscription);
             else if (call.Method == StreamMethod.List && call.Subscriber == source.GrainId)
@@ -45,7 +47,8 @@ internal sealed class SubscriptionFilter(
                 replicated.OnUnsubscribing(source, call.Subscription);
         }
 
-        return call.Method == StreamMethod.Subscribe ? starter.SubscribeAsync(context, call.Subscription, call.Stream) : context.Invoke();
+        return call.Method == StreamMethod.Subscribe
+            ? starter.SubscribeAsync(context, call.Subscription, call.Stream) : context.Invoke();
     }
 
     private async Task RegisterAsync(IIncomingGrainCallContext context, QualifiedStreamId stream)

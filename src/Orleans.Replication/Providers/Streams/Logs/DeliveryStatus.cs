@@ -64,7 +64,8 @@ internal sealed partial class DeliveryStatus(string provider, TimeProvider time,
         Message = "Stream provider '{Provider}' has skipped events of stream {Stream} at token {Token} for {Subscriber}. "
             + "To get them again, rewind to the token {RewindToken}.")]
     private partial void LogSkipped(
-        Exception reason, string provider, string stream, StreamSequenceToken token, string subscriber, StreamSequenceToken rewindToken);
+        Exception reason, string provider, string stream, StreamSequenceToken token, string subscriber,
+            StreamSequenceToken rewindToken);
 
     private sealed class Handle(DeliveryStatus status, GrainType type) : IDisposable
     {

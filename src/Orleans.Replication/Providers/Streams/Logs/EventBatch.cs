@@ -21,12 +21,15 @@ internal sealed class EventBatch : IAddressedBatch, IOnDeserialized
     /// <summary>The event index in the token of a whole batch. Orleans returns that token to continue after the batch.</summary>
     public const int End = int.MaxValue;
 
-    /// <summary>The event index of a token that lies before the first event of its batch. So both kinds of subscribers get that event.</summary>
+    /// <summary>
+    /// The event index of a token that lies before the first event of its batch. So both kinds of subscribers get that
+    /// event.
+    /// </summary>
     public const int NoEvent = -1;
 
     /// <summary>
-    /// An agent keeps the start of a rewind for this time, also if its subscription does not exist yet. A subscriber that needs more
-    /// than half of it to subscribe stores the start again.
+    /// An agent keeps the start of a rewind for this time, also if its subscription does not exist yet. A subscriber that
+    /// needs more than half of it to subscribe stores the start again.
     /// </summary>
     public static readonly TimeSpan RewindLifetime = TimeSpan.FromSeconds(4);
 
@@ -123,9 +126,15 @@ internal sealed class EventBatch : IAddressedBatch, IOnDeserialized
     /// <summary>Returns a batch without events.</summary>
     public static EventBatch Empty(StreamId stream, long position, Serializer serializer) => new(stream, position, [], [], 0, serializer);
 
-    /// <summary>Returns one subscriber's copy. It starts with the event of a token; with all events for a negative index.</summary>
+    /// <summary>
+    /// Returns one subscriber's copy. It starts with the event of a token; with all events for a negative index.
+    /// </summary>
     public EventBatch For(Recipient recipient, int index = NoEvent) =>
-        new(_streamId, _position, _context, _events, Math.Max(0, index), _serializer) { _startsAtToken = index >= 0, _recipient = recipient };
+        new(_streamId, _position, _context, _events, Math.Max(0, index), _serializer)
+        {
+            _startsAtToken = index >= 0,
+            _recipient = recipient
+        };
 
     /// <summary>Leaves out the first event of a batch that <see cref="StartsAtToken"/>, before it is sent.</summary>
     public void StartAfterToken() => (_skipped, _startsAtToken) = (_skipped + 1, false);

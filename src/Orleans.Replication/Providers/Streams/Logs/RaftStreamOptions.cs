@@ -41,8 +41,9 @@ public sealed class RaftStreamOptions
     public bool? StateChanges { get; set; }
 
     /// <summary>
-    /// Whether an implicit subscriber that resumes with the token of a published event gets that event again, as in release 0.2.0. By
-    /// default it continues after that event, as with Orleans' own providers. Must be the same on every silo. Default: false.
+    /// Whether an implicit subscriber that resumes with the token of a published event gets that event again, as in
+    /// release 0.2.0. By default it continues after that event, as with Orleans' own providers. Must be the same on every
+    /// silo. Default: false.
     /// </summary>
     public bool ImplicitSubscribersStartAtToken { get; set; }
 }

@@ -4,13 +4,15 @@ using Orleans.Streams;
 namespace Orleans.Replication.Providers.Streams.Logs;
 
 /// <summary>
-/// The subscriber behind one cursor. Orleans does not tell a cursor whom it serves, so the cursor and the calls that deliver its
-/// batches share this object. Used only by the agent, one turn at a time.
+/// The subscriber behind one cursor. Orleans does not tell a cursor whom it serves, so the cursor and the calls that
+/// deliver its batches share this object. Used only by the agent, one turn at a time.
 /// </summary>
 /// <param name="start">The token with which Orleans has opened the cursor.</param>
 internal sealed class Recipient(StreamSequenceToken? start)
 {
-    /// <summary>The event index in the tokens of our news. Orleans starts a subscriber there if it has no token of its own.</summary>
+    /// <summary>
+    /// The event index in the tokens of our news. Orleans starts a subscriber there if it has no token of its own.
+    /// </summary>
     public const int Unnamed = -2;
 
     /// <summary>True if the subscriber has asked for this start, so it also wants events that it has had.</summary>

@@ -34,15 +34,18 @@ internal sealed class EventPublisher(
         if (logs.HasStates && StateStreams.TryGetState(stream, out _, out _))
         {
             throw new InvalidOperationException(
-                $"Stream {stream} of provider '{logs.Provider}' contains the changes of a replicated state, because its namespace has a '/'. "
-                + $"Change the state, use another namespace, or set {nameof(RaftStreamOptions)}.{nameof(RaftStreamOptions.StateChanges)} to false.");
+                $"Stream {stream} of provider '{logs.Provider}' contains the changes of a replicated "
+                + "state, because its namespace has a '/'. "
+                + $"Change the state, use another namespace, or set "
+                + $"{nameof(RaftStreamOptions)}.{nameof(RaftStreamOptions.StateChanges)} to false.");
         }
 
         if (classes.Current.FindMisfit(stream) is { } misfit)
             throw misfit;
         if (_count == 0)
             _count = await CreateAsync().ConfigureAwait(false);
-        var writer = _writers.GetOrAdd(EventLogs.NumberOf(stream, _count), static (number, logs) => new(logs.Open(number), logs.Rules), logs);
+        var writer = _writers.GetOrAdd(
+            EventLogs.NumberOf(stream, _count), static (number, logs) => new(logs.Open(number), logs.Rules), logs);
         try
         {
             await writer.AppendAsync(stream, item).ConfigureAwait(false);
@@ -81,12 +84,15 @@ internal sealed class EventPublisher(
             && host?.GetGroup(ReplicationGroups.Default).ClusterVersion < SinceClusterVersion)
         {
             throw new ReplicationUnavailableException(
-                $"Stream provider '{logs.Provider}' can publish from cluster version {SinceClusterVersion} on. Nothing was published. "
+                $"Stream provider '{logs.Provider}' can publish from cluster version {SinceClusterVersion} "
+                + "on. Nothing was published. "
                 + "Upgrade all silos. 'orleans-replication status' shows what the rise of the version waits for.", error);
         }
 
-        return await logs.CountAsync(ReadConsistency.Linearizable, CancellationToken.None).ConfigureAwait(false) is > 0 and var count
+        return await logs.CountAsync(ReadConsistency.Linearizable, CancellationToken.None).ConfigureAwait(
+            false) is > 0 and var count
             ? count
-            : throw new ReplicationUnavailableException($"The queues of stream provider '{logs.Provider}' were deleted. Nothing was published.");
+            : throw new ReplicationUnavailableException(
+                $"The queues of stream provider '{logs.Provider}' were deleted. Nothing was published.");
     }
 }

@@ -23,7 +23,8 @@ internal sealed class StreamPublisherGrain(Serializer serializer) : Grain, IStre
     /// <inheritdoc/>
     public Task PublishAsync(byte[] item)
     {
-        var publisher = ServiceProvider.GetKeyedService<EventPublisher>(this.GetPrimaryKeyString()) ?? throw new ReplicationConfigurationException(
+        var publisher = ServiceProvider.GetKeyedService<EventPublisher>(this.GetPrimaryKeyString())
+            ?? throw new ReplicationConfigurationException(
             $"The silo has no stream provider '{this.GetPrimaryKeyString()}'. Nothing was published. Add it to all silos with AddRaftStreams().");
 
         // Also refuses a batch that this silo cannot read. It would hide the later batches of its item.

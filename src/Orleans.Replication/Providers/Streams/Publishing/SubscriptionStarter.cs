@@ -61,7 +61,8 @@ internal sealed partial class SubscriptionStarter(StreamInternals internals, ISe
     /// <returns>False if the provider has no events yet, so that there is nothing to rewind.</returns>
     private async Task<bool> TryStoreAsync(EventLogs logs, StreamId stream, byte[] start)
     {
-        if (await logs.CountAsync(ReadConsistency.Linearizable, CancellationToken.None).ConfigureAwait(true) is not (> 0 and var count))
+        if (await logs.CountAsync(ReadConsistency.Linearizable, CancellationToken.None).ConfigureAwait(
+            true) is not (> 0 and var count))
             return false;
         try
         {

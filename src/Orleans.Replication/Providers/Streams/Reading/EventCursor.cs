@@ -10,7 +10,8 @@ namespace Orleans.Replication.Providers.Streams.Reading;
 /// </summary>
 /// <param name="position">The position of the first batch.</param>
 /// <param name="index">The index of the first event in that batch, or a negative number for all.</param>
-internal sealed class EventCursor(EventReader reader, StreamId stream, Recipient recipient, long position, int index) : IQueueCacheCursor
+internal sealed class EventCursor(EventReader reader, StreamId stream, Recipient recipient, long position, int index)
+    : IQueueCacheCursor
 {
     public const long None = Progress.None;
 

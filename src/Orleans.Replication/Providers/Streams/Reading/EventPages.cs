@@ -30,7 +30,8 @@ internal sealed class EventPages(OffsetLog log, Serializer serializer, DeliveryS
         return EventPack.PositionOf(Math.Max(start.Consumed, start.Extent.FirstOffset));
     }
 
-    public Task SaveCheckpointAsync(long position) => log.ConsumeAsync(EventPack.OffsetOf(position), CancellationToken.None).AsTask();
+    public Task SaveCheckpointAsync(long position) =>
+        log.ConsumeAsync(EventPack.OffsetOf(position), CancellationToken.None).AsTask();
 
     /// <summary>Returns the first position, from the given one on, that may have an event for a cursor.</summary>
     public long Find(EventCursor cursor, long from) =>

@@ -215,7 +215,8 @@ internal sealed partial class EventReader(
         // Some subscriber may resume with an old token at any moment. Only its events after the checkpoint hold that back.
         progress.Save(
             _dropped.Values.Append(_given).Min(),
-            pending.Select(cursor => (pages.Find(cursor, Math.Max(progress.Checkpoint, cursor.Undelivered)), cursor.Recipient.Awaited)));
+            pending.Select(
+                cursor => (pages.Find(cursor, Math.Max(progress.Checkpoint, cursor.Undelivered)), cursor.Recipient.Awaited)));
         var streams = pending.ConvertAll(cursor => cursor.Stream);
         progress.Tidy(streams.Concat(_dropped.Keys), pages.First, cancellationToken);
         return streams;

@@ -94,7 +94,8 @@ internal sealed class HistoryCache(RaftGroup group, IServiceProvider services) :
 }
 
 /// <summary>The position of one subscriber in the history of one state.</summary>
-internal sealed class HistoryCursor(HistoryCache cache, StateStream? stream, Recipient recipient, long after) : IQueueCacheCursor
+internal sealed class HistoryCursor(HistoryCache cache, StateStream? stream, Recipient recipient, long after)
+    : IQueueCacheCursor
 {
     private readonly Queue<RecordedChange> _next = new();
     private StateChangeBatch? _current;

@@ -46,7 +46,8 @@ internal sealed partial class HistoryReceiver(
             // Must be set before the next messages are read, because subscribers can be added until the agent has received these messages.
             cache.Given = feed.SafeStart;
             if (progress.IsDue)
-                progress.Save(cache.Given + 1, cache.FindPending(cache.Given).Select(cursor => (cursor.Done + 1, cursor.Recipient.Awaited)));
+                progress.Save(cache.Given + 1,
+                    cache.FindPending(cache.Given).Select(cursor => (cursor.Done + 1, cursor.Recipient.Awaited)));
             return Read(feed);
         }
         catch (RaftException error)

@@ -5,8 +5,8 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.Streams.Reading;
 
 /// <summary>
-/// How far the subscribers of a log have come while absent classes held its checkpoint back. It stays true for ever, so an agent
-/// that ignores it only repeats events. Immutable.
+/// How far the subscribers of a log have come while absent classes held its checkpoint back. It stays true for ever, so
+/// an agent that ignores it only repeats events. Immutable.
 /// </summary>
 /// <param name="Position">The first position that the subscribers of all other classes need.</param>
 /// <param name="Absent">The first position that each of those classes needs.</param>
@@ -19,14 +19,17 @@ internal sealed record Lead(long Position, IReadOnlyDictionary<GrainType, long> 
 }
 
 /// <summary>Stores the <see cref="Lead"/> of one log. One call at a time.</summary>
-/// <param name="store">Has at most one item: <c>format | position | grain type | position | grain type | position ...</c></param>
+/// <param name="store">
+/// Has at most one item: <c>format | position | grain type | position | grain type | position ...</c>
+/// </param>
 internal sealed class LeadStore(OffsetLog store)
 {
     private Lead _stored = Lead.Nothing;
 
     public async Task<Lead> ReadAsync(CancellationToken cancellationToken)
     {
-        var page = await store.ReadAsync(0, 1, OffsetLog.PageBytes, ReadConsistency.Linearizable, cancellationToken).ConfigureAwait(false);
+        var page = await store.ReadAsync(0, 1, OffsetLog.PageBytes, ReadConsistency.Linearizable, cancellationToken)
+            .ConfigureAwait(false);
         if (page.Items is not [var item])
             return Lead.Nothing;
         var reader = FieldReader.Record(item.Value);

@@ -42,7 +42,9 @@ internal sealed partial class Progress(
 
     public long Checkpoint { get; private set; }
 
-    /// <summary>The news of the last round. They count in the next one, because a class may leave while they are processed.</summary>
+    /// <summary>
+    /// The news of the last round. They count in the next one, because a class may leave while they are processed.
+    /// </summary>
     public List<StreamNews> News { get; } = [];
 
     /// <summary>True once in each interval. Then call <see cref="Save"/>.</summary>
@@ -63,7 +65,9 @@ internal sealed partial class Progress(
         (Checkpoint, _saveCheckpoint, _lead) = (checkpoint, saveCheckpoint, lead.Position <= end ? lead : Lead.Nothing);
     }
 
-    /// <summary>Begins a round. Takes the <see cref="News"/>, and keeps the checkpoint before those of the missed classes.</summary>
+    /// <summary>
+    /// Begins a round. Takes the <see cref="News"/>, and keeps the checkpoint before those of the missed classes.
+    /// </summary>
     /// <param name="isOverdue">True if a subscriber has had no cursor for so long that nothing may be saved.</param>
     public void Hold(SubscriberClass[] missed, bool isOverdue)
     {
@@ -84,7 +88,9 @@ internal sealed partial class Progress(
         _isOverdue = isOverdue;
     }
 
-    /// <summary>Saves what was delivered one interval ago: a new subscriber has no cursor until it has told the agent its start.</summary>
+    /// <summary>
+    /// Saves what was delivered one interval ago: a new subscriber has no cursor until it has told the agent its start.
+    /// </summary>
     /// <param name="given">The agent has processed the news before this position.</param>
     /// <param name="needs">The first position that each cursor needs, and the class for which it waits, if any.</param>
     public void Save(long given, IEnumerable<(long Position, GrainType? Awaited)> needs)
@@ -103,7 +109,8 @@ internal sealed partial class Progress(
         var (checkpoint, passed) = (Math.Min(_before.All, all), Math.Min(_before.Others, others));
         (_before, _savedAt) = ((all, others), time.GetTimestamp());
         if (passed > Math.Max(all, _lead.Position))
-            _lead = new(passed, absent.ToDictionary(one => one.Key, one => Math.Max(_lead.Of(one.Key), Math.Min(one.Value, passed))));
+            _lead = new(
+                passed, absent.ToDictionary(one => one.Key, one => Math.Max(_lead.Of(one.Key), Math.Min(one.Value, passed))));
         _saving = TryAsync(SaveAsync(checkpoint, _lead));
     }
 
@@ -127,7 +134,9 @@ internal sealed partial class Progress(
     /// <summary>True if some subscribers may have got this position from an earlier agent.</summary>
     public bool MayRepeat(long position) => position < _lead.Position;
 
-    /// <summary>True if an earlier agent has delivered the batch to this subscriber, and it has not asked for it again.</summary>
+    /// <summary>
+    /// True if an earlier agent has delivered the batch to this subscriber, and it has not asked for it again.
+    /// </summary>
     /// <param name="type">The subscriber's class, without type arguments.</param>
     public bool IsRepeat(Guid subscription, GrainType type, IAddressedBatch batch) =>
         MayRepeat(batch.Position) && batch.Recipient is { HasNamedStart: false }

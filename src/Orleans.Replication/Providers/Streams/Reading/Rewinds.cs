@@ -11,8 +11,8 @@ namespace Orleans.Replication.Providers.Streams.Reading;
 /// subscriber's activation, and one silo may take both with it. Used only by the agent, one turn at a time.
 /// </summary>
 /// <remarks>
-/// A rewind is forgotten when it has caught up, or when its subscription has ended. A stored one does not name its stream. If its
-/// subscriber never appears, it is forgotten when the log no longer has the events that it could have wanted.
+/// A rewind is forgotten when it has caught up, or when its subscription has ended. A stored one does not name its
+/// stream. If its subscriber never appears, it is forgotten when the log no longer has the events that it could have wanted.
 /// </remarks>
 internal sealed class Rewinds(RewindStore store, ISubscriptions subscriptions, TimeProvider time)
 {
@@ -41,12 +41,15 @@ internal sealed class Rewinds(RewindStore store, ISubscriptions subscriptions, T
     }
 
     /// <summary>True while the next agent would not know that a subscription rewinds.</summary>
-    public bool IsUnsaved(Guid subscription) => _all.GetValueOrDefault(subscription) is { IsStored: false, StartBatch: Progress.None };
+    public bool IsUnsaved(Guid subscription) =>
+        _all.GetValueOrDefault(subscription) is { IsStored: false, StartBatch: Progress.None };
 
     /// <summary>Returns the first position that a subscription needs; null if it does not rewind.</summary>
     public long? PositionOf(Guid subscription) => _all.GetValueOrDefault(subscription)?.Position;
 
-    /// <summary>Returns where an earlier agent has left a subscription; null if this agent has taken it up, or need not.</summary>
+    /// <summary>
+    /// Returns where an earlier agent has left a subscription; null if this agent has taken it up, or need not.
+    /// </summary>
     public long? FindInterrupted(Guid subscription) =>
         _all.GetValueOrDefault(subscription) is { IsTakenUp: false } entry ? entry.Position : null;
 
@@ -185,8 +188,8 @@ internal interface ISubscriptions
 
 /// <summary>Stores the <see cref="Rewinds"/> of one log. One call at a time.</summary>
 /// <param name="store">
-/// Its items are <c>format | subscription | position | subscription | position ...</c> There is only one, unless that would exceed
-/// a command. Release 0.3.0 reads only the first.
+/// Its items are <c>format | subscription | position | subscription | position ...</c> There is only one, unless that
+/// would exceed a command. Release 0.3.0 reads only the first.
 /// </param>
 internal sealed class RewindStore(OffsetLog store)
 {

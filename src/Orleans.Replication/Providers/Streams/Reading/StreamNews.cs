@@ -24,7 +24,9 @@ internal sealed class StreamNews(StreamId streamId, long after) : IBatchContaine
     /// <summary>Returns the start of a subscriber that asks for all events from a position on.</summary>
     public static StreamSequenceToken TokenAt(long position) => new EventSequenceTokenV2(position, EventBatch.NoEvent);
 
-    /// <summary>Returns the first position, from the given one on, that may have these news; null if all are before it.</summary>
+    /// <summary>
+    /// Returns the first position, from the given one on, that may have these news; null if all are before it.
+    /// </summary>
     public long? FindFirst(long from) =>
         Batches is null ? Math.Max(from, after + 1) : Batches.FirstOrDefault(batch => batch.Position >= from)?.Position;
 

@@ -32,7 +32,9 @@ public static class ItemVersions
         return item;
     }
 
-    /// <summary>Returns what an item means in any version, such as "Price=100 Size=3". It has the members that are in use.</summary>
+    /// <summary>
+    /// Returns what an item means in any version, such as "Price=100 Size=3". It has the members that are in use.
+    /// </summary>
     public static string MeaningOf(object? item) => string.Join(' ', ValuesOf(item).Order(StringComparer.Ordinal));
 
     /// <summary>True if a version has each member that an item uses.</summary>
@@ -89,7 +91,8 @@ public static class ItemVersions
     public sealed record Worded([property: Id(0)] string? Price, [property: Id(1)] int Sold, [property: Id(2)] Part Part);
 
     [GenerateSerializer]
-    public sealed record FractionBelow([property: Id(0)] int Price, [property: Id(1)] int Sold, [property: Id(2)] ExactPart Part);
+    public sealed record FractionBelow(
+        [property: Id(0)] int Price, [property: Id(1)] int Sold, [property: Id(2)] ExactPart Part);
 
     [GenerateSerializer]
     public sealed record Positional(int Price, int Sold);

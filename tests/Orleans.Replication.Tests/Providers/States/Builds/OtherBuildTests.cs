@@ -35,9 +35,11 @@ public sealed class OtherBuildTests
     [Fact]
     public async Task A_misreading_is_refused_also_without_StrictGrains()
     {
-        var (argument, result) = (new Rollout(typeof(First), typeof(Fraction), false), new Rollout(typeof(Tally), typeof(ExactTally), false));
+        var (argument, result) =
+            (new Rollout(typeof(First), typeof(Fraction), false), new Rollout(typeof(Tally), typeof(ExactTally), false));
 
-        await RefusedAsync(argument.State<Shelf<First>>().ApplyAsync(new StoreItem<First>(new(100, 3, new(1))), Cancelled), "Price");
+        await RefusedAsync(
+            argument.State<Shelf<First>>().ApplyAsync(new StoreItem<First>(new(100, 3, new(1))), Cancelled), "Price");
         await RefusedAsync(result.State<int>().ApplyAsync(new Tally(), Cancelled), "Its result has another type");
 
         Assert.Equal((0, 0), (argument.State<Shelf<First>>().Version, result.State<int>().Version));
@@ -105,7 +107,8 @@ public sealed class OtherBuildTests
     [Fact]
     public void A_leader_of_an_earlier_release_reads_the_operation_and_skips_nine_bytes()
     {
-        var (rollout, operation, bytes) = (new Rollout(typeof(Added), typeof(Added), true), new StoreItem<Added>(Owned), new FieldWriter());
+        var (rollout, operation, bytes) =
+            (new Rollout(typeof(Added), typeof(Added), true), new StoreItem<Added>(Owned), new FieldWriter());
         var serializer = rollout.GetRequiredService<Serializer>();
 
         rollout.GetRequiredService<OperationRunner>().Sender.Write<Shelf<Added>, string>(operation, bytes, Key);
@@ -119,9 +122,11 @@ public sealed class OtherBuildTests
     {
         var rollout = new Rollout(typeof(Added), typeof(First), isStrict: false);
         var serializer = rollout.GetRequiredService<Serializer>();
-        var payload = StateCommand.Begin(StateCommandKind.Apply, []).Rest(serializer.SerializeToArray<object>(new StoreItem<Added>(Owned)));
+        var payload = StateCommand.Begin(StateCommandKind.Apply, []).Rest(
+            serializer.SerializeToArray<object>(new StoreItem<Added>(Owned)));
 
-        var answer = await rollout.Group.ProposeAsync(new Command(StatesTable.TableName, Key, payload.WrittenMemory), Cancelled);
+        var answer =
+            await rollout.Group.ProposeAsync(new Command(StatesTable.TableName, Key, payload.WrittenMemory), Cancelled);
 
         Assert.Equal(serializer.SerializeToArray("Price=100 Size=1 Sold=3"), answer.Payload.ToArray());
     }

@@ -45,13 +45,15 @@ internal sealed class Rollout : IServiceProvider, ILogger
         TransactionEncoder.Of(transaction, Group.Name, guard: null, this).ProposeAsync(Group, [], CancellationToken.None);
 
     public object? GetService(Type serviceType) =>
-        serviceType == typeof(Strictness) ? _strictness : serviceType == typeof(OperationRunner) ? _runner : _caller.GetService(serviceType);
+        serviceType == typeof(Strictness) ? _strictness : serviceType == typeof(OperationRunner)
+            ? _runner : _caller.GetService(serviceType);
 
     IDisposable? ILogger.BeginScope<TState>(TState state) => null;
 
     bool ILogger.IsEnabled(LogLevel logLevel) => logLevel == LogLevel.Warning;
 
-    void ILogger.Log<TState>(LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
+    void ILogger.Log<TState>(
+        LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
         Warnings.Add(formatter(state, exception));
 
     private static IServiceProvider BuildOf(Type item) => Builds.GetOrAdd(item, _ => new Lazy<IServiceProvider>(() =>

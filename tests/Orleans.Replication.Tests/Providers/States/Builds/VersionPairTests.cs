@@ -25,7 +25,8 @@ public sealed class VersionPairTests
             (caller, leader, way, place, numbers) =>
             {
                 var item = ItemVersions.Create(caller, new Queue<int>(numbers).Dequeue);
-                var call = (ICall)Activator.CreateInstance(typeof(Call<>).MakeGenericType(caller), new Rollout(caller, leader, isStrict), way)!;
+                var call = (ICall)Activator.CreateInstance(
+                    typeof(Call<>).MakeGenericType(caller), new Rollout(caller, leader, isStrict), way)!;
                 return call.CheckAsync(item, leader, place, refusesLosses: isStrict || way == Way.Method);
             },
             iter: 4_000);
@@ -45,7 +46,8 @@ public sealed class VersionPairTests
 
         public async Task CheckAsync(object item, Type leader, Place place, bool refusesLosses)
         {
-            var (meaning, shelf) = (ItemVersions.MeaningOf(item), new Shelf<T> { Item = place == Place.Operation ? default : (T)item });
+            var (meaning, shelf) =
+                (ItemVersions.MeaningOf(item), new Shelf<T> { Item = place == Place.Operation ? default : (T)item });
             var before = IsOfDictionary ? await _items.SetAsync(0, shelf) : await _state.WriteAsync(shelf);
             var isCompatible = ItemVersions.Compatible.Contains(typeof(T)) && ItemVersions.Compatible.Contains(leader);
             var mustHold = leader == typeof(T) || (isCompatible && ItemVersions.CanHold(leader, item));
@@ -83,17 +85,20 @@ public sealed class VersionPairTests
             return null;
         }
 
-        private async Task<TResult> ApplyAsync<TOperation, TResult>(TOperation operation, Expression<Func<Shelf<T>, TResult>> method)
-            where TOperation : IReplicatedOperation<Shelf<T>, TResult>, IDictionaryOperation<int, Shelf<T>, TResult> => way switch
-            {
-                Way.Method => await _state.ApplyAsync(method),
-                Way.Class => await _state.ApplyAsync(operation),
-                Way.Dictionary => await _items.ApplyAsync(operation),
-                Way.Transaction => (await rollout.TransactAsync(
-                    new GroupTransaction().Apply<Shelf<T>, TResult>(_state.Reference, operation, out var step))).ResultOf(step),
-                _ => (await rollout.TransactAsync(
-                    new GroupTransaction().Apply<int, Shelf<T>, TResult>(_items.Reference, operation, out var step))).ResultOf(step),
-            };
+        private async Task<TResult> ApplyAsync<TOperation, TResult>(
+            TOperation operation, Expression<Func<Shelf<T>, TResult>> method)
+            where TOperation : IReplicatedOperation<Shelf<T>, TResult>, IDictionaryOperation<int, Shelf<T>, TResult> =>
+                way switch
+                {
+                    Way.Method => await _state.ApplyAsync(method),
+                    Way.Class => await _state.ApplyAsync(operation),
+                    Way.Dictionary => await _items.ApplyAsync(operation),
+                    Way.Transaction => (await rollout.TransactAsync(
+                        new GroupTransaction().Apply<Shelf<T>, TResult>(_state.Reference, operation, out var step))).ResultOf(step),
+                    _ => (await rollout.TransactAsync(
+                        new GroupTransaction().Apply<int, Shelf<T>, TResult>(_items.Reference, operation, out var step)))
+                            .ResultOf(step),
+                };
 
         private async Task<(Shelf<T> Shelf, long Version)> ReadAsync()
         {
