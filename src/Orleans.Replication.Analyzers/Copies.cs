@@ -68,8 +68,8 @@ internal sealed class Copies
         ISimpleAssignmentOperation { Target: ILocalReferenceOperation target } simple when target.Local.IsSame(local) =>
             simple.Value,
         IDeconstructionAssignmentOperation parts
-            when parts.Target.Descendants().Any(
-                part => part is ILocalReferenceOperation target && target.Local.IsSame(local)) => parts.Value,
+            when parts.Target.Descendants()
+                .Any(part => part is ILocalReferenceOperation target && target.Local.IsSame(local)) => parts.Value,
         _ => null,
     };
 

@@ -45,38 +45,62 @@ public sealed class OneActivationAnalyzer : DiagnosticAnalyzer
             && Copies.Ancestors(step).Last().Descendants().OfType<ILocalReferenceOperation>()
                 .Any(use => use.Local.IsSame(local) && use.Syntax.SpanStart >= step.Syntax.Span.End);
         var isWritten = context.ContainingSymbol.ContainingType.DeclaringSyntaxReferences.Any(source =>
-            source.GetSyntax().DescendantNodes().OfType<IdentifierNameSyntax>().Any(
-                name => Writes.Contains(name.Identifier.Text)));
+            source.GetSyntax().DescendantNodes().OfType<IdentifierNameSyntax>()
+                .Any(name => Writes.Contains(name.Identifier.Text)));
         if (!isUsed && !isWritten)
             Report(context, Rules.ChangeNotStored, step, read.ChildOperations.First().Type);
     }
 
     private static void CheckDecision(OperationAnalysisContext context)
     {
-        var change = (IInvocationOperation)context.Operation;
-        var instance = change.Instance ?? change.Arguments.FirstOrDefault()?.Value;
-        if (change.TargetMethod.Name is not ("ApplyAsync" or "UpdateAsync" or "ClearAsync")
-            || instance?.Type.IsOrImplements(Symbols.Library, "IReplicatedState`1") != true
-            || Copies.SymbolOf(instance) is not { } state
-            || context.ContainingSymbol.ContainingType.FindAttribute(Symbols.Library, "ReplicatedAttribute") is null)
+        var call = (IInvocationOperation)context.Operation;
+        if (context.ContainingSymbol.ContainingType.FindAttribute(Symbols.Library, "ReplicatedAttribute") is null)
             return;
+
+        // A method of the same class may make the change. If that is wrong for every caller, it is reported there.
+        var changes = call.Instance is IInstanceReferenceOperation
+            ? Copies.BodiesOf(call.TargetMethod, call).SelectMany(body => body.Descendants().OfType<IInvocationOperation>())
+                .Where(change => !RestsOnRead(change, change))
+            : [call];
+        if (changes.FirstOrDefault(change => RestsOnRead(change, call)) is { } stale)
+            Report(context, Rules.StaleDecision, call, FacetOf(stale)!.Type);
+    }
+
+    private static IOperation? FacetOf(IInvocationOperation change) =>
+        change.Instance ?? change.Arguments.FirstOrDefault()?.Value;
+
+    /// <param name="change">Any call. Only one that changes a state can rest on a read.</param>
+    /// <param name="site">That call itself, or a call of the method which has it.</param>
+    private static bool RestsOnRead(IInvocationOperation change, IInvocationOperation site)
+    {
+        if (change.TargetMethod.Name is not ("ApplyAsync" or "UpdateAsync" or "OverwriteAsync" or "ClearAsync")
+            || FacetOf(change)?.Type.IsOrImplements(Symbols.Library, "IReplicatedState`1") != true
+            || Copies.SymbolOf(FacetOf(change)) is not { } state)
+            return false;
         var lambda = change.Descendants().OfType<IAnonymousFunctionOperation>().FirstOrDefault();
-        var earlier =
-            Copies.Ancestors(change).Last().Descendants().Where(one => one.Syntax.Span.End <= change.Syntax.SpanStart);
-        var isStale = change.TargetMethod.Name switch
+        var earlier = Copies.Ancestors(site).Last().Descendants().Where(one => one.Syntax.Span.End <= site.Syntax.SpanStart);
+        return change.TargetMethod.Name switch
         {
             "ClearAsync" => !change.Arguments.Any(argument => argument.Parameter?.Name == "expectedVersion")
                 && earlier.Any(one => new Copies().ReadOf(one) is not null && IsFromRead(one)),
+            "OverwriteAsync" => change.Arguments.Any(
+                argument => argument.Parameter?.Ordinal == 1 && IsFromRead(argument.Value)),
             "UpdateAsync" => lambda is not null && !UsesParameter(lambda) && IsFromRead(lambda),
             _ => lambda?.Body.Descendants().OfType<IInvocationOperation>().FirstOrDefault() is { } call
                 && ChecksNothing(call.TargetMethod)
-                && (IsFromRead(lambda) || earlier.Any(
-                    one => one.Parent is IConditionalOperation choice && choice.Condition == one && IsFromRead(one))),
+                && (IsFromRead(lambda) || earlier.Any(IsConditionOnRead)),
         };
-        if (isStale)
-            Report(context, Rules.StaleDecision, change, instance.Type);
 
-        bool IsFromRead(IOperation value) => new Copies().DependsOn(value, state);
+        bool IsConditionOnRead(IOperation value) =>
+            value.Parent is IConditionalOperation choice && choice.Condition == value && IsFromRead(value);
+
+        bool IsFromRead(IOperation value) => ArgumentsIn(value).Prepend(value).Any(one => new Copies().DependsOn(one, state));
+
+        IEnumerable<IOperation> ArgumentsIn(IOperation value) =>
+            from use in value.DescendantsAndSelf().OfType<IParameterReferenceOperation>()
+            from argument in site.Arguments
+            where use.Parameter.IsSame(argument.Parameter)
+            select argument.Value;
     }
 
     private static IOperation RootOf(IOperation value) => value switch
@@ -87,8 +111,8 @@ public sealed class OneActivationAnalyzer : DiagnosticAnalyzer
     };
 
     private static bool UsesParameter(IAnonymousFunctionOperation lambda) =>
-        lambda.Descendants().OfType<IParameterReferenceOperation>().Any(
-            use => lambda.Symbol.Parameters.Any(use.Parameter.IsSame));
+        lambda.Descendants().OfType<IParameterReferenceOperation>()
+            .Any(use => lambda.Symbol.Parameters.Any(use.Parameter.IsSame));
 
     /// <summary>
     /// True if the source of an operation shows that it has no condition of its own, and returns nothing to decide by.
@@ -96,8 +120,8 @@ public sealed class OneActivationAnalyzer : DiagnosticAnalyzer
     private static bool ChecksNothing(IMethodSymbol operation) => operation.IsOperation()
         && operation.ReturnType.SpecialType != SpecialType.System_Boolean
         && operation.DeclaringSyntaxReferences.FirstOrDefault()?.GetSyntax() is { } source
-        && !source.DescendantNodes().Any(
-            node => node is IfStatementSyntax or ConditionalExpressionSyntax or ThrowStatementSyntax
+        && !source.DescendantNodes()
+            .Any(node => node is IfStatementSyntax or ConditionalExpressionSyntax or ThrowStatementSyntax
             or ThrowExpressionSyntax or SwitchStatementSyntax or SwitchExpressionSyntax
             || node.IsKind(SyntaxKind.CoalesceAssignmentExpression)
             || (node is IdentifierNameSyntax { Identifier.Text: var name } && (name.StartsWith("Try", StringComparison.Ordinal)
@@ -109,6 +133,6 @@ public sealed class OneActivationAnalyzer : DiagnosticAnalyzer
         var hasMethods = (facet as INamedTypeSymbol)?.TypeArguments.FirstOrDefault()?.GetMembers().OfType<IMethodSymbol>()
             .Any(method => method.IsOperation()) == true;
         context.ReportDiagnostic(Diagnostic.Create(
-            rule, place.Syntax.GetLocation(), hasMethods ? DiagnosticSeverity.Warning : rule.DefaultSeverity, null, null));
+            rule, place.Syntax.GetLocation(), hasMethods ? rule.DefaultSeverity : DiagnosticSeverity.Info, null, null));
     }
 }

@@ -61,8 +61,8 @@ public sealed class OperationCallAnalyzer : DiagnosticAnalyzer
 
     /// <summary>Returns the method that gets a lambda as its argument.</summary>
     private static IMethodSymbol? ReceiverOf(IAnonymousFunctionOperation lambda) =>
-        Copies.Ancestors(lambda).Skip(1).FirstOrDefault(
-            parent => parent is not (IConversionOperation or IDelegateCreationOperation))
+        Copies.Ancestors(lambda).Skip(1)
+            .FirstOrDefault(parent => parent is not (IConversionOperation or IDelegateCreationOperation))
             is IArgumentOperation { Parent: IInvocationOperation call } ? call.TargetMethod : null;
 
     private static bool IsWrite(IInvocationOperation call) => call.TargetMethod is var method

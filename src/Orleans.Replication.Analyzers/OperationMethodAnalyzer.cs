@@ -84,8 +84,8 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
     }
 
     private static bool Yields(IMethodSymbol method) => method.DeclaringSyntaxReferences.Any(
-        source => source.GetSyntax().DescendantNodes(node => node is not LocalFunctionStatementSyntax).Any(
-            node => node is YieldStatementSyntax));
+        source => source.GetSyntax().DescendantNodes(node => node is not LocalFunctionStatementSyntax)
+            .Any(node => node is YieldStatementSyntax));
 
     private static bool Contains(ITypeSymbol result, ITypeSymbol state) => result.IsSame(state)
         || (result is INamedTypeSymbol named && (named.IsTupleType || named.Name is nameof(Tuple) or nameof(Nullable))
@@ -151,8 +151,8 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
     private static bool IsLost(ISymbol member)
     {
         var members = member.ContainingType.GetMembers();
-        var field = member as IFieldSymbol ?? members.OfType<IFieldSymbol>().FirstOrDefault(
-            one => one.AssociatedSymbol.IsSame(member));
+        var field = member as IFieldSymbol ?? members.OfType<IFieldSymbol>()
+            .FirstOrDefault(one => one.AssociatedSymbol.IsSame(member));
         if (field is null || HasId(member) || HasId(field)
             || field.FindAttribute("System", "NonSerializedAttribute") is not null
             || member.ContainingType.FindAttribute("Orleans", "GenerateSerializerAttribute") is not { } serializer
@@ -162,8 +162,8 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
         // The parameters of a record are stored without an attribute. So is a field behind a property that has one.
         return !member.DeclaringSyntaxReferences.Any(source => source.GetSyntax() is ParameterSyntax)
             && !members.OfType<IPropertySymbol>().Where(HasId).SelectMany(property => property.DeclaringSyntaxReferences)
-                .Any(source => source.GetSyntax().DescendantNodes().OfType<IdentifierNameSyntax>().Any(
-                    name => name.Identifier.Text == member.Name));
+                .Any(source => source.GetSyntax().DescendantNodes().OfType<IdentifierNameSyntax>()
+                .Any(name => name.Identifier.Text == member.Name));
 
         static bool HasId(ISymbol one) => one.FindAttribute("Orleans", "IdAttribute") is not null;
     }

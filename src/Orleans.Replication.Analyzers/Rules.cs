@@ -42,15 +42,16 @@ internal static class Rules
         "A state of a grain has no attribute",
         "Add [ReplicatedState(\"{0}\")] to the parameter, because Orleans cannot activate the grain without it");
 
+    // The analyzer lowers single findings of the next two rules. A build would not run it at all if both were suggestions.
     public static readonly DiagnosticDescriptor ChangeNotStored = Create(
         "ORLREP009",
-        DiagnosticSeverity.Info,
+        DiagnosticSeverity.Warning,
         "A copy of a state is changed, and never stored",
         "Make this change in an operation or in UpdateAsync, because it changes only a copy of the state, which is not stored");
 
     public static readonly DiagnosticDescriptor StaleDecision = Create(
         "ORLREP010",
-        DiagnosticSeverity.Info,
+        DiagnosticSeverity.Warning,
         "A change rests on an earlier read",
         "Check and change the state in one operation, because another activation can write between "
         + "the earlier read and this call");

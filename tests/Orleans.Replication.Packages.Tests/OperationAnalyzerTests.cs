@@ -64,6 +64,13 @@ public sealed class OperationAnalyzerTests
     [InlineData("ORLREP010", "var next = (await LoadAsync()).Count + 1; await seat.ApplyAsync(s => s.Set(next));")]
     [InlineData("ORLREP010", "var read = await seat.ReadAsync(); await seat.UpdateAsync(_ => read);")]
     [InlineData("ORLREP010", "Console.WriteLine(await seat.ReadAsync()); await seat.ClearAsync();")]
+    [InlineData("ORLREP010", "seat.Value.Count++; await seat.OverwriteAsync(seat.Value);")]
+    [InlineData("ORLREP010", "var read = await LoadAsync(); await seat.OverwriteAsync(new Seat { Count = read.Count + 1 });")]
+    [InlineData(null, "if (State.Count != 7) await seat.OverwriteAsync(new Seat { Count = 7 });")]
+    [InlineData(null, "await seat.OverwriteAsync(other.Value);")]
+    [InlineData("ORLREP010", "var read = await LoadAsync(); await SetAsync(read.Count + 1);")]
+    [InlineData("ORLREP010", "if (State.Count == 0) await SetAsync(1);")]
+    [InlineData(null, "await SetAsync(1); Console.WriteLine(State.Count);")]
     [InlineData(null, "if (State.Count == 0) await seat.ApplyAsync(s => s.SetFirst(1));")]
     [InlineData(null, "if (other.Value.Count == 0) await seat.ApplyAsync(s => s.Set(other.Value.Count));")]
     [InlineData(null, "await seat.ApplyAsync(s => s.Set(1)); if (State.Count == 0) await seat.UpdateAsync(_ => new Seat());")]
@@ -86,6 +93,7 @@ public sealed class OperationAnalyzerTests
             private Seat State => seat.Value;
             public async Task Run() { {{statements}} }
             private async Task<Seat> LoadAsync() => await seat.ReadAsync();
+            private async Task SetAsync(int count) => await seat.ApplyAsync(s => s.Set(count));
         }
         """);
 

@@ -35,7 +35,20 @@ public sealed class TemplateTests : IDisposable
         var grain = Path.Combine(_folder.FullName, "Shop", "StockGrain.cs");
         await File.WriteAllTextAsync(
             grain, (await File.ReadAllTextAsync(grain)).Replace("[GenerateSerializer, ", "[", StringComparison.Ordinal));
-        Assert.Contains("warning ORLREP001", await DotnetAsync("build", "Shop", "--no-restore"), StringComparison.Ordinal);
+
+        // Without the template's settings. A state without methods may be of an earlier release, so it gets no warning.
+        File.Delete(Path.Combine(_folder.FullName, "Shop", ".editorconfig"));
+        await File.WriteAllTextAsync(Path.Combine(_folder.FullName, "Shop", "Habits.cs"), """
+            using Orleans.Replication;
+            [GenerateSerializer] class Plain { [Id(0)] public int Count { get; set; } }
+            [GenerateSerializer] class Hits { [Id(0)] public int Count { get; set; } [Operation] public void Add() => Count++; }
+            class OfPlain { public void Run(IReplicatedState<Plain> plain) { plain.Value.Count++; } }
+            class OfHits { public void Run(IReplicatedState<Hits> hits) { hits.Value.Count++; } }
+            """);
+        var output = await DotnetAsync("build", "Shop", "--no-restore");
+        Assert.Contains("warning ORLREP001", output, StringComparison.Ordinal);
+        Assert.Matches(@"Habits\.cs\(5,\d+\): warning ORLREP009", output);
+        Assert.DoesNotMatch(@"Habits\.cs\(4,\d+\): warning ORLREP", output);
     }
 
     /// <summary>Runs a command of the .NET SDK in the test's folder, and returns its output.</summary>
