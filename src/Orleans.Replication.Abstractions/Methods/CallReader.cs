@@ -57,8 +57,8 @@ internal static class CallReader
         }
 
         new StateUse(call).Visit(argument);
-        return Expression.Lambda<Func<object?>>(Expression.Convert(argument, typeof(object))).Compile(
-            preferInterpretation: true)();
+        return Expression.Lambda<Func<object?>>(Expression.Convert(argument, typeof(object)))
+            .Compile(preferInterpretation: true)();
     }
 
     private sealed class StateUse(LambdaExpression call) : ExpressionVisitor

@@ -85,8 +85,8 @@ internal sealed class StreamInternals
 
     /// <summary>Gives an agent a subscription. Call it in a turn of that agent.</summary>
     public Task AddSubscriberAsync(object agent, PubSubSubscriptionState state) =>
-        (Task)Get(StreamParts.AddSubscriber).Invoke(
-            agent, state.SubscriptionId, state.Stream, state.Consumer, state.FilterData);
+        (Task)Get(StreamParts.AddSubscriber)
+            .Invoke(agent, state.SubscriptionId, state.Stream, state.Consumer, state.FilterData);
 
     private T Get<T>(Part<T> part)
         where T : class =>

@@ -17,8 +17,8 @@ internal static class StreamParts
     public static readonly Part<Type> Subscriber = new("IStreamConsumerExtension", () =>
         TypeOf("IStreamConsumerExtension") is { } type
         && type.GetMethods().All(method => method.GetParameters().Count(one => one.ParameterType == typeof(GuidId)) == 1)
-        && type.GetMethods().Count(
-            method => method.GetParameters().Any(one => one.ParameterType == typeof(IBatchContainer))) == 1
+        && type.GetMethods()
+            .Count(method => method.GetParameters().Any(one => one.ParameterType == typeof(IBatchContainer))) == 1
             ? type
             : null);
 

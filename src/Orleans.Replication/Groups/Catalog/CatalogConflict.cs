@@ -64,8 +64,7 @@ internal sealed record CatalogConflict(CatalogEntry Claim, IReadOnlyList<string>
         {
             found += " To take the data along, pause the calls of that grain type. While the former build still runs, run: "
                 + $"orleans-replication export FILE --type {ForShell(Claim.GrainType)} --provider "
-                + $"{ForShell(from)} --at ADDRESS   "
-                + "Then make the change as below, and run: "
+                + $"{ForShell(from)} --at ADDRESS   Then make the change as below, and run: "
                 + $"orleans-replication import FILE --map {ForShell($"{from}={to}")} --at ADDRESS   Otherwise:";
         }
 

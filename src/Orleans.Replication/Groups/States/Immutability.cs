@@ -62,8 +62,8 @@ internal static class Immutability
             return null;
         if (IsMutableCollection(type) || (type.IsClass && IsMutableCollection(type.BaseType)))
             return string.Empty;
-        var paths = StoredMembers.Of(type)?.All.SelectMany(Reachable).Select(
-            one => FindMutable(one.Member, one.Type, type, seen))
+        var paths = StoredMembers.Of(type)?.All.SelectMany(Reachable)
+            .Select(one => FindMutable(one.Member, one.Type, type, seen))
             ?? type.GenericTypeArguments.Select(argument => FindMutable(argument, seen));
         return paths.FirstOrDefault(path => path is not null);
     }
@@ -74,8 +74,8 @@ internal static class Immutability
             || stored.Member is not (FieldInfo { IsPrivate: true } or PropertyInfo { GetMethod.IsPrivate: true })
             ? [(stored.Member, stored.Type)]
             : stored.Member.DeclaringType!.GetProperties(StoredMembers.Own)
-                .Where(property => property.GetMethod is { IsPrivate: false }).Select(
-                    property => ((MemberInfo)property, property.PropertyType));
+                .Where(property => property.GetMethod is { IsPrivate: false })
+                .Select(property => ((MemberInfo)property, property.PropertyType));
 
     /// <remarks>
     /// A caller changes only its own copy of a struct. With the attribute on a member, its author vouches for the

@@ -40,8 +40,8 @@ internal static class MovedMembers
         // fits is enough.
         var shared = written.NotedNames.ConvertAll(names => names.Values.Count(name => Has(read, name)));
         var most = shared.DefaultIfEmpty().Max();
-        var found = Enumerable.Range(0, shared.Count).Where(note => shared[note] == most).Select(
-            note => Find(written, note, read))
+        var found = Enumerable.Range(0, shared.Count).Where(note => shared[note] == most)
+            .Select(note => Find(written, note, read))
             .OrderBy(one => one is null ? 0 : one.IsDoubt ? 1 : 2).FirstOrDefault();
         return most > 0 ? found : FindOtherSection(written, read) ?? found;
     }
@@ -82,8 +82,7 @@ internal static class MovedMembers
         if (AreSame(taken ?? successor, $"Old{name}"))
             return null;
         var renamed = $"was stored in the place of '{successor}', which reads its value. If that is "
-            + $"meant, name the latter 'Old{name}'. "
-            + $"If not: {Remedy}";
+            + $"meant, name the latter 'Old{name}'. If not: {Remedy}";
         if (now.Section != before.Section || !read.ExplicitIds.Contains(now))
         {
             return taken is null && IsAkin(successor)
@@ -114,8 +113,7 @@ internal static class MovedMembers
             ? null
             : new(kinds[stored[0].Key].First().Name,
                 "and all others have moved between parameters, properties with [Id] or base classes, "
-                + "so Orleans would read none of "
-                + $"their values. {Remedy}");
+                + $"so Orleans would read none of their values. {Remedy}");
     }
 
     /// <summary>Finds a member that has moved into an object inside this one, or out of it. It may also be a new one.</summary>

@@ -105,8 +105,8 @@ internal sealed class WireShape(WireKind kind)
     /// Compares this stored object with a class. The answer is kept, because many records and items have one shape.
     /// </summary>
     public Misreading? FindMove(WireShape read) =>
-        (_moves ??= new(concurrencyLevel: 1, capacity: 1)).GetOrAdd(
-            read, static (read, written) => MovedMembers.Find(written, read), this);
+        (_moves ??= new(concurrencyLevel: 1, capacity: 1))
+            .GetOrAdd(read, static (read, written) => MovedMembers.Find(written, read), this);
 
     /// <summary>Returns each object of this shape once, in the order of the text.</summary>
     public List<WireShape> Objects()

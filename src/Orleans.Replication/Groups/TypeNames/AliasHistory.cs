@@ -35,8 +35,8 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
     /// <summary>Returns the aliases that a class name has had; none before the cluster has the table.</summary>
     /// <exception cref="ReplicationUnavailableException">The group did not answer.</exception>
     public async Task<IReadOnlyList<string>> FindAsync(string name, CancellationToken cancellationToken) =>
-        [.. (await _table.ReadAsync(TypeNameTable.Prefix(name), cancellationToken).ConfigureAwait(false) ?? []).Select(
-            pair => pair.Alias)];
+        [.. (await _table.ReadAsync(TypeNameTable.Prefix(name), cancellationToken).ConfigureAwait(false) ?? [])
+            .Select(pair => pair.Alias)];
 
     /// <summary>False for grain interfaces, and for the types of Orleans and of this package, whose names do not change.</summary>
     private static bool IsOfApplication(Type type) => !typeof(IAddressable).IsAssignableFrom(type)

@@ -119,8 +119,8 @@ internal sealed partial class NoteStore(TypeNameClient table, LifecycleLoops loo
 
     private async Task RepeatAsync(Func<Task<bool>> attempt)
     {
-        for (var pause = TypeNameClient.Pauses.First; !_stopping.IsCancellationRequested; pause = TypeNameClient.Pauses.After(
-            pause))
+        var pauses = TypeNameClient.Pauses;
+        for (var pause = pauses.First; !_stopping.IsCancellationRequested; pause = pauses.After(pause))
         {
             try
             {

@@ -68,8 +68,8 @@ internal sealed class TypeNameClient(IServiceProvider services)
     private async Task<bool> HasTableAsync(CancellationToken cancellationToken)
     {
         if (services.GetService<AccessClient>() is not { } access)
-            return services.GetRequiredService<IReplicationHost>().GetGroup(
-                ReplicationGroups.Default).ClusterVersion >= TypeNameTable.Since;
+            return services.GetRequiredService<IReplicationHost>()
+                .GetGroup(ReplicationGroups.Default).ClusterVersion >= TypeNameTable.Since;
 
         // Each answer of a silo reports the version.
         if (!access.HasVersion3)

@@ -17,8 +17,8 @@ internal sealed class OperationDeclarations(IOptions<GrainTypeOptions> grains) :
             where type.IsGenericType && type.GetGenericTypeDefinition() == typeof(IReplicatedState<>)
                 && !type.ContainsGenericParameters
             select type.GenericTypeArguments[0];
-        var problems = states.Distinct().SelectMany(state => new StateMethods(state).All).Select(
-            method => method.Problem).OfType<string>();
+        var problems = states.Distinct().SelectMany(state => new StateMethods(state).All)
+            .Select(method => method.Problem).OfType<string>();
         if (string.Join(' ', problems.Distinct()) is { Length: > 0 } message)
             throw new ReplicationConfigurationException(message);
     }

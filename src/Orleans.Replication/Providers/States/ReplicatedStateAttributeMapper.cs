@@ -60,8 +60,8 @@ internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper
             .Open(new DictionaryReference<TKey, TValue>(context.GrainId, metadata.StateName, metadata.Group));
 
     private static ReplicatedLog<T> CreateLog<T>(IGrainContext context, ReplicatedStateAttribute metadata, bool _) =>
-        CollectionsOf(context, metadata, guard: null).Open(
-            new LogReference<T>(context.GrainId, metadata.StateName, metadata.Group));
+        CollectionsOf(context, metadata, guard: null)
+            .Open(new LogReference<T>(context.GrainId, metadata.StateName, metadata.Group));
 
     private static WriteGuard? GuardOf(IGrainContext context, bool isReplicatedGrain) =>
         isReplicatedGrain

@@ -89,8 +89,8 @@ public sealed class ClassVersionsTests(OrdinaryCodeTests.Strict silo) : IClassFi
     private static PropertyInfo[] MembersOf(Type type) => type.GetProperties();
 
     private static IEnumerable<string> NamesOf(Type type) =>
-        MembersOf(type).SelectMany(
-            member => Versions.Contains(member.PropertyType) ? NamesOf(member.PropertyType) : [member.Name]);
+        MembersOf(type)
+            .SelectMany(member => Versions.Contains(member.PropertyType) ? NamesOf(member.PropertyType) : [member.Name]);
 
     private static string? Find(object? value, string name) => value is null ? null : MembersOf(value.GetType())
         .Select(member => Versions.Contains(member.PropertyType) ? Find(member.GetValue(value), name)

@@ -33,8 +33,8 @@ public sealed class StreamInternalsTests
     }
 
     public static TheoryData<string> Required =>
-        [.. InternalPartsTests.PartsOf(typeof(StreamParts)).Except([.. OnlyForReplicated, .. Optional]).Select(
-            part => part.Name)];
+        [.. InternalPartsTests.PartsOf(typeof(StreamParts)).Except([.. OnlyForReplicated, .. Optional])
+            .Select(part => part.Name)];
 
     public static TheoryData<string> WithFallback => [.. Optional.Select(part => part.Name)];
 

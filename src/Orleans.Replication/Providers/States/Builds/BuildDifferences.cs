@@ -38,8 +38,8 @@ internal sealed class BuildDifferences
         // Each pair of types is compared once. So a type that is both sent and stored must come first as a sent one.
         foreach (var isSent in (bool[])[true, false])
         {
-            foreach (var (index, theirs) in _caller.Index().Where(
-                layout => layout.Item.Name.Length > 0 && layout.Index < caller.Sent == isSent))
+            foreach (var (index, theirs) in _caller.Index()
+                .Where(layout => layout.Item.Name.Length > 0 && layout.Index < caller.Sent == isSent))
             {
                 if (Resolve(theirs.Name, names) is not { } type)
                 {
@@ -93,8 +93,8 @@ internal sealed class BuildDifferences
     /// Orleans sends a value of an enum as a number, so an inserted value changes the meaning of those after it.
     /// </summary>
     private static string? CompareValues(TypeLayout theirs, Type own) =>
-        LayoutWriter.ValuesOf(own).Where(
-            mine => theirs.Members.Any(value => value.Name == mine.Name && value.Place != mine.Place))
+        LayoutWriter.ValuesOf(own)
+            .Where(mine => theirs.Members.Any(value => value.Name == mine.Name && value.Place != mine.Place))
             .Select(moved => $"Its {own.Name}.{moved.Name} has another number.").FirstOrDefault();
 
     /// <summary>Returns null if this build has no such type, or has it without a serializer.</summary>

@@ -24,8 +24,8 @@ internal sealed record OperationLayout(TypeLayout[] Types, int Sent, int Result,
         {
             writer.Text(type.Name).Byte((byte)type.Kind).Byte(checked((byte)type.Sections)).Count(type.Members.Length);
             foreach (var ((section, id), name, index, blank, isObsolete) in type.Members)
-                writer.Byte((byte)section).UInt32(id).Text(name).UInt32((uint)index).UInt32(blank).Byte(
-                    isObsolete ? (byte)1 : (byte)0);
+                writer.Byte((byte)section).UInt32(id).Text(name).UInt32((uint)index).UInt32(blank)
+                    .Byte(isObsolete ? (byte)1 : (byte)0);
         }
 
         return writer.UInt32((uint)Sent).UInt32((uint)Result).UInt32((uint)State).ToArray();

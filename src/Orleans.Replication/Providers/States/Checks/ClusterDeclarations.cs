@@ -37,8 +37,8 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
     /// <remarks>Every silo has the management grain. Its property shows that a class without one declares nothing.</remarks>
     public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
     {
-        var all = Of(grainClass).Select(
-            one => new Declared(one.State.StateName, one.State.Group, KindOf(one.Facet), NameOf(one.Facet)));
+        var all = Of(grainClass)
+            .Select(one => new Declared(one.State.StateName, one.State.Group, KindOf(one.Facet), NameOf(one.Facet)));
         if (grainClass.IsAssignableTo(typeof(IManagementGrain)) || grainClass.IsDefined(typeof(UndeclaredStatesAttribute)))
             properties[Property] = Unchecked;
         else if (all.ToList() is [_, ..] declared)
@@ -67,8 +67,8 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
         var declared = Find(grain) ?? throw new ReplicationConfigurationException(
             $"No running silo has published the states of the grain class '{grain.Type}'. Start a silo with that class and "
             + "release 0.4.0 or later, or create the StateReference with the name of the state.");
-        return declared.Where(one => Fits(one, typeof(IReplicatedState<TState>))).DistinctBy(
-            one => (one.Name, one.Group)).ToList() is [var only]
+        return declared.Where(one => Fits(one, typeof(IReplicatedState<TState>)))
+            .DistinctBy(one => (one.Name, one.Group)).ToList() is [var only]
             ? new(grain, only.Name, only.Group)
             : throw new ReplicationConfigurationException(
                 $"The grain class '{grain.Type}' does not declare exactly one state of type {typeof(TState)}. It declares "

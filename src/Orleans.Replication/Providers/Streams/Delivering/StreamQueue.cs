@@ -182,8 +182,8 @@ internal sealed partial class StreamQueue(
     {
         if (_classes.Current.FindMisfit(news.StreamId) is not { } misfit)
             return false;
-        foreach (var batch in (((StreamNews)news).Batches?.Cast<IBatchContainer>() ?? [news]).Where(
-            batch => batch is not EventBatch { IsEmpty: true }))
+        foreach (var batch in (((StreamNews)news).Batches?.Cast<IBatchContainer>() ?? [news])
+            .Where(batch => batch is not EventBatch { IsEmpty: true }))
             _status.Skipped(news.StreamId, batch.SequenceToken, default, misfit);
         return true;
     }

@@ -35,8 +35,7 @@ internal sealed class EventPublisher(
         {
             throw new InvalidOperationException(
                 $"Stream {stream} of provider '{logs.Provider}' contains the changes of a replicated "
-                + "state, because its namespace has a '/'. "
-                + $"Change the state, use another namespace, or set "
+                + $"state, because its namespace has a '/'. Change the state, use another namespace, or set "
                 + $"{nameof(RaftStreamOptions)}.{nameof(RaftStreamOptions.StateChanges)} to false.");
         }
 
