@@ -36,7 +36,8 @@ public sealed class SerializerAnalyzerTests
         """));
 
     [Fact]
-    public async Task The_state_the_arguments_and_the_result_of_a_method_need_a_serializer() => Assert.Equal(["Line", "Receipt", "Stock"], await ReportedAsync("""
+    public async Task The_state_the_arguments_and_the_result_of_a_method_need_a_serializer() => Assert.Equal(
+        ["Line", "Receipt", "Stock"], await ReportedAsync("""
         public record Line(int Count);
         public record Receipt(int Count);
         public record Local(int Count);
