@@ -139,9 +139,15 @@ run_behaviours() {
   mkdir "$copy" && tar -c --exclude bin --exclude obj global.json Directory.*.props build/Tests.props "tests/$name" |
     tar -x -C "$copy" && cd "$copy" || return
   build_against "$feed" "tests/$name" -p:Baseline="$2" || return
-  # The exit code 1 means that a behaviour has failed. The comparison reports that.
-  TMPDIR="$copy" dotnet "tests/$name"/bin/Release/*/"$name.dll" "$sources"/src/Orleans.Replication.Cli/bin/Release/*/orleans-replication.dll \
-    ${ONLY:-} > "$outputs/$1.txt" || [ $? -eq 1 ]
+  # The exit code 1 means that a behaviour has failed, and the comparison reports that. A release has rare faults that can
+  # no longer be corrected, so it gets a second run. The checkout does not.
+  for _ in 1 2; do
+    TMPDIR="$copy" dotnet "tests/$name"/bin/Release/*/"$name.dll" "$sources"/src/Orleans.Replication.Cli/bin/Release/*/orleans-replication.dll \
+      ${ONLY:-} > "$outputs/$1.txt" && return
+    [ $? -eq 1 ] || return
+    [ "$1" != checkout ] || return 0
+  done
+  return 0
 }
 
 # compare_behaviours OLD NEW

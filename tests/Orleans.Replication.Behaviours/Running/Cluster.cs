@@ -25,6 +25,10 @@ public sealed class Cluster : IAsyncDisposable
 
     private static readonly TimeSpan CallTimeout = TimeSpan.FromMinutes(3);
 
+    /// <summary>After a pause of a thread, a silo of 0.3.0 can take itself for removed. That cancels its start.</summary>
+    private static readonly int MaxStarts =
+        typeof(IReplicationManager).Assembly.GetName().Version < new Version(0, 4) ? 6 : 2;
+
     /// <summary>A start needs much processor time. Too many at once would starve the silos that run.</summary>
     private static readonly SemaphoreSlim Starts = new(4);
 
@@ -82,9 +86,12 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>Stops the silos that run, and starts all with their folders.</summary>
     public async Task RestartAsync()
     {
+        var isNew = !Directory.Exists(DataDirectory(0));
         for (var attempt = 1; ; attempt++)
         {
             await StopAsync();
+            foreach (var folder in isNew ? _folder.GetDirectories("silo-*") : [])
+                folder.Delete(recursive: true);
             await Starts.WaitAsync();
             try
             {
@@ -92,9 +99,8 @@ public sealed class Cluster : IAsyncDisposable
                 await Task.WhenAll(_hosts.Select(host => host.StartAsync()));
                 return;
             }
-            catch (OperationCanceledException error) when (attempt == 1)
+            catch (OperationCanceledException error) when (attempt < MaxStarts)
             {
-                // After a pause of a thread, a silo of 0.3.0 can take itself for removed. That cancels its start.
                 Console.Error.WriteLine($"A start was cancelled, and is repeated: {error}");
             }
             finally
