@@ -96,6 +96,8 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public Overlap Overlap => _members.FindNearestMajority() is [.., var farthest] ? farthest.Overlap : default;
 
+    public TimeSpan? LinkToLeader => _following.LinkToLeader;
+
     public bool StaysBack => Context.Elections.StaysBack;
 
     public bool IsGroupLow => Rounds.IsGroupLow;

@@ -30,6 +30,7 @@ internal sealed partial class Following(EngineContext engine, MemberSet members,
 
     /// <summary>True until the leader is notified with the answer to a heartbeat.</summary>
     private bool _hasLostCommands;
+    private long _linkTicks;
 
     /// <summary>The last known difference between this member's clock and the clocks of a majority.</summary>
     public TimeSpan? ClockOffset => _clockOffset?.Value;
@@ -39,6 +40,9 @@ internal sealed partial class Following(EngineContext engine, MemberSet members,
 
     /// <inheritdoc cref="ReplicaFreshness.AgeAt"/>
     public TimeSpan? Staleness => _freshness.AgeAt(_log.LastAppliedIndex);
+
+    /// <inheritdoc cref="IConsensusEngine.LinkToLeader"/>
+    public TimeSpan? LinkToLeader => Volatile.Read(ref _linkTicks) is > 0 and var ticks ? new(ticks) : null;
 
     public void SetClockOffset(TimeSpan offset) => _clockOffset = new(offset);
 
@@ -59,6 +63,7 @@ internal sealed partial class Following(EngineContext engine, MemberSet members,
         if (isAccepted && append.ClockTicks > 0)
         {
             engine.Silence.Learn(append);
+            Volatile.Write(ref _linkTicks, append.LinkTicks);
 
             // The heartbeats of a learner share the channel of its entries, so they also wait for its disk.
             var disk = engine.Role == RaftRole.Learner ? _log.FlushTime : TimeSpan.Zero;

@@ -72,6 +72,9 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>On the leader: what the links to the nearest majority allow.</summary>
     Overlap Overlap { get; }
 
+    /// <summary>On a follower: the round trip of its link, as the leader has reported it; null if it has not.</summary>
+    TimeSpan? LinkToLeader { get; }
+
     /// <summary>On the leader: sends the commit index to the followers now, instead of with the next entry or heartbeat. Does nothing on a follower.</summary>
     void SendCommitIndex();
 

@@ -36,9 +36,14 @@ internal sealed class ReadIndexSource(
     private int _asking;
 
     /// <summary>What the link to the leader allows, or on the leader those to a majority.</summary>
+    /// <remarks>
+    /// A follower that only writes measures nothing, because commands wait for disks. It would keep a slow answer from
+    /// its start, and take a short link for a long one. So the leader's measurement counts if it is shorter.
+    /// </remarks>
     public Overlap Overlap => engine.Leader is not { } leader ? default
-        : peers.TryGetValue(leader, out var channel) ? new(channel.RoundTrip ?? default)
-        : engine.Overlap;
+        : !peers.TryGetValue(leader, out var channel) ? engine.Overlap
+        : engine.LinkToLeader is { } reported && reported < channel.RoundTrip ? new(reported)
+        : new(channel.RoundTrip ?? default);
 
     /// <inheritdoc cref="RaftGroup.ReadBarrierAsync"/>
     public ValueTask WaitAsync(CancellationToken cancellationToken)
