@@ -6,6 +6,7 @@ using Orleans.Configuration;
 using Orleans.Providers;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers.Storage;
+using Orleans.Replication.Providers.Storage.IdleStreams;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
@@ -77,6 +78,7 @@ public static class RaftGrainStorageServiceCollectionExtensions
         if (services.LastOrDefault(service => service.ServiceType == typeof(IPersistentStateFactory)) is not { } factory || factory.ImplementationType == typeof(PersistentStateFactory))
             services.Replace(ServiceDescriptor.Singleton<IPersistentStateFactory, RaftPersistentStateFactory>());
         MovingGrainStorage.AddTo(services, name);
+        IdleStreamsHosting.AddTo(services, name);
         return services;
     }
 

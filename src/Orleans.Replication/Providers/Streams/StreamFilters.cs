@@ -33,6 +33,7 @@ internal sealed class StreamFilters(InternalParts parts, IServiceProvider servic
         if (services.Any(service => service.ServiceType == typeof(StreamSilos)))
             return;
         InternalParts.AddTo(services);
+        services.TryAddSingleton<PullingAgents>();
         services.AddSingleton<StreamSilos>().AddGrainService<StreamSilo>()
             .AddSingleton<IGrainPropertiesProvider>(StreamSilos.Answers)
             .AddSingleton<IGrainPropertiesProvider>(StreamSilos.ReportsLoad)

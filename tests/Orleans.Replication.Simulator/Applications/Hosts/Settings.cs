@@ -51,6 +51,9 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
 
     public bool HasStateChanges { get; init; }
 
+    /// <summary>The time after which an agent forgets a stream; null for Orleans' 30 minutes.</summary>
+    public TimeSpan? StreamsIdleAfter { get; init; }
+
     public bool StoresBinary { get; init; }
 
     public bool DeletesOnClear { get; init; }
@@ -88,6 +91,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             StreamPlace = streamPlace,
             HasShards = hasShards,
             HasStateChanges = !hasWorker && streamPlace == Group,
+            StreamsIdleAfter = sim.Chance(0.6) ? Seconds(sim.Between(8, 20)) : null,
             StoresBinary = sim.Chance(0.3),
             DeletesOnClear = sim.Chance(0.5),
             IsRelaxed = sim.Chance(0.85),
@@ -120,6 +124,8 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             silo.UseLibp2pTransport();
         if (IsRelaxed)
             silo.Services.Configure<StreamPullingAgentOptions>(Streams, options => options.GetQueueMsgsTimerPeriod = Ms(500));
+        if (StreamsIdleAfter is { } idle)
+            silo.Services.Configure<StreamPullingAgentOptions>(Streams, options => options.StreamInactivityPeriod = idle);
         if (StoresBinary)
             silo.Services.AddSingleton<IGrainStorageSerializer, OrleansGrainStorageSerializer>();
         if (!node.HasAllClasses)

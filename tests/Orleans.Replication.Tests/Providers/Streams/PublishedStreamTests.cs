@@ -259,7 +259,9 @@ public sealed class PublishedStreamTests(PublishedStreamTests.Silo silo) : IClas
         var status = silo.Services(0).GetRequiredKeyedService<DeliveryStatus>("events");
         var leads = new LeadStore(new EventLogs(_key, silo.Services(0)).Open("lead"));
         var progress = new Progress(leads, rewinds: null, status, TimeSpan.Zero, TimeProvider.System, logger);
-        var reader = new EventReader(_key, new(log, Serializer, status), progress, TimeSpan.Zero, TimeProvider.System, logger)
+        var (pages, memory) =
+            (new EventPages(log, Serializer, status), new CursorMemory(new RaftStreamOptions().Buffers.Join()));
+        var reader = new EventReader(_key, pages, progress, memory, TimeSpan.Zero, TimeProvider.System, logger)
         {
             TakesSeveral = takesSeveral,
         };

@@ -36,7 +36,9 @@ public sealed class StreamInternalsTests
         [.. InternalPartsTests.PartsOf(typeof(StreamParts)).Except([.. OnlyForReplicated, .. Optional])
             .Select(part => part.Name)];
 
-    public static TheoryData<string> WithFallback => [.. Optional.Select(part => part.Name)];
+    public static TheoryData<string> WithFallback =>
+        [.. Optional.Concat(InternalPartsTests.PartsOf(typeof(RegistryStates), typeof(PullingAgents)))
+            .Select(part => part.Name)];
 
     public static TheoryData<string> OfReplicated => [.. StreamParts.ForReplicatedSubscribers.Select(part => part.Name)];
 

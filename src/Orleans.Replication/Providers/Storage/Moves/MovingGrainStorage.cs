@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 using Orleans.Runtime.Hosting;
@@ -18,6 +19,9 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
 {
     private bool IsIdle => moves is { Routes.View.IsConfirmed: true, HasMoveIn: false, HasMoveOut: false };
 
+    /// <summary>True while states are copied from or to another store.</summary>
+    public bool IsMoving => moves.HasMoveOut || moves.In is not null || guard.IsAnyMovingIn;
+
     /// <summary>Adds the provider with a name.</summary>
     public static void AddTo(IServiceCollection services, string name)
     {
@@ -27,11 +31,12 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
         services.TryAddSingleton<IOldRowGuard>(provider => provider.GetRequiredService<OldRowGuard>());
         services.TryAddSingleton<BackgroundReviews>();
         services.TryAddSingleton<IRowReviews>(provider => provider.GetRequiredService<BackgroundReviews>());
-        services.AddGrainStorage(name, (provider, _) => new MovingGrainStorage(
+        services.TryAddKeyedSingleton(name, (provider, _) => new MovingGrainStorage(
             RaftGrainStorage.Create(provider, name),
             StateMoves.Of(provider, name),
             provider.GetRequiredService<OldRowGuard>(),
             provider.GetRequiredService<BackgroundReviews>()));
+        services.AddGrainStorage(name, (provider, _) => provider.GetRequiredKeyedService<MovingGrainStorage>(name));
     }
 
     public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
@@ -57,6 +62,24 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
         IsIdle && !plain.DeletesOnClear && !guard.IsAnyMovingIn
             ? plain.ClearStateAsync(stateName, grainId, grainState, cancellationToken)
             : ChangeAsync(new(grainId, stateName), grainState, isClear: true, cancellationToken);
+
+    /// <summary>
+    /// Deletes a record that holds nothing of value, whatever the option <c>DeleteStateOnClear</c> says. A later move
+    /// in may bring a row for it. Only the row of a finished move makes it leave a tombstone.
+    /// </summary>
+    /// <exception cref="InconsistentStateException">The record has another version.</exception>
+    public async Task RemoveAsync(StateId state, long version)
+    {
+        await moves.InMark.ConfirmAsync(isWrite: true, CancellationToken.None).ConfigureAwait(false);
+        if (IsMoving)
+            throw new ReplicationUnavailableException($"Nothing was removed, because '{moves.Provider}' is being moved.");
+        var hasRow = await NeedsTombstoneAsync(state, CancellationToken.None).ConfigureAwait(false);
+        var record = hasRow ? GrainRecord.Tombstone : GrainRecord.Deletion;
+        var etag = VersionETag.Format(version);
+        await plain.ChangeAsync("clear", state.Name, state.Grain, record, etag, CancellationToken.None).ConfigureAwait(false);
+        if (hasRow)
+            await DropPayloadAsync(state, CancellationToken.None).ConfigureAwait(false);
+    }
 
     private async Task ReadAsync<T>(StateId state, IGrainState<T> grainState, CancellationToken cancellationToken)
     {
@@ -140,8 +163,8 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
     }
 
     /// <summary>Without a record, a late copy or a corrected move would bring the state back, or the target would keep it.</summary>
-    private async Task<bool> NeedsTombstoneAsync(StateId state, CancellationToken cancellationToken) =>
-        moves.HasMoveOut || moves.In is not null || guard.IsAnyMovingIn
+    public async Task<bool> NeedsTombstoneAsync(StateId state, CancellationToken cancellationToken) =>
+        IsMoving
         || await moves.Rows.FindAsync(state, cancellationToken).ConfigureAwait(false) is not null
         || (moves.InMark is { IsUnchecked: true, KeyFormat: { } format } && OldKeys.Mistaken(format, state) is { } key
             && await moves.Rows.FindAsync(key, cancellationToken).ConfigureAwait(false) is not null);

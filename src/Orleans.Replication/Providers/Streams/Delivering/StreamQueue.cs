@@ -124,6 +124,8 @@ internal sealed partial class StreamQueue(
     {
         foreach (var progress in _readers.Values.Select(reader => reader.Progress).Append(states?.Receiver.Progress))
             progress?.Hold([], isOverdue: false);
+        foreach (var reader in _readers.Values)
+            reader.Memory.End();
         return Task.CompletedTask;
     }
 
@@ -201,7 +203,9 @@ internal sealed partial class StreamQueue(
             var progress = new Progress(
                 new(logs.Open($"lead-{EventLogs.NameOf(number)}")), rewinds, _status,
                     logs.Options.CheckpointInterval, logs.Time, logger);
-            _readers[number] = new(logs.Provider, pages, progress, logs.Options.CheckpointInterval, logs.Time, logger)
+            var memory = new CursorMemory(logs.Options.Buffers.Join());
+            _readers[number] = new(
+                logs.Provider, pages, progress, memory, logs.Options.CheckpointInterval, logs.Time, logger)
             {
                 TakesSeveral = _agent.BatchContainerBatchSize > 1,
             };

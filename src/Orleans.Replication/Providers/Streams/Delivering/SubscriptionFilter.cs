@@ -12,7 +12,7 @@ namespace Orleans.Replication.Providers.Streams.Delivering;
 /// </summary>
 internal sealed class SubscriptionFilter(
     InternalParts parts, StreamInternals internals, SubscriptionStarter starter, ReplicatedSubscribers replicated,
-        IServiceProvider services)
+    PullingAgents agents, IServiceProvider services)
     : IIncomingGrainCallFilter
 {
     private readonly bool _servesReplicated = parts.Has(StreamParts.ForReplicatedSubscribers);
@@ -34,6 +34,7 @@ internal sealed class SubscriptionFilter(
     /// <exception cref="NotSupportedException">A replicated grain cannot subscribe with this version of Orleans.</exception>
     public Task CallRegistryAsync(IOutgoingGrainCallContext context, StreamCall call)
     {
+        agents.Note(context.SourceContext);
         if (context.SourceContext is { } source && replicated.IsReplicated(source))
         {
             if (!_servesReplicated)

@@ -1,10 +1,16 @@
 using Orleans.Replication;
+using Orleans.Replication.Raft.StateMachine;
 
 namespace Orleans.Configuration;
 
 /// <summary>Options for Orleans streams of published events, and of the changes of a group's states.</summary>
 public sealed class RaftStreamOptions
 {
+    /// <summary>
+    /// A subscriber on this silo also holds the decoded copy of its event, so the heap needs a multiple of this.
+    /// </summary>
+    private static readonly HeapBudget ProcessBuffers = new(() => HeapBudget.HeapBytes / 12);
+
     /// <summary>
     /// The group or shard set that stores the events, and whose states are streamed. Must be the same on every silo of the cluster.
     /// Default: <c>"default"</c>.
@@ -46,4 +52,7 @@ public sealed class RaftStreamOptions
     /// silo. Default: false.
     /// </summary>
     public bool ImplicitSubscribersStartAtToken { get; set; }
+
+    /// <summary>The memory for events on their way to subscribers. Only tests replace it.</summary>
+    internal HeapBudget Buffers { get; set; } = ProcessBuffers;
 }

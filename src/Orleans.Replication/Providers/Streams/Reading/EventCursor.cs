@@ -23,7 +23,8 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, Recipient
     /// <summary>The batches that the agent has taken and may not have delivered.</summary>
     private readonly List<EventBatch> _taken = [];
     private EventBatch? _current;
-    private long _bytes;
+    private long _bufferBytes;
+    private long _takenBytes;
     private long _round;
     private long? _failedAt;
     private bool _hasBegun;
@@ -41,7 +42,10 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, Recipient
     public EventBatch? First { get; set; }
 
     /// <summary>True if it is worth reading the log again.</summary>
-    public bool IsHungry => Missing != None && _bytes < reader.CursorBytes / 2;
+    public bool IsHungry => Missing != None && _bufferBytes < MaxBufferBytes / 2;
+
+    /// <summary>The size of the batches that wait, or are being delivered.</summary>
+    public long Bytes => _bufferBytes + _takenBytes;
 
     /// <summary>True if the subscriber only waits for the reader.</summary>
     public bool IsStarved => Missing != None && _buffer.Count == 0;
@@ -51,6 +55,8 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, Recipient
         ? None
         : (_taken.FirstOrDefault() ?? First)?.Position ?? (_buffer.TryPeek(out var next) ? next.Position : Missing);
 
+    private int MaxBufferBytes => reader.Memory.BufferBytes(isDelivering: _taken.Count > 0);
+
     public EventBatch? FindTaken(long at) => _taken.Find(batch => batch.Position == at && !batch.IsEmpty);
 
     /// <summary>Adds the next batch of the stream, unless earlier ones are missing.</summary>
@@ -59,7 +65,7 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, Recipient
     {
         if (Missing != None || batch.Position < position || (batch.IsEmpty && _hasBegun))
             return;
-        if (_bytes >= reader.CursorBytes)
+        if (_bufferBytes >= MaxBufferBytes)
         {
             Missing = batch.Position;
             return;
@@ -67,7 +73,7 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, Recipient
 
         _hasBegun |= recipient.HasNamedStart || !reader.Progress.MayRepeat(batch.Position);
         _buffer.Enqueue(batch.For(recipient, batch.Position == position ? index : EventBatch.NoEvent));
-        Account(batch.Bytes);
+        Account(buffer: batch.Bytes);
     }
 
     /// <inheritdoc/>
@@ -85,13 +91,19 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, Recipient
     public bool MoveNext()
     {
         if (!reader.TakesSeveral || _round != reader.Round)
+        {
             _taken.Clear();
+            Account(taken: -_takenBytes);
+        }
+
         (_round, _failedAt, _current, First) = (reader.Round, null, First, null);
         if (_current is null && _buffer.TryDequeue(out _current))
-            Account(-_current.Bytes);
-        if (_current is not null)
-            _taken.Add(_current);
-        return _current is not null;
+            Account(buffer: -_current.Bytes);
+        if (_current is null)
+            return false;
+        _taken.Add(_current);
+        Account(taken: _current.Bytes);
+        return true;
     }
 
     /// <inheritdoc/>
@@ -107,8 +119,12 @@ internal sealed class EventCursor(EventReader reader, StreamId stream, Recipient
     {
         reader.Remove(this);
         _buffer.Clear();
-        Account(-_bytes);
+        Account(-_bufferBytes, -_takenBytes);
     }
 
-    private void Account(long bytes) => (_bytes, reader.BufferedBytes) = (_bytes + bytes, reader.BufferedBytes + bytes);
+    private void Account(long buffer = 0, long taken = 0)
+    {
+        (_bufferBytes, _takenBytes) = (_bufferBytes + buffer, _takenBytes + taken);
+        reader.Memory.Bytes += buffer + taken;
+    }
 }

@@ -11,10 +11,9 @@ namespace Orleans.Replication.Providers.Streams.Reading;
 /// still need. Used only by the agent, one turn at a time.
 /// </summary>
 internal sealed partial class EventReader(
-    string provider, EventPages pages, Progress progress, TimeSpan checkpointInterval, TimeProvider time, ILogger logger)
+    string provider, EventPages pages, Progress progress, CursorMemory memory, TimeSpan checkpointInterval,
+    TimeProvider time, ILogger logger)
 {
-    private const int MaxBufferedBytes = 16 << 20;
-
     /// <summary>Maximum number of reads in one round for cursors that miss events.</summary>
     private const int MaxCatchUps = 32;
 
@@ -44,11 +43,7 @@ internal sealed partial class EventReader(
     /// <summary>The number of calls of <see cref="ReadAsync"/>.</summary>
     public long Round { get; private set; }
 
-    /// <summary>The size of the buffers of all cursors.</summary>
-    public long BufferedBytes { get; set; }
-
-    /// <summary>The size at which the buffer of a cursor is full.</summary>
-    public int CursorBytes => BufferedBytes < MaxBufferedBytes ? 2 * OffsetLog.PageBytes : 8 << 10;
+    public CursorMemory Memory => memory;
 
     /// <summary>Adds the streams whose subscribers have something to do. The agent must process them before it calls again.</summary>
     /// <exception cref="ReplicationException">The log is unavailable. The news that were added are valid.</exception>
@@ -65,6 +60,7 @@ internal sealed partial class EventReader(
         _given = _recent.To;
         var pending = progress.IsDue ? Report(cancellationToken) : [];
         progress.SaveRewinds();
+        memory.BeginRound();
 
         // Orleans drops the subscribers of a stream without news, even if they have not received all events. If it has done so
         // while it did not read, the news make it open their cursors again.
@@ -211,6 +207,9 @@ internal sealed partial class EventReader(
     private List<StreamId> Report(CancellationToken cancellationToken)
     {
         var pending = _cursors.Values.SelectMany(cursors => cursors).Where(cursor => cursor.Undelivered != EventCursor.None).ToList();
+
+        // A cursor that Orleans has abandoned has nothing undelivered. It must not take the room of others for good.
+        memory.Bytes = pending.Sum(cursor => cursor.Bytes);
 
         // Some subscriber may resume with an old token at any moment. Only its events after the checkpoint hold that back.
         progress.Save(
