@@ -37,6 +37,24 @@ internal static class RoundTrips
         await RequireAsync(sim, "A write on a follower", _ => follower.Client().WriteAsync(), 2.2);
     }
 
+    /// <summary>
+    /// With several commands under way, a follower would split the events of its publishers into small batches.
+    /// </summary>
+    [Scenario]
+    public static async Task A_follower_that_only_writes_notices_that_its_link_is_short(Simulation sim)
+    {
+        var cluster = await StartAsync(sim);
+        var follower = cluster.Followers[0];
+        await RequireAsync(sim, "A read on a follower", _ => follower.Client().ReadAsync(), 1.2, callers: 1);
+        sim.Require(Depth() > 1, "The link should count as long at first.");
+        sim.Network.RoundTrip = Ms(0.1);
+        for (var second = 0; second < 10; second++)
+            await Task.WhenAll(follower.Client().WriteAsync(), sim.Delay(Seconds(1)));
+        sim.Require(Depth() == 1, $"The follower allows {Depth()} commands under way.");
+
+        int Depth() => follower.Read(group => group.Started!.Reads.Overlap.Depth);
+    }
+
     /// <summary>Starts a cluster whose members have measured long links.</summary>
     public static async Task<Cluster> StartAsync(Simulation sim, Layout? layout = null)
     {

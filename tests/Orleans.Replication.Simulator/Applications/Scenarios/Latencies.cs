@@ -42,25 +42,5 @@ internal static class Latencies
         }
     }
 
-    /// <summary>
-    /// With several commands under way, a follower would split the events of its publishers into small batches.
-    /// </summary>
-    [Scenario]
-    public static async Task A_follower_forgets_the_slow_answers_of_its_start(Simulation sim)
-    {
-        var cluster = new Deployment(sim, Settings.Default(sim));
-        sim.Network.RoundTrip = Ms(5);
-        await cluster.StartAsync();
-        await sim.Delay(Seconds(3));
-        sim.Require((await DepthsAsync()).All(depth => depth > 1), "The link should count as long at first.");
-        sim.Network.RoundTrip = Ms(0.1);
-        await sim.Delay(Seconds(20));
-        var depths = await DepthsAsync();
-        sim.Require(depths.All(depth => depth == 1), $"The silos allow {string.Join(", ", depths)} commands under way.");
-
-        Task<int[]> DepthsAsync() => Task.WhenAll(cluster.Silos.Select(silo => silo.CallAsync(services =>
-            Task.FromResult(services.GetRequiredService<Groups.DataRoutes>().ClientOf(Settings.Group).Depth))));
-    }
-
     private static IReplicationGroup Group(IServiceProvider services) => services.GetRequiredService<IReplicationGroup>();
 }
