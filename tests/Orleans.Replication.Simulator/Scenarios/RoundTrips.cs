@@ -45,11 +45,12 @@ internal static class RoundTrips
     {
         var cluster = await StartAsync(sim);
         var follower = cluster.Followers[0];
+        await RequireAsync(sim, "A write on a follower", _ => follower.Client().WriteAsync(), 1.2, callers: 1);
         await RequireAsync(sim, "A read on a follower", _ => follower.Client().ReadAsync(), 1.2, callers: 1);
         sim.Require(Depth() > 1, "The link should count as long at first.");
         sim.Network.RoundTrip = Ms(0.1);
-        for (var second = 0; second < 10; second++)
-            await Task.WhenAll(follower.Client().WriteAsync(), sim.Delay(Seconds(1)));
+        for (var write = 0; write < 8; write++)
+            await Task.WhenAll(follower.Client().WriteAsync(), sim.Delay(Ms(100)));
         sim.Require(Depth() == 1, $"The follower allows {Depth()} commands under way.");
 
         int Depth() => follower.Read(group => group.Started!.Reads.Overlap.Depth);
