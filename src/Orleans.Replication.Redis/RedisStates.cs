@@ -88,6 +88,27 @@ internal sealed class RedisStates : IOldStates, IDisposable
         await (await ConnectAsync(cancellationToken).ConfigureAwait(false)).GetDatabase()
             .SortedSetLengthAsync($"{ServiceId}/reminders", flags: CommandFlags.DemandMaster).WaitAsync(cancellationToken).ConfigureAwait(false);
 
+    /// <remarks>The setting of the move may lack the option, so this also looks at the first keys.</remarks>
+    public async IAsyncEnumerable<string> FindNotesAsync([EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        var database = (await ConnectAsync(cancellationToken).ConfigureAwait(false)).GetDatabase();
+        var sample = await ScanKeysAsync(_prefix, "", cancellationToken).SelectMany(page => page.Keys).Take(PageKeys)
+            .ToListAsync(cancellationToken).ConfigureAwait(false);
+        if (_options.EntryExpiry is not null || await AnyExpiresAsync(sample).ConfigureAwait(false))
+        {
+            yield return "States expire in Redis (EntryExpiry). That ends with the move: a state then stays until its grain "
+                + "clears it. Use a reminder for that.";
+        }
+
+        if (await AnyExpiresAsync([Encoding.UTF8.GetBytes($"{ServiceId}/reminders")]).ConfigureAwait(false))
+            yield return "Reminders expire in Redis (EntryExpiry). That ends with their move: a reminder then ticks until it is removed.";
+
+        async Task<bool> AnyExpiresAsync(List<byte[]> keys) => Array.Exists(
+            await Task.WhenAll(keys.Select(key => database.KeyTimeToLiveAsync(key, CommandFlags.DemandMaster)))
+                .WaitAsync(cancellationToken).ConfigureAwait(false),
+            left => left is not null);
+    }
+
     public void Dispose()
     {
         if (_connecting is { IsCompletedSuccessfully: true, Result: (var multiplexer, false) })

@@ -53,18 +53,25 @@ internal sealed class BackupCommand : RemoteCommand
         }
 
         request.Backup.Whole = !request.Backup.Stale && arguments.GetResult("--group") is not OptionResult { Implicit: false };
-        var verified = await FetchAsync(client, request, client.Group, path, cancellationToken).ConfigureAwait(false);
+        var needs = new BackupNeeds();
+        var verified = await FetchAsync(client, request, client.Group, path, cancellationToken, needs).ConfigureAwait(false);
         report.Write(
             new { File = path, Bytes = new FileInfo(path).Length, IsPartial = verified.Cluster is null, verified.Backup, verified.Cluster },
-            people => Describe(people, path, verified, request.Backup));
+            people =>
+            {
+                Describe(people, path, verified, request.Backup);
+                BackupNeeds.Describe(people, needs.Moves, indent: "  ");
+            });
         return ExitCodes.Done;
     }
 
     /// <summary>Fetches a backup. The file gets its name only after it is verified.</summary>
     /// <exception cref="AdminException">The silo did not send an intact backup.</exception>
-    public static async Task<RaftVerification> FetchAsync(AdminClient client, AdminRequest request, string group, string path, CancellationToken cancellationToken)
+    public static async Task<RaftVerification> FetchAsync(
+        AdminClient client, AdminRequest request, string group, string path, CancellationToken cancellationToken, BackupNeeds? needs = null)
     {
-        var verified = await BackupFile.WriteVerifiedAsync(path, file => client.AskAsync(request, group, file, cancellationToken), cancellationToken)
+        var verified = await BackupFile.WriteVerifiedAsync(
+            path, file => client.AskAsync(request, group, file, cancellationToken), cancellationToken, needs is null ? null : needs.Inspect)
             .ConfigureAwait(false);
         return verified.IsWhole
             ? verified

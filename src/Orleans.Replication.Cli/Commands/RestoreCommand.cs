@@ -98,7 +98,9 @@ internal sealed class RestoreCommand : OperatorCommand
         }
 
         var backup = await BackupArchive.OpenAsync(path, cancellationToken).ConfigureAwait(false);
-        var groups = await new VotersRestore(backup, options).RunAsync(arguments.GetValue(_group), cancellationToken).ConfigureAwait(false);
+        var needs = new BackupNeeds();
+        var groups = await new VotersRestore(backup, options, needs).RunAsync(arguments.GetValue(_group), cancellationToken)
+            .ConfigureAwait(false);
         report.Write(groups[^1], people =>
         {
             foreach (var restored in groups)
@@ -110,6 +112,7 @@ internal sealed class RestoreCommand : OperatorCommand
 
             if (backup.Manifest is null)
                 people.Line(OneGroup);
+            BackupNeeds.Describe(people, needs.Moves);
             people.Line($"The incarnation is {groups[^1].Incarnation}. Check that it is the same on every voter before you start them.");
         });
         return ExitCodes.Done;
@@ -120,6 +123,7 @@ internal sealed class RestoreCommand : OperatorCommand
         people.Line($"Verified {given.Groups.Count} group(s), and copied the backup to {given.File}.");
         if (given.IsPartial)
             people.Line(OneGroup);
+        BackupNeeds.Describe(people, given.NeedsOldStore);
         if (given.MovedTo is { } aside)
             people.Line($"The previous data is now in {aside}.");
         people.Line("Do the same on every silo, then start them with their usual settings.");

@@ -25,9 +25,10 @@ internal sealed class VerifyCommand : OperatorCommand
     {
         var path = arguments.GetRequiredValue(_path);
         var scratch = arguments.GetValue(_scratch)?.FullName;
-        var found = SetBackup.IsIn(path) ? await VerifyBackupsAsync(path, scratch, cancellationToken).ConfigureAwait(false)
+        Dictionary<string, BackupNeeds> needs = [];
+        var found = SetBackup.IsIn(path) ? await VerifyBackupsAsync(path, scratch, needs, cancellationToken).ConfigureAwait(false)
             : Directory.Exists(path) ? GroupsIn(path, arguments.GetValue(_group)).Select(group => (What: $"group '{group}'", Result: RaftGroupFolder.Verify(path, group, cancellationToken))).ToList()
-            : [("backup", await RaftBackup.VerifyAsync(path, scratch, cancellationToken).ConfigureAwait(false))];
+            : [("backup", await (needs["backup"] = new()).VerifyAsync(path, scratch, cancellationToken).ConfigureAwait(false))];
         report.Write(
             found.Select(item => new
             {
@@ -36,6 +37,7 @@ internal sealed class VerifyCommand : OperatorCommand
                 item.Result.IsWhole,
                 item.Result.Problems,
                 IsPartial = item.Result.Backup is null ? (bool?)null : item.Result.Cluster is null,
+                NeedsOldStore = needs.GetValueOrDefault(item.What)?.Moves ?? [],
                 item.Result.Backup,
                 item.Result.Cluster,
                 item.Result.Files,
@@ -48,7 +50,11 @@ internal sealed class VerifyCommand : OperatorCommand
             people =>
             {
                 foreach (var (what, result) in found)
+                {
                     Describe(people, what, result);
+                    BackupNeeds.Describe(people, needs.GetValueOrDefault(what)?.Moves ?? [], indent: "  ");
+                }
+
                 if (SetBackup.IsIn(path) && SetBackup.Read(path) is { } set)
                     people.Line(BackupScope.OfSet(set.Set));
                 else if (found is [(_, { Backup: { } single, Cluster: null })])
@@ -59,7 +65,7 @@ internal sealed class VerifyCommand : OperatorCommand
 
     /// <summary>Verifies the backup of a set, or else each backup in a folder, such as that of a schedule.</summary>
     private static async Task<List<(string What, RaftVerification Result)>> VerifyBackupsAsync(
-        string folder, string? scratch, CancellationToken cancellationToken)
+        string folder, string? scratch, Dictionary<string, BackupNeeds> needs, CancellationToken cancellationToken)
     {
         if (SetBackup.IsDescribedIn(folder))
             return await SetBackup.VerifyAsync(folder, scratch, cancellationToken).ConfigureAwait(false);
@@ -67,7 +73,10 @@ internal sealed class VerifyCommand : OperatorCommand
         // A schedule may delete old backups meanwhile.
         var found = new List<(string What, RaftVerification Result)>();
         foreach (var file in Directory.GetFiles(folder, "*.backup").Order(StringComparer.Ordinal).Where(File.Exists))
-            found.Add((Path.GetFileName(file), await RaftBackup.VerifyAsync(file, scratch, cancellationToken).ConfigureAwait(false)));
+        {
+            var name = Path.GetFileName(file);
+            found.Add((name, await (needs[name] = new()).VerifyAsync(file, scratch, cancellationToken).ConfigureAwait(false)));
+        }
 
         // Shards without the description of their set cannot be restored as a set.
         if (found.Exists(file => SetBackup.IsShard(file.What, file.Result)))

@@ -43,11 +43,13 @@ internal abstract class ReadingCommand : DataCommand
         var export = new EntryExport(await backup.OpenAsync(cancellationToken).ConfigureAwait(false), services: null);
         return await ReadAsync(WriteAsync, arguments, report).ConfigureAwait(false);
 
-        Task<long> WriteAsync(ReadDataRequest request, Stream destination)
+        async Task<long> WriteAsync(ReadDataRequest request, Stream destination)
         {
             // The lines may return to the backup's cluster, whose silos may be older than this tool.
             request.KnowsChecks = archive.Manifest?.ClusterVersion >= LineCheck.Since;
-            return export.WriteAsync(request, destination, cancellationToken);
+            var entries = await export.WriteAsync(request, destination, cancellationToken).ConfigureAwait(false);
+            NoteUncertain(arguments, request, entries, export.UncertainRows);
+            return entries;
         }
     }
 
@@ -59,6 +61,7 @@ internal abstract class ReadingCommand : DataCommand
                 using var backlog = new ReaderBacklog(to, DataFiles.TemporaryName(arguments.GetValue(Scratch)?.FullName));
                 var reply = await client.AskDataAsync(new() { Read = request }, backlog, cancellationToken).ConfigureAwait(false);
                 await backlog.FlushAsync(cancellationToken).ConfigureAwait(false);
+                NoteUncertain(arguments, request, reply.Entries, reply.UncertainRows);
                 return reply.Entries;
             },
             arguments,
@@ -82,6 +85,15 @@ internal abstract class ReadingCommand : DataCommand
         if (arguments.GetValue(_name) is { } name)
             request.Name = ListedText.Parse(name);
         return request;
+    }
+
+    /// <remarks>A grain with entries has been called, so it has taken its rows.</remarks>
+    private static void NoteUncertain(ParseResult arguments, ReadDataRequest request, long entries, long rows)
+    {
+        if (rows == 0 || request.Form == DataForm.Count || (request.Form == DataForm.Get && entries > 0))
+            return;
+        Note(arguments, $"{rows:N0} rows of a former store may belong to the selected grains, but their grain is not certain. A grain "
+            + "takes its row at its first call. Until then, the row is only shown as the grain type sys.moved-row.");
     }
 }
 

@@ -13,6 +13,7 @@ internal sealed class BackupDeposit(string path, string data)
     private static readonly string[] OfCluster = ["groups", "log", "founders", "new-disk", "format", "restore-plan"];
 
     private readonly RestoreFiles _files = new(data);
+    private readonly BackupNeeds _needs = new();
 
     /// <param name="replace">Whether existing data may be moved aside.</param>
     /// <param name="cancellationToken">Cancels the copying. Then nothing was changed.</param>
@@ -42,7 +43,7 @@ internal sealed class BackupDeposit(string path, string data)
             Renames.MoveFile(copy, _files.Backup, overwrite: true);
             DurableFile.SyncFolder(data);
             _files.Delete(_files.Unfinished);
-            return new(_files.Backup, backup.Groups, backup.Manifest is null, aside);
+            return new(_files.Backup, backup.Groups, backup.Manifest is null, aside, _needs.Moves);
         }
         finally
         {
@@ -64,7 +65,7 @@ internal sealed class BackupDeposit(string path, string data)
         using (var target = PrivateFile.Create(copy))
             await source.CopyToAsync(target, cancellationToken).ConfigureAwait(false);
         DurableFile.SyncFile(copy);
-        var found = await RaftBackup.VerifyAsync(copy, work, cancellationToken).ConfigureAwait(false);
+        var found = await _needs.VerifyAsync(copy, work, cancellationToken).ConfigureAwait(false);
         return found.IsWhole
             ? copy
             : throw new RaftStorageException($"The backup '{path}' is damaged, and nothing was restored from it: {string.Join(' ', found.Problems)}");
@@ -94,4 +95,6 @@ internal sealed class BackupDeposit(string path, string data)
 /// <param name="Groups">The groups and shards in the backup.</param>
 /// <param name="IsPartial">True if the backup has only the group <c>default</c>, and its cluster may have had more.</param>
 /// <param name="MovedTo">The folder with the previous data; null if there was none.</param>
-internal sealed record DepositedBackup(string File, IReadOnlyList<string> Groups, bool IsPartial, string? MovedTo);
+/// <param name="NeedsOldStore">See <see cref="BackupNeeds.Moves"/>.</param>
+internal sealed record DepositedBackup(
+    string File, IReadOnlyList<string> Groups, bool IsPartial, string? MovedTo, IReadOnlyList<string> NeedsOldStore);

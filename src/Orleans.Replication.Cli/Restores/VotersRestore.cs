@@ -11,7 +11,7 @@ namespace Orleans.Replication.Cli;
 /// Restores one voter's share of a backup file. The share depends only on the backup and the list of voters, so all voters
 /// calculate the same plan. All checks run before the first change. An interrupted restore can be repeated.
 /// </summary>
-internal sealed class VotersRestore(BackupArchive backup, RaftRestoreOptions options)
+internal sealed class VotersRestore(BackupArchive backup, RaftRestoreOptions options, BackupNeeds needs)
 {
     private readonly string _data = options.DataDirectory;
     private readonly RestoreFiles _files = new(options.DataDirectory);
@@ -26,13 +26,20 @@ internal sealed class VotersRestore(BackupArchive backup, RaftRestoreOptions opt
         if (string.IsNullOrEmpty(group) && backup is { Manifest: { } manifest, Groups.Count: > 1 })
             return await RestoreAllAsync(manifest, cancellationToken).ConfigureAwait(false);
         var name = string.IsNullOrEmpty(group) ? backup.Groups[0] : group;
-        var restore = new GroupRestore(backup.FilePath, options) { Unpack = (folder, stop) => backup.UnpackAsync(name, folder, stop) };
+        var restore = new GroupRestore(backup.FilePath, options) { Unpack = UnpackAsync };
         var restored = await restore.RunAsync(cancellationToken).ConfigureAwait(false);
 
         // From cluster version 3, 'default' knows the other groups, and waits for them.
         if (name == ReplicationGroups.Default && restored.Backup.FormatVersion <= MembersFile.FormatVersion)
             PartialRestore.Mark(_data, restored.Incarnation);
         return [restored];
+
+        async Task<BackupFile.Unpacked> UnpackAsync(string folder, CancellationToken stop)
+        {
+            var unpacked = await backup.UnpackAsync(name, folder, stop).ConfigureAwait(false);
+            needs.Inspect(unpacked.Verification, folder);
+            return unpacked;
+        }
     }
 
     private async Task<List<RaftRestoreResult>> RestoreAllAsync(ClusterBackupInfo manifest, CancellationToken cancellationToken)
@@ -50,7 +57,7 @@ internal sealed class VotersRestore(BackupArchive backup, RaftRestoreOptions opt
             GroupRestore.RequireRoom(GroupFolder.PathOf(_data, group), plan.Incarnation, options.ReplaceExisting);
         PrivateFile.CreateFolder(_data);
         GroupRestore.DeleteWorkFolders(_data);
-        if (await RaftBackup.VerifyAsync(backup.FilePath, _data, cancellationToken).ConfigureAwait(false) is { IsWhole: false } found)
+        if (await needs.VerifyAsync(backup.FilePath, _data, cancellationToken).ConfigureAwait(false) is { IsWhole: false } found)
         {
             throw new RaftStorageException(
                 $"The backup '{backup.FilePath}' is damaged, and nothing was restored from it: {string.Join(' ', found.Problems)}");

@@ -64,14 +64,16 @@ internal sealed class BackupArchive
     /// <param name="source">The backup.</param>
     /// <param name="scratch">The folder in which one group at a time is unpacked; null for the system's temporary folder.</param>
     /// <param name="cancellationToken">Cancels the verification.</param>
+    /// <param name="inspect">Receives the result of each group, and the folder with its state.</param>
     /// <exception cref="RaftStorageException">The backup is from a newer release.</exception>
-    public static async Task<RaftVerification> VerifyAsync(Stream source, string? scratch, CancellationToken cancellationToken)
+    public static async Task<RaftVerification> VerifyAsync(
+        Stream source, string? scratch, CancellationToken cancellationToken, Action<RaftVerification, string>? inspect = null)
     {
         using var reader = new BackupReader(source);
         var single = await reader.ReadHeaderAsync(cancellationToken).ConfigureAwait(false);
         if (reader.Manifest is not { } manifest)
         {
-            return await InScratchAsync(scratch, folder => BackupFile.UnpackAsync(reader, single, folder, cancellationToken))
+            return await InScratchAsync(scratch, inspect, folder => BackupFile.UnpackAsync(reader, single, folder, cancellationToken))
                 .ConfigureAwait(false);
         }
 
@@ -80,7 +82,7 @@ internal sealed class BackupArchive
         {
             var part = new StreamPart(source, group.Bytes, ownsSource: false);
             await using var closing = part.ConfigureAwait(false);
-            var found = await InScratchAsync(scratch, folder => UnpackPartAsync(part, group, folder, cancellationToken))
+            var found = await InScratchAsync(scratch, inspect, folder => UnpackPartAsync(part, group, folder, cancellationToken))
                 .ConfigureAwait(false);
             groups.Add(found);
             problems.AddRange(found.Problems.Select(problem => $"Group '{group.Name}': {problem}"));
@@ -147,13 +149,16 @@ internal sealed class BackupArchive
             : await BackupFile.UnpackAsync(part, folder, cancellationToken).ConfigureAwait(false);
     }
 
-    private static async Task<RaftVerification> InScratchAsync(string? scratch, Func<string, Task<BackupFile.Unpacked>> unpack)
+    private static async Task<RaftVerification> InScratchAsync(
+        string? scratch, Action<RaftVerification, string>? inspect, Func<string, Task<BackupFile.Unpacked>> unpack)
     {
         var folder = Path.Combine(scratch ?? Path.GetTempPath(), "orleans-replication-verify-" + Guid.NewGuid().ToString("N"));
         PrivateFile.CreateFolder(folder);
         try
         {
-            return (await unpack(folder).ConfigureAwait(false)).Verification;
+            var found = (await unpack(folder).ConfigureAwait(false)).Verification;
+            inspect?.Invoke(found, folder);
+            return found;
         }
         finally
         {

@@ -56,7 +56,8 @@ internal static class BackupFile
     }
 
     /// <summary>Writes a backup to a new file, and verifies it. The file gets its name only if it is intact and on disk.</summary>
-    public static async Task<RaftVerification> WriteVerifiedAsync(string path, Func<Stream, Task> write, CancellationToken cancellationToken)
+    public static async Task<RaftVerification> WriteVerifiedAsync(
+        string path, Func<Stream, Task> write, CancellationToken cancellationToken, Action<RaftVerification, string>? inspect = null)
     {
         var unfinished = Path.GetFullPath(path) + ".unfinished";
         try
@@ -68,7 +69,7 @@ internal static class BackupFile
                 DiskFlush.File(file);
             }
 
-            var verified = await RaftBackup.VerifyAsync(unfinished, Path.GetDirectoryName(unfinished), cancellationToken).ConfigureAwait(false);
+            var verified = await VerifyAsync(unfinished, Path.GetDirectoryName(unfinished), inspect, cancellationToken).ConfigureAwait(false);
             if (verified.IsWhole)
                 DurableFile.Publish(unfinished, path);
             return verified;
@@ -77,6 +78,15 @@ internal static class BackupFile
         {
             File.Delete(unfinished);
         }
+    }
+
+    /// <summary>Like <see cref="BackupArchive.VerifyAsync"/>, for a file.</summary>
+    public static async Task<RaftVerification> VerifyAsync(
+        string path, string? scratch, Action<RaftVerification, string>? inspect, CancellationToken cancellationToken)
+    {
+        var source = Open(path);
+        await using var closing = source.ConfigureAwait(false);
+        return await BackupArchive.VerifyAsync(source, scratch, cancellationToken, inspect).ConfigureAwait(false);
     }
 
     /// <summary>Verifies a backup, and unpacks its state into an empty folder. Converts a state of format 1.</summary>

@@ -26,12 +26,8 @@ public static class RaftBackup
     /// </param>
     /// <param name="cancellationToken">Cancels the verification.</param>
     /// <exception cref="RaftStorageException">The file does not exist, cannot be opened, or is from a newer release.</exception>
-    public static async Task<RaftVerification> VerifyAsync(string path, string? scratch = null, CancellationToken cancellationToken = default)
-    {
-        var source = BackupFile.Open(path);
-        await using var closing = source.ConfigureAwait(false);
-        return await BackupArchive.VerifyAsync(source, scratch, cancellationToken).ConfigureAwait(false);
-    }
+    public static Task<RaftVerification> VerifyAsync(string path, string? scratch = null, CancellationToken cancellationToken = default) =>
+        BackupFile.VerifyAsync(path, scratch, inspect: null, cancellationToken);
 
     /// <summary>
     /// Restores a group from a backup on one member, which must be stopped. The group starts with the state of the backup, the given voters, and a new incarnation, so members of

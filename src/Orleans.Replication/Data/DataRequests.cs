@@ -53,6 +53,7 @@ internal sealed partial class DataRequests(
                     return new()
                     {
                         Entries = await export.WriteAsync(request.Read, destination, cancellationToken).ConfigureAwait(false),
+                        UncertainRows = export.UncertainRows,
                     };
                 }
 
@@ -78,6 +79,12 @@ internal sealed partial class DataRequests(
         var entries = await decoder.DecodeAsync(cancellationToken).ConfigureAwait(false);
         var moves = new RunningMoves(reader.Map, services);
         await moves.PrepareChangeAsync(entries.Select(entry => entry.Id), cancellationToken).ConfigureAwait(false);
+        if (request.HasEtag && entries is [{ Id: var one }])
+        {
+            await new ShownEntries(reader, services).PlaceAsync(new() { Provider = one.Provider, Name = one.Name }, one.Grain, cancellationToken)
+                .ConfigureAwait(false);
+        }
+
         foreach (var same in entries.GroupBy(entry => entry.Place.Layout))
             await same.Key.PrepareLoadAsync(same, request.Writes, services, cancellationToken).ConfigureAwait(false);
         var import = new EntryImport(request, reader, writer, services);
@@ -125,6 +132,7 @@ internal sealed partial class DataRequests(
         };
         var moves = new RunningMoves(reader.Map, services);
         await moves.PrepareReadAsync(filter, grain, cancellationToken).ConfigureAwait(false);
+        await new ShownEntries(reader, services).PlaceAsync(filter, grain, cancellationToken).ConfigureAwait(false);
         var found = await reader.ReadAsync(filter, grain, withValues: false, cancellationToken)
             .Where(record => record.Part is null).ToListAsync(cancellationToken).ConfigureAwait(false);
 
@@ -151,7 +159,8 @@ internal sealed partial class DataRequests(
         var place = new EntryPlace(layout, reader.Map.Find(entry.Provider)!.GroupOf(grain), head.Key.ToArray());
         var leavesTombstone = !layout.IsCleared(head.Value)
             && (isInOtherStore || layout.KeepsTombstone(services, DataNames.Split(entry.Provider).Name));
-        if (!leavesTombstone && head.Version == request.Etag && services.GetKeyedService<IRemovalNotes>(entry.Provider) is { } notes)
+        var notes = services.GetKeyedService<IRemovalNotes>(entry.Provider);
+        if (!leavesTombstone && head.Version == request.Etag && notes is not null)
             await notes.NoteRemovalAsync(grain, entry.Name, cancellationToken).ConfigureAwait(false);
         var deleting = head.Version != request.Etag ? Task.FromResult(false)
             : leavesTombstone ? writer.ClearAsync(place, request.Etag, cancellationToken)
@@ -163,6 +172,7 @@ internal sealed partial class DataRequests(
         }
 
         LogChanged(peer, "deleted", entry);
+        await (notes?.DropCopiesAsync(grain, entry.Name, CancellationToken.None) ?? Task.CompletedTask).ConfigureAwait(false);
         var isNoticed = await new LoadNotice(services, time, _logger).SendAsync([entry], areNew: false).ConfigureAwait(false);
         await moves.FollowAsync([entry]).ConfigureAwait(false);
         return new() { Changed = entry.ToString(), MayBeActive = !isNoticed };

@@ -12,7 +12,11 @@ namespace Orleans.Replication.Data;
 internal sealed class EntryExport(EntryReader reader, IServiceProvider? services)
 {
     private readonly StateTypes _types = new(reader.Map, services);
+    private readonly ShownEntries _shown = new(reader, services);
     private bool _hasChecks;
+
+    /// <inheritdoc cref="ShownEntries.UncertainRows"/>
+    public long UncertainRows => _shown.UncertainRows;
 
     private DateTimeOffset Now => (services?.GetService<TimeProvider>() ?? TimeProvider.System).GetUtcNow();
 
@@ -31,6 +35,8 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
             ? GrainKeys.Of(request.ExactGrain) ?? reader.Map.ParseGrain(request.Grain)
             : default(GrainId?);
         await new RunningMoves(reader.Map, services).PrepareReadAsync(filter, grain, cancellationToken).ConfigureAwait(false);
+        if (grain is { } one && services is not null)
+            await TryPlaceAsync(filter, one, cancellationToken).ConfigureAwait(false);
         _hasChecks = request.KnowsChecks;
         using var lines = new LineWriter(destination);
         if (request.Form == DataForm.Export)
@@ -47,6 +53,18 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
 
         await lines.FlushAsync(cancellationToken).ConfigureAwait(false);
         return entries;
+    }
+
+    private async Task TryPlaceAsync(StateFilter filter, GrainId grain, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await _shown.PlaceAsync(filter, grain, cancellationToken).ConfigureAwait(false);
+        }
+        catch (ReplicationDiskFullException)
+        {
+            // The row is shown instead.
+        }
     }
 
     private async Task<StartLine> StartAsync(CancellationToken cancellationToken)
@@ -72,11 +90,11 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         StateFilter filter, ReadDataRequest request, LineWriter lines, CancellationToken cancellationToken)
     {
         if (request.Form == DataForm.Count)
-            return await reader.ReadAsync(filter, null, withValues: false, cancellationToken)
+            return await _shown.ReadAsync(filter, null, withValues: false, cancellationToken)
                 .Where(found => DataKinds.FindReservation(found.Entry.Grain) is null)
                 .LongCountAsync(cancellationToken).ConfigureAwait(false);
         var entries = 0L;
-        await foreach (var state in reader.ListAsync(filter, cancellationToken).ConfigureAwait(false))
+        await foreach (var state in _shown.ListAsync(filter, cancellationToken).ConfigureAwait(false))
         {
             await lines.WriteAsync(RecordLine.Of(state), cancellationToken).ConfigureAwait(false);
             if (++entries == request.Limit)
@@ -91,7 +109,7 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         StateFilter filter, GrainId? grain, LineWriter lines, CancellationToken cancellationToken)
     {
         var (head, parts, entries) = (default(EntryRecord?), 0L, 0L);
-        await foreach (var found in reader.ReadAsync(filter, grain, withValues: true, cancellationToken).ConfigureAwait(false))
+        await foreach (var found in _shown.ReadAsync(filter, grain, withValues: true, cancellationToken).ConfigureAwait(false))
         {
             // An import would refuse these entries.
             if (grain is null && DataKinds.FindReservation(found.Entry.Grain) is not null)

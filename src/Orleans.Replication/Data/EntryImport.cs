@@ -13,14 +13,6 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
     /// <summary>The number of entries with parts that are written at the same time.</summary>
     private const int MaxParallel = 16;
 
-    private const int MaxKeysAtOnce = 512;
-
-    /// <summary>A scan request has at most this many bytes of keys, also with the smallest <c>MaxCommandBytes</c>.</summary>
-    private const int MaxKeyBytesAtOnce = 16 << 10;
-
-    private static readonly Comparer<ReadOnlyMemory<byte>> ByBytes =
-        Comparer<ReadOnlyMemory<byte>>.Create(static (one, other) => one.Span.SequenceCompareTo(other.Span));
-
     private readonly ConcurrentBag<DecodedEntry> _existing = [];
     private readonly Dictionary<(string Provider, Runtime.GrainType Type, string Name), TokenMerge?> _merges = [];
 
@@ -94,21 +86,16 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         foreach (var same in entries.GroupBy(entry => (entry.Place.Group, entry.Place.Layout.Table)))
         {
             var (group, table) = same.Key;
-            var heads = same.OrderBy(entry => (ReadOnlyMemory<byte>)entry.Place.Head, ByBytes).ToList();
+            var heads = same.OrderBy(entry => (ReadOnlyMemory<byte>)entry.Place.Head, EntryReader.ByBytes).ToList();
 
             // In an empty cluster, one seek answers for all.
             var all = new RecordRange(heads[0].Place.Head, RecordRange.Key(heads[^1].Place.Head).End);
             if (await reader.SeekAsync(group, table, all, cancellationToken).ConfigureAwait(false) is null)
                 continue;
-            var atOnce = Math.Clamp(MaxKeyBytesAtOnce / heads.Max(entry => entry.Place.Head.Length), 1, MaxKeysAtOnce);
-            foreach (var some in heads.Chunk(atOnce))
-            {
-                var scan = EntryReader.WithoutValues(table, [.. some.Select(entry => RecordRange.Key(entry.Place.Head))]);
-                var found = await reader.ScanAsync(group, scan, cancellationToken).Select(record => record.Key)
-                    .ToListAsync(cancellationToken).ConfigureAwait(false);
-                foreach (var entry in some.Where(entry => found.BinarySearch(entry.Place.Head, ByBytes) >= 0))
-                    _existing.Add(entry);
-            }
+            var found = await reader.FindAsync(group, table, heads.Select(entry => entry.Place.Head), withValues: false, cancellationToken)
+                .Select(record => record.Key).ToListAsync(cancellationToken).ConfigureAwait(false);
+            foreach (var entry in heads.Where(entry => found.BinarySearch(entry.Place.Head, EntryReader.ByBytes) >= 0))
+                _existing.Add(entry);
         }
     }
 

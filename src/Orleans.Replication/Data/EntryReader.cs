@@ -26,6 +26,15 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
 
     private const int MaxRangesAtOnce = 256;
 
+    private const int MaxKeysAtOnce = 512;
+
+    /// <summary>A scan request has at most this many bytes of keys, also with the smallest <c>MaxCommandBytes</c>.</summary>
+    private const int MaxKeyBytesAtOnce = 16 << 10;
+
+    /// <summary>The order of keys in a table.</summary>
+    public static Comparer<ReadOnlyMemory<byte>> ByBytes { get; } =
+        Comparer<ReadOnlyMemory<byte>>.Create(static (one, other) => one.Span.SequenceCompareTo(other.Span));
+
     public DataMap Map => map;
 
     /// <summary>The highest counter of the states that were read.</summary>
@@ -37,31 +46,8 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
     public static RecordScan WithoutValues(string table, IReadOnlyList<RecordRange> ranges) =>
         new(table, ranges) { ValuesAfter = RecordScan.NoValues, SmallBytes = SmallBytes };
 
-    /// <inheritdoc cref="IStateListing.ListAsync(StateFilter, CancellationToken)"/>
-    public async IAsyncEnumerable<ListedState> ListAsync(
-        StateFilter filter, [EnumeratorCancellation] CancellationToken cancellationToken)
-    {
-        var (open, partBytes) = (default(ListedState), 0L);
-        await foreach (var found in ReadAsync(filter, null, false, cancellationToken).ConfigureAwait(false))
-        {
-            var (entry, layout, part, record) = found;
-            if (part is not null)
-            {
-                partBytes += record.Length;
-                continue;
-            }
-
-            if (open is not null)
-                yield return partBytes == 0 ? open : open with { Bytes = open.Bytes + partBytes };
-            open = layout.IsCleared(record.Value)
-                ? null
-                : new(entry.Provider, entry.Grain, entry.Name, record.Version, layout.SizeOf(record));
-            partBytes = found.BytesBefore;
-        }
-
-        if (open is not null)
-            yield return open with { Bytes = open.Bytes + partBytes };
-    }
+    /// <summary>Returns the test that <see cref="ReadAsync(StateFilter, GrainId?, bool, CancellationToken)"/> applies to an entry.</summary>
+    public static Func<EntryId, bool> MatcherOf(StateFilter filter, GrainId? grain) => new Match(filter, grain).Has;
 
     /// <summary>
     /// Returns the head of each entry, followed by its parts. With values, an entry is from one state of its group.
@@ -168,6 +154,16 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
         var scan = WithoutValues(table, [range with { MaxRecords = 1 }]);
         return await ScanAsync(group, scan, cancellationToken).ToListAsync(cancellationToken)
             .ConfigureAwait(false) is [var first, ..] ? first : null;
+    }
+
+    /// <summary>Returns the records of those keys that exist, sorted. There must be at least one key.</summary>
+    public IAsyncEnumerable<ScannedRecord> FindAsync(
+        string group, string table, IEnumerable<byte[]> keys, bool withValues, CancellationToken cancellationToken)
+    {
+        var sorted = keys.Select(key => (ReadOnlyMemory<byte>)key).Order(ByBytes).ToList();
+        var atOnce = Math.Clamp(MaxKeyBytesAtOnce / sorted.Max(key => key.Length), 1, MaxKeysAtOnce);
+        return sorted.Select(RecordRange.Key).Chunk(atOnce).ToAsyncEnumerable()
+            .SelectMany(some => ScanAsync(group, withValues ? new(table, some) : WithoutValues(table, some), cancellationToken));
     }
 
     private async IAsyncEnumerable<EntryRecord> ReadAsync(

@@ -7,6 +7,7 @@ using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Providers.Reminders.Moves;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.ProviderSupport;
@@ -57,6 +58,7 @@ internal sealed class ClaimSource(IServiceProvider services) : IClaimSource, IGr
         services.TryAddSingleton<IClaimSource>(provider => provider.GetRequiredService<ClaimSource>());
         services.AddSingleton<IGrainPropertiesProvider>(provider => provider.GetRequiredService<ClaimSource>());
         StoreMoves.AddTo(services);
+        HiddenProviders.AddTo(services);
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, MovedRemindersCheck>();
         StateDeclarations.AddTo(services);
         AgentRestart.AddTo(services);

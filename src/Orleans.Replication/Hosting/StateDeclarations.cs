@@ -25,8 +25,6 @@ namespace Orleans.Replication.Hosting;
 internal sealed class StateDeclarations(IServiceProvider services, SystemStates system)
     : IStateDeclarations, IGrainPropertiesProvider
 {
-    private const string Property = "replication-rows";
-
     private readonly ConcurrentDictionary<Type, List<(StateMapping State, Type Declared)>> _classes = [];
     private Tuple<ClusterManifest, IReadOnlyList<StateMapping>>? _all;
 
@@ -42,10 +40,7 @@ internal sealed class StateDeclarations(IServiceProvider services, SystemStates 
             var manifest = services.GetRequiredService<IClusterManifestProvider>().Current;
             if (_all is { } known && known.Item1 == manifest)
                 return known.Item2;
-            var published = manifest.Silos.Values.SelectMany(silo => silo.Grains.Values)
-                .Select(grain => grain.Properties.GetValueOrDefault(Property)).OfType<string>().Distinct()
-                .SelectMany(json => JsonSerializer.Deserialize<StateMapping[]>(json)!);
-            return (_all = new(manifest, [.. Own.Union(published)])).Item2;
+            return (_all = new(manifest, [.. Own.Union(StateMapping.In(manifest))])).Item2;
         }
     }
 
@@ -67,7 +62,7 @@ internal sealed class StateDeclarations(IServiceProvider services, SystemStates 
     public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
     {
         if (Of(grainClass) is [_, ..] states)
-            properties[Property] = JsonSerializer.Serialize(states.Select(one => one.State));
+            properties[StateMapping.Property] = JsonSerializer.Serialize(states.Select(one => one.State));
     }
 
     public IEnumerable<StateMapping> Of(GrainType type) => ClassOf(type) is { } found ? Of(found).Select(one => one.State) : [];

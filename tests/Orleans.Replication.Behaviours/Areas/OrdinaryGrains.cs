@@ -38,6 +38,30 @@ public static class OrdinaryGrains
         }
     }
 
+    /// <summary>The program wraps the default provider. Later, a test of it replaces that provider, which has data then.</summary>
+    [Behaviour]
+    public static async Task WrappedAndReplacedStorage(Facts facts)
+    {
+        var replaces = false;
+        await using var cluster = await Cluster.StartAsync(silo =>
+        {
+            var create = silo.Services.Last(service => service.ServiceType == typeof(IGrainStorage) && "Default".Equals(service.ServiceKey))
+                .KeyedImplementationFactory!;
+            if (replaces)
+                silo.AddMemoryGrainStorageAsDefault();
+            else
+                silo.Services.AddKeyedSingleton<IGrainStorage>("Default", (services, key) => new Wrapper((IGrainStorage)create(services, key)));
+        });
+        await cluster.Grain<ICartGrain>("1").Add("tea");
+        await cluster.RestartAsync();
+        facts.Note("through the wrapper", await cluster.Grain<ICartGrain>("1").Items());
+
+        replaces = true;
+        await cluster.RestartAsync();
+        await cluster.Grain<ICartGrain>("1").Add("milk");
+        facts.Note("in the replacement", await cluster.Grain<ICartGrain>("1").Items());
+    }
+
     /// <summary>
     /// The program has JSON settings of its own. A getter of its state works only after the grain has set it up.
     /// </summary>
@@ -146,5 +170,17 @@ public static class OrdinaryGrains
 
         static async Task StartAndStopAsync(string setting) =>
             await (await Cluster.StartAsync(settings: [setting])).DisposeAsync();
+    }
+
+    private sealed class Wrapper(IGrainStorage inner) : IGrainStorage
+    {
+        public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
+            inner.ReadStateAsync(stateName, grainId, grainState);
+
+        public Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
+            inner.WriteStateAsync(stateName, grainId, grainState);
+
+        public Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
+            inner.ClearStateAsync(stateName, grainId, grainState);
     }
 }

@@ -41,7 +41,7 @@ public sealed class EntryReaderTests
     }
 
     private ValueTask<List<ListedState>> ListAsync(string prefix, int pagesBeforeFailure) =>
-        new EntryReader(Map, (_, scan, _) => Scan(scan, pagesBeforeFailure).ToAsyncEnumerable())
+        new ShownEntries(new(Map, (_, scan, _) => Scan(scan, pagesBeforeFailure).ToAsyncEnumerable()), services: null)
             .ListAsync(new() { GrainType = GrainType.Create("cart"), KeyPrefix = prefix }, CancellationToken.None).ToListAsync();
 
     /// <summary>Returns a page for each record.</summary>

@@ -2,6 +2,7 @@ using System.Globalization;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Cluster.BackupSchedule;
@@ -15,9 +16,9 @@ internal sealed class BackupStatusReader(IReplicationHost host, BackupSettings s
     private volatile Tuple<long, BackupLedger> _last = new(0, new());
 
     /// <inheritdoc cref="MoveMark.StampOf"/>
-    public string MovesIn => MoveMark.StampOf(routes.View.Catalog);
+    public string MovesIn => StampOf(routes.View.Catalog);
 
-    private bool IsMovingIn => MoveMark.UnfinishedIn(routes.View.Catalog).Any();
+    private bool IsMovingIn => FindNeeding(routes.View.Catalog).Count > 0;
 
     /// <summary>Returns the time of the next attempt. After a move in, that is now: the old store is about to go.</summary>
     public DateTimeOffset Due(BackupLedger ledger, DateTimeOffset now) =>
@@ -72,9 +73,25 @@ internal sealed class BackupStatusReader(IReplicationHost host, BackupSettings s
             && group.GetStatus().AppliedIndex > 0)
             status.Problems.Add($"Scheduled backups start at cluster version {BackupLedgerTable.Since}. Finish the upgrade.");
         if (status.Last is { HasMovesIn: true } newest && (IsMovingIn || PrecedesMoveIn(newest)))
-            status.Problems.Add("The last good backup needs the old store. Another one follows when all rows are copied.");
+            status.Problems.Add("The last good backup needs the old store. Another one follows when the move is complete.");
         status.Problems.AddRange(ProblemsOf(ledger, now));
         return status;
+    }
+
+    private string StampOf(CatalogContent catalog) => MoveMark.StampOf(catalog, FindNeeding(catalog));
+
+    private List<string> FindNeeding(CatalogContent catalog)
+    {
+        try
+        {
+            return OldStoreNeed.Find(catalog, move =>
+                StoreMoveTable.Read(host.GetGroup(ReplicationGroups.Default).GetReader(StoreMoveTable.TableName), move));
+        }
+        catch (Exception error) when (error is ReplicationException or RaftException or InvalidOperationException)
+        {
+            // The replica is not in service, so this silo takes no backup.
+            return [.. MoveMark.UnfinishedIn(catalog)];
+        }
     }
 
     private bool PrecedesMoveIn(ScheduledBackup backup) => MovesIn is [_, ..] stamp && backup.MovesIn != stamp;

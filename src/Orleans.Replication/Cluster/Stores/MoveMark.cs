@@ -18,6 +18,9 @@ internal sealed class MoveMark(DataRoutes routes, string name)
 
     public string Name => name;
 
+    /// <summary>The provider's name in the catalog.</summary>
+    public string Provider => DataNames.Split(name).Name;
+
     public bool IsMoveIn => DataNames.KindOf(name) == DataNames.MoveIn;
 
     /// <summary>True once the move has begun.</summary>
@@ -62,12 +65,14 @@ internal sealed class MoveMark(DataRoutes routes, string name)
     public static IEnumerable<string> UnfinishedIn(CatalogContent catalog) => catalog.Entries
         .Where(entry => DataNames.KindOf(entry.Name) == DataNames.MoveIn && IsCopying(entry)).Select(entry => entry.Name);
 
-    /// <summary>Returns a text that changes when a move in begins, has copied all data, or gets another store.</summary>
+    /// <summary>Returns a text that changes when a move in begins, no longer needs its old store, or gets another one.</summary>
+    /// <param name="needing">The result of <see cref="OldStoreNeed.Find"/>.</param>
     /// <returns>Empty without a move in.</returns>
-    public static string StampOf(CatalogContent catalog)
+    public static string StampOf(CatalogContent catalog, IReadOnlyList<string> needing)
     {
         var moves = catalog.Entries.Where(entry => DataNames.KindOf(entry.Name) == DataNames.MoveIn)
-            .Select(entry => $"{entry.Name} {entry.Places[0]} {entry.Store} {entry.Serializers.FirstOrDefault()}");
+            .Select(entry => $"{entry.Name} {(needing.Contains(entry.Name) ? Copying : Copied)} {entry.Store} "
+                + entry.Serializers.FirstOrDefault());
         return string.Join('\n', moves.Order(StringComparer.Ordinal)) is [_, ..] all ? Hash(all) : "";
     }
 

@@ -32,13 +32,14 @@ internal static class MoveReport
     {
         var name = CatalogConflict.ForShell(mark.Name);
         var question = mark.IsUnchecked ? null : Question(mark, progress);
+        if (Bypasses.Question(mark, progress, silos.All) is { } bypass)
+            return (StoreMovePhase.NeedsAttention, bypass);
         if (obstacle is not null && progress.Undecided().Any(rows => rows.Kind == RowKind.Empty.Text && rows.Store != mark.Store))
             return (StoreMovePhase.NeedsAttention, obstacle);
         if (!mark.Exists)
             return (StoreMovePhase.Waiting, obstacle ?? "The move begins in a moment.");
 
-        // Reminders count as copied after the first pass. Only the second one judges them.
-        var isSettled = mark.IsUnchecked || (progress.Passes != 1 && !progress.Listed.Any(Acceptance.IsHeld));
+        var isSettled = mark.IsUnchecked || OldStoreNeed.IsSettled(mark.Name, progress);
         if (mark.IsCopied && isSettled && silos.Runner is null && silos.Lacking.Count == silos.All.Count)
             return question is null ? (StoreMovePhase.Complete, "The old store is no longer used.") : (StoreMovePhase.NeedsAttention, question);
         if (silos.Runner is null)

@@ -13,6 +13,9 @@ internal sealed record MoveSilos(IReadOnlyList<string> All, IReadOnlyList<string
     private const string Prefix = "replication-store:";
     private const string WithReplica = "replica";
 
+    /// <summary>The active silos whose manifest has arrived. Only their grain classes count in a pass.</summary>
+    public IReadOnlyList<string> Known { get; private init; } = [];
+
     /// <summary>Says what a move waits for; null if every silo has the setting.</summary>
     public string? Obstacle => Lacking.Count == 0
         ? null
@@ -31,10 +34,15 @@ internal sealed record MoveSilos(IReadOnlyList<string> All, IReadOnlyList<string
         return new(
             [.. silos.Select(silo => silo.Address.ToParsableString())],
             [.. silos.Where(silo => silo.Value is null).Select(silo => silo.Address.ToParsableString())],
-            silos.Find(silo => silo.Value == WithReplica).Address);
+            silos.Find(silo => silo.Value == WithReplica).Address)
+        {
+            Known = [.. silos.Where(silo => ManifestOf(silo.Address) is not null).Select(silo => silo.Address.ToParsableString())],
+        };
 
-        string? ValueOf(SiloAddress silo) =>
-            (silo.Equals(oracle.SiloAddress) ? manifests.LocalGrainManifest : manifests.Current.Silos.GetValueOrDefault(silo))?.Grains.Values
+        GrainManifest? ManifestOf(SiloAddress silo) =>
+            silo.Equals(oracle.SiloAddress) ? manifests.LocalGrainManifest : manifests.Current.Silos.GetValueOrDefault(silo);
+
+        string? ValueOf(SiloAddress silo) => ManifestOf(silo)?.Grains.Values
             .Select(grain => grain.Properties.GetValueOrDefault(Prefix + name)).FirstOrDefault(value => value is not null);
     }
 

@@ -33,6 +33,9 @@ internal sealed class RowCensus
 
     public IEnumerable<ListedRows> Listed => _listed.Values.OrderBy(rows => rows.Kind, StringComparer.Ordinal);
 
+    /// <inheritdoc cref="StoreRehearsal.Notes"/>
+    public List<string> Notes { get; } = [];
+
     public bool HasHeldRows => _listed.ContainsKey(RowKind.Held.Text);
 
     public void Place(string grainClass) => Placed[grainClass] = Placed.GetValueOrDefault(grainClass) + 1;

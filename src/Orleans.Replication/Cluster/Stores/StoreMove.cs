@@ -85,6 +85,9 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
         await mark.ReopenAsync(Store, KeyFormat, cancellationToken).ConfigureAwait(false);
     }
 
+    /// <inheritdoc cref="Bypasses.ReportAsync"/>
+    public Task ReportBypassAsync(CancellationToken cancellationToken) => Bypasses.ReportAsync(services, mark, cancellationToken);
+
     /// <summary>Copies or compares all rows.</summary>
     public abstract Task RunAsync(MovePass pass, CancellationToken cancellationToken);
 

@@ -22,6 +22,9 @@ internal sealed class StoreMoveTable() : ProviderTable<StoreProgress>(TableName)
     public static async Task<StoreProgress> ReadAsync(DataRoutes routes, string name, CancellationToken cancellationToken) =>
         (await FindAsync(routes, name, cancellationToken).ConfigureAwait(false)).Progress;
 
+    /// <summary>Reads the progress of a move from a replica or a backup.</summary>
+    public static StoreProgress Read(IStateReader table, string name) => table.TryGet(KeyOf(name), out var record) ? Parse(record) : new();
+
     /// <summary>Changes the progress of a move atomically, and returns it. <paramref name="change"/> may run several times.</summary>
     public static async Task<StoreProgress> ChangeAsync(
         DataRoutes routes, string name, Action<StoreProgress> change, CancellationToken cancellationToken)
@@ -55,9 +58,11 @@ internal sealed class StoreMoveTable() : ProviderTable<StoreProgress>(TableName)
 
     private static byte[] KeyOf(string name) => FieldWriter.Key().Text(name).ToKey();
 
+    private static StoreProgress Parse(StateRecord record) => StoreProgress.Parser.ParseFrom(FieldReader.Record(record.Value).Rest().Span);
+
     private static async Task<(StoreProgress Progress, long Version)> FindAsync(
         DataRoutes routes, string name, CancellationToken cancellationToken) =>
         await routes.ClientOf(ReplicationGroups.Default).FindAsync(TableName, KeyOf(name), cancellationToken).ConfigureAwait(false) is { } found
-            ? (StoreProgress.Parser.ParseFrom(FieldReader.Record(found.Value).Rest().Span), found.Version)
+            ? (Parse(found), found.Version)
             : (new(), 0);
 }

@@ -102,22 +102,35 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
     {
         ArgumentNullException.ThrowIfNull(name);
         var mark = Marks.FirstOrDefault(known => known.Name == name);
-        var isRun = mark is { Exists: true } && MoveSilos.Read(services, name).Runner is not null;
+        var silos = MoveSilos.Read(services, name);
+        var isRun = mark is { Exists: true } && silos.Runner is not null;
 
         // An empty store is accepted before its move begins. Stored rows can be checked after the setting is gone.
         if (mark is null || !(isRun || (acceptConflicts
-            ? (await ReadAsync(mark, cancellationToken).ConfigureAwait(false)).Listed.Count > 0
+            ? HasFindings(await ReadAsync(mark, cancellationToken).ConfigureAwait(false))
             : services.GetService<IRowReviews>()?.Start(mark) == true)))
             throw new ArgumentException($"No silo runs a move named '{MovePass.Printable(name)}'. 'stores' lists the moves. Nothing was changed.");
         await StoreMoveTable.ChangeAsync(routes, name, Request, cancellationToken).ConfigureAwait(false);
+
+        bool HasFindings(StoreProgress progress) => progress.Listed.Count + progress.OpenBypasses(silos.All).Count > 0;
 
         void Request(StoreProgress progress)
         {
             if (isRun)
                 (progress.Requested, progress.Accepts) = (progress.Requested + 1, progress.Accepts || acceptConflicts);
-            if (acceptConflicts)
-                progress.AcceptListed();
+            if (!acceptConflicts)
+                return;
+            progress.AcceptListed();
+            progress.AcceptBypasses(silos.All);
         }
+    }
+
+    /// <summary>Notes for each move of a provider whether the grains of this silo get it (<see cref="Bypasses"/>).</summary>
+    /// <remarks>Without the setting of a move out, the application may have switched to the target, as it should.</remarks>
+    public async Task ReportBypassAsync(string provider, CancellationToken cancellationToken)
+    {
+        foreach (var mark in Marks.Where(mark => mark.Provider == provider && (mark.IsMoveIn || Find(mark.Name) is not null)))
+            await Bypasses.ReportAsync(services, mark, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Only the catalog in <c>default</c> shows a reader of a backup that data is still in the old store.</summary>

@@ -8,8 +8,11 @@ namespace Orleans.Replication;
 /// <summary>What a move from another store would do with the rows that are there now.</summary>
 public sealed class StoreRehearsal
 {
-    private StoreRehearsal(string name, RowCensus census) =>
-        (Name, RowsByClass, Unplaced) = (name, census.Placed, [.. census.Listed.Select(rows => new UnplacedRows(rows))]);
+    private StoreRehearsal(string name, RowCensus census)
+    {
+        (Name, RowsByClass, Notes) = (name, census.Placed, census.Notes);
+        Unplaced = [.. census.Listed.Select(rows => new UnplacedRows(rows))];
+    }
 
     /// <inheritdoc cref="StoreMoveStatus.Name"/>
     public string Name { get; }
@@ -19,6 +22,9 @@ public sealed class StoreRehearsal
 
     /// <summary>The rows that cannot be copied, placed or deserialized.</summary>
     public IReadOnlyList<UnplacedRows> Unplaced { get; }
+
+    /// <summary>What the old store does and the cluster does not, such as letting states expire. It does not stop the move.</summary>
+    public IReadOnlyList<string> Notes { get; }
 
     /// <summary>
     /// Reads all rows of the old stores once, and checks them against the grain classes of this program. It joins no
@@ -33,7 +39,13 @@ public sealed class StoreRehearsal
         ArgumentNullException.ThrowIfNull(host);
         List<StoreRehearsal> all = [];
         foreach (var move in host.Services.GetServices<StoreMove>().OfType<IMoveIn>())
-            all.Add(new(move.Mark.Name, await move.RehearseAsync(cancellationToken).ConfigureAwait(false)));
+        {
+            var census = await move.RehearseAsync(cancellationToken).ConfigureAwait(false);
+            if (await Bypasses.RehearseAsync(host.Services, move.Mark, cancellationToken).ConfigureAwait(false) is { } bypass)
+                census.List(bypass, example: null, rows: 0);
+            all.Add(new(move.Mark.Name, census));
+        }
+
         return all.Count > 0
             ? all
             : throw new OrleansConfigurationException("The silo has no move from another store. Add its settings first.");
@@ -42,5 +54,8 @@ public sealed class StoreRehearsal
     /// <summary>Returns a report of several lines.</summary>
     public override string ToString() => string.Join(
         $"{Environment.NewLine}  ",
-        [Name, .. RowsByClass.Select(rows => $"{rows.Key}: {rows.Value} rows"), .. Unplaced.Select(rows => rows.ToString())]);
+        [
+            Name, .. RowsByClass.Select(rows => $"{rows.Key}: {rows.Value} rows"), .. Unplaced.Select(rows => rows.ToString()),
+            .. Notes,
+        ]);
 }

@@ -5,6 +5,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.EventSourcing;
 using Orleans.Providers;
+using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers.Journals;
 using Orleans.Replication.ProviderSupport;
@@ -73,7 +74,13 @@ public static class RaftLogConsistencyServiceCollectionExtensions
         services.AddSerializingProviderOptions("Log-consistency provider", name, configureOptions, options => options.Group);
         ProviderClaim.Add<RaftLogConsistencyOptions>(services, DataNames.Journals, name, options => options.Group);
         services.TryAddSingleton(CreateProtocolServices);
-        services.AddKeyedSingleton<ILogViewAdaptorFactory>(name, (provider, key) => RaftLogConsistencyProvider.Create(provider, (string)key!));
+        services.AddKeyedSingleton<ILogViewAdaptorFactory>(name, (provider, _) =>
+        {
+            ProviderProbe.Of(provider, DataNames.Of(DataNames.Journals, name)).NoteUse();
+            return RaftLogConsistencyProvider.Create(provider, name);
+        });
+        ProviderProbe.Add<ILogViewAdaptorFactory>(
+            services, DataNames.Of(DataNames.Journals, name), factory => factory is RaftLogConsistencyProvider);
         if (name == ProviderConstants.DEFAULT_LOG_CONSISTENCY_PROVIDER_NAME)
             services.TryAddSingleton(provider => provider.GetRequiredKeyedService<ILogViewAdaptorFactory>(name));
         return services;

@@ -2,11 +2,14 @@ using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers.Reminders;
+using Orleans.Replication.Providers.Reminders.Moves;
 using Orleans.Replication.ProviderSupport;
+using Orleans.Runtime;
 
 namespace Orleans.Hosting;
 
@@ -56,6 +59,8 @@ public static class RaftReminderServiceCollectionExtensions
         services.AddSingleton(CreateReminderTable);
         services.AddKeyedSingleton<IRemovalNotes>(DataNames.Reminders, (provider, _) => provider.GetRequiredService<RaftReminderTable>().Moves!);
         services.AddSingleton<IReminderTable>(provider => provider.GetRequiredService<RaftReminderTable>());
+        ProviderProbe.Add<IReminderTable>(
+            services, DataNames.Reminders, table => table is RaftReminderTable, table => table.ReadRow(ProviderProbe.Grain, "probe"));
         return services;
     }
 
@@ -73,6 +78,10 @@ public static class RaftReminderServiceCollectionExtensions
     private static RaftReminderTable CreateReminderTable(IServiceProvider services)
     {
         var route = services.GetRoute(DataNames.Reminders, "", services.GetRequiredService<IOptions<RaftReminderOptions>>().Value.Group);
-        return new RaftReminderTable(services.GetRequiredService<IOptions<ClusterOptions>>(), route.For, route.All) { Moves = new(services) };
+        return new RaftReminderTable(services.GetRequiredService<IOptions<ClusterOptions>>(), route.For, route.All)
+        {
+            Moves = new(services),
+            Probe = ProviderProbe.Of(services, DataNames.Reminders),
+        };
     }
 }

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.Reminders.Moves;
@@ -23,6 +24,9 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
 
     /// <summary>Takes part in moves from and to other stores; null to ignore them.</summary>
     public ReminderMoves? Moves { get; init; }
+
+    /// <summary>Null for a table that grains do not use.</summary>
+    public ProviderProbe? Probe { get; init; }
 
     /// <summary>Checks that the group exists, as far as this silo can know. Does not wait for the group: the silo has already waited for it during its start.</summary>
     /// <exception cref="ReplicationConfigurationException">This silo has no such group.</exception>
@@ -85,6 +89,8 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     /// <inheritdoc/>
     public async Task<ReminderEntry?> ReadRow(GrainId grainId, string reminderName, CancellationToken cancellationToken)
     {
+        if (Probe?.NoteRead(grainId) == true)
+            return null;
         var key = ReminderStateTable.Key(_service, grainId, reminderName);
         await PrepareMovesAsync(grainId, isWrite: false, cancellationToken).ConfigureAwait(false);
         var found = await groupOf(grainId).FindAsync(ReminderStateTable.TableName, key, cancellationToken).ConfigureAwait(false);

@@ -48,6 +48,11 @@ internal sealed class StorageKind()
 
     public override bool IsKeptByGrain(EntryId entry) => entry.Grain.Type != MovedRow.Type;
 
+    public override IWaitingEntries? OpenWaiting(EntryReader reader, DataProvider provider, IServiceProvider? services) =>
+        reader.Map.Catalog.Find(DataNames.Of(DataNames.MoveIn, provider.Name))?.Serializers is [var format, ..]
+            ? new WaitingRows(reader, provider, format, services)
+            : null;
+
     /// <remarks>Grains look for rows of a former store only if the catalog has the mark of a move.</remarks>
     public override async Task PrepareLoadAsync(
         IEnumerable<DecodedEntry> entries, bool writes, IServiceProvider services, CancellationToken cancellationToken)

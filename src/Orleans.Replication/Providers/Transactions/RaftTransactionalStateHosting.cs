@@ -4,6 +4,7 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Providers;
+using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Providers.Transactions;
 using Orleans.Replication.ProviderSupport;
@@ -71,8 +72,13 @@ public static class RaftTransactionalStateServiceCollectionExtensions
         ArgumentNullException.ThrowIfNull(services);
         services.AddSerializingProviderOptions("Transactional state storage", name, configureOptions, options => options.Group);
         ProviderClaim.Add<RaftTransactionalStateOptions>(services, DataNames.Transactions, name, options => options.Group);
-        services.AddKeyedSingleton<ITransactionalStateStorageFactory>(name,
-            (provider, key) => RaftTransactionalStateStorageFactory.Create(provider, (string)key!));
+        services.AddKeyedSingleton<ITransactionalStateStorageFactory>(name, (provider, _) =>
+        {
+            ProviderProbe.Of(provider, DataNames.Of(DataNames.Transactions, name)).NoteUse();
+            return RaftTransactionalStateStorageFactory.Create(provider, name);
+        });
+        ProviderProbe.Add<ITransactionalStateStorageFactory>(
+            services, DataNames.Of(DataNames.Transactions, name), factory => factory is RaftTransactionalStateStorageFactory);
         if (name == ProviderConstants.DEFAULT_STORAGE_PROVIDER_NAME)
             services.TryAddSingleton(provider => provider.GetRequiredKeyedService<ITransactionalStateStorageFactory>(name));
         return services;

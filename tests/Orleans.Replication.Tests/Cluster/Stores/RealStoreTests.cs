@@ -60,6 +60,41 @@ public sealed class RealStoreTests : IDisposable
     }
 
     [Fact]
+    public async Task A_rehearsal_notes_that_expiry_ends_and_lists_a_provider_that_stays()
+    {
+        const string Program = "/usr/bin/redis-server";
+        Assert.SkipUnless(File.Exists(Program), "Needs Redis: apt-get install redis-server");
+        await using var server = await RedisServer.StartAsync(Program, Path.Combine(_folder, "redis"), Token);
+        var address = ConfigurationOptions.Parse($"{server.ConnectionString},asyncTimeout=60000");
+        await using var redis = await ConnectionMultiplexer.ConnectAsync(address);
+        var (database, key) = (redis.GetDatabase(), "shop/state/textnote/x/note");
+        await database.HashSetAsync(key, "data", "{}");
+
+        var plain = await RehearseAsync(expiry: null, keepsOldLine: false);
+        var configured = await RehearseAsync(TimeSpan.FromDays(1), keepsOldLine: false);
+        await database.KeyExpireAsync(key, TimeSpan.FromDays(1));
+        var found = await RehearseAsync(expiry: null, keepsOldLine: true);
+
+        Assert.Equal((0, 0, 0), (plain.Notes.Count, plain.Unplaced.Count, configured.Unplaced.Count));
+        Assert.All([configured, found], move => Assert.Contains("States expire in Redis (EntryExpiry)", $"{move}", StringComparison.Ordinal));
+        Assert.Contains(nameof(RedisGrainStorage), Assert.Single(found.Unplaced).Kind, StringComparison.Ordinal);
+
+        async Task<StoreRehearsal> RehearseAsync(TimeSpan? expiry, bool keepsOldLine)
+        {
+            await using var silo = TestSilo.CreateAlone(silo =>
+            {
+                silo.AddRaftReplication(options => options.DataDirectory = Path.Combine(_folder, "data")).AddRaftGrainStorage(Notes.Provider)
+                    .MoveStatesFromRedis(
+                        Notes.Provider, options => (options.ConfigurationOptions, options.EntryExpiry) = (address, expiry),
+                        move => move.ServiceId = "shop");
+                if (keepsOldLine)
+                    silo.AddRedisGrainStorage(Notes.Provider, options => options.ConfigurationOptions = address);
+            });
+            return Assert.Single(await StoreRehearsal.RunAsync(silo.Services.GetRequiredService<IHost>(), Token));
+        }
+    }
+
+    [Fact]
     public async Task All_moves_in_from_PostgreSQL_and_out_again()
     {
         Assert.SkipWhen(PostgresServer.Installed is null, "Needs PostgreSQL 15 or later: apt-get install postgresql");

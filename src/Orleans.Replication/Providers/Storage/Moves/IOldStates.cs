@@ -29,6 +29,9 @@ internal interface IOldStates
 
     /// <summary>True if Orleans also keeps events of streams there, or journals of durable grains or jobs.</summary>
     Task<bool> HasOtherDataAsync(CancellationToken cancellationToken) => Task.FromResult(false);
+
+    /// <inheritdoc cref="StoreRehearsal.Notes"/>
+    IAsyncEnumerable<string> FindNotesAsync(CancellationToken cancellationToken) => AsyncEnumerable.Empty<string>();
 }
 
 /// <summary>A row of the old store.</summary>

@@ -30,6 +30,9 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
     /// <summary>The keys of all rows.</summary>
     public RecordRange AllRows => RecordRange.Prefix(FieldWriter.Key().Text(provider).Bytes(MovedRow.Type.AsSpan()).ToKey());
 
+    /// <summary>The size of the longest old key that a storage provider can store.</summary>
+    public static int MaxKeyBytesOf(string provider) => FieldWriter.MaxKeyBytes - (4 * provider.Length) - OverheadBytes;
+
     /// <summary>Returns the state in the key of a record.</summary>
     public static StateId ReadKey(ReadOnlySpan<byte> key)
     {
@@ -77,7 +80,7 @@ internal sealed class MovedRows(string provider, GrainRecords records, MoveMark 
     public GrainKey KeyOf(StateId state) => new(state.Grain, GrainStorageTable.Key(provider, state.Grain, state.Name));
 
     /// <summary>Says why a row is too large; null if it is not.</summary>
-    public string? Refuse(OldRow row) => row.Key.Length + (4 * provider.Length) + OverheadBytes > FieldWriter.MaxKeyBytes
+    public string? Refuse(OldRow row) => row.Key.Length > MaxKeyBytesOf(provider)
         ? "Its key is too long. Delete it in the old store."
         : (row.Payload?.Length ?? 0L) + (3 * row.Key.Length) + OverheadBytes > records.MaxCommandBytes
             ? $"It has {row.Payload?.Length} bytes, and MaxCommandBytes is {records.MaxCommandBytes}. Raise that limit."

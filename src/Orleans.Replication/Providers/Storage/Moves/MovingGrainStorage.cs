@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
+using Orleans.Replication.Cluster.Catalog;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
@@ -14,9 +15,12 @@ namespace Orleans.Replication.Providers.Storage.Moves;
 /// The layer that moves put around <see cref="RaftGrainStorage"/>. A state without a record gets its row from the old
 /// store, and each change also goes to the target. Without a move, it only passes the calls on.
 /// </summary>
-internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves moves, OldRowGuard guard, BackgroundReviews reviews)
+internal sealed class MovingGrainStorage(
+    RaftGrainStorage plain, StateMoves moves, OldRowGuard guard, BackgroundReviews reviews, ProviderProbe probe)
     : IGrainStorage
 {
+    private string Provider => moves.Provider;
+
     private bool IsIdle => moves is { Routes.View.IsConfirmed: true, HasMoveIn: false, HasMoveOut: false };
 
     /// <summary>True while states are copied from or to another store.</summary>
@@ -35,8 +39,14 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
             RaftGrainStorage.Create(provider, name),
             StateMoves.Of(provider, name),
             provider.GetRequiredService<OldRowGuard>(),
-            provider.GetRequiredService<BackgroundReviews>()));
+            provider.GetRequiredService<BackgroundReviews>(),
+            ProviderProbe.Of(provider, DataNames.Of(DataNames.Storage, name))));
         services.AddGrainStorage(name, (provider, _) => provider.GetRequiredKeyedService<MovingGrainStorage>(name));
+        ProviderProbe.Add<IGrainStorage>(
+            services,
+            DataNames.Of(DataNames.Storage, name),
+            storage => storage is MovingGrainStorage own && own.Provider == DataNames.Of(DataNames.Storage, name),
+            storage => storage.ReadStateAsync("probe", ProviderProbe.Grain, new GrainState<Dictionary<string, string>>([])));
     }
 
     public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
@@ -49,8 +59,8 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
         ClearStateAsync(stateName, grainId, grainState, CancellationToken.None);
 
     public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
-        IsIdle && !guard.IsAnyMovingIn
-            ? plain.ReadStateAsync(stateName, grainId, grainState, cancellationToken)
+        probe.NoteRead(grainId) ? Task.CompletedTask
+            : IsIdle && !guard.IsAnyMovingIn ? plain.ReadStateAsync(stateName, grainId, grainState, cancellationToken)
             : ReadAsync(new(grainId, stateName), grainState, cancellationToken);
 
     public Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
@@ -169,17 +179,6 @@ internal sealed class MovingGrainStorage(RaftGrainStorage plain, StateMoves move
         || (moves.InMark is { IsUnchecked: true, KeyFormat: { } format } && OldKeys.Mistaken(format, state) is { } key
             && await moves.Rows.FindAsync(key, cancellationToken).ConfigureAwait(false) is not null);
 
-    /// <summary>A clear in the old store would have removed the payload for all grains with this old key.</summary>
-    private async Task DropPayloadAsync(StateId state, CancellationToken cancellationToken)
-    {
-        try
-        {
-            if (await moves.Rows.FindAsync(state, cancellationToken).ConfigureAwait(false) is { Payload: not null } row && row.Owner == state)
-                await moves.Rows.PutAsync([row with { Payload = null, IsShared = false, Expected = null }], cancellationToken).ConfigureAwait(false);
-        }
-        catch (ReplicationException)
-        {
-            // The state is cleared. Its owner never reads the payload again.
-        }
-    }
+    private Task DropPayloadAsync(StateId state, CancellationToken cancellationToken) =>
+        moves.DropCopiesAsync(state.Grain, state.Name, cancellationToken);
 }

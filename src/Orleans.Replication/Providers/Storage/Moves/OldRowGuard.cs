@@ -12,7 +12,8 @@ internal sealed class OldRowGuard(IServiceProvider services) : IOldRowGuard
     /// <summary>True while any storage provider of this silo moves in.</summary>
     public bool IsAnyMovingIn => Array.Exists(Providers, static moves => moves.IsMovingIn);
 
-    private StateMoves[] Providers => field ??=
+    /// <summary>All storage providers of this silo.</summary>
+    public StateMoves[] Providers => field ??=
     [
         .. services.GetServices<ProviderClaim>().Select(claim => DataNames.Split(claim.Name)).Distinct()
             .Where(claim => claim.Kind == DataNames.Storage).Select(claim => StateMoves.Of(services, claim.Name)),

@@ -1,3 +1,5 @@
+using System.Text.Json;
+using Orleans.Metadata;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Storage.Moves;
@@ -6,6 +8,9 @@ namespace Orleans.Replication.Providers.Storage.Moves;
 /// <param name="Type">The grain type. That of a generic class may lack its arguments.</param>
 internal sealed record StateMapping(string Type, string Class, KeyKinds Keys, string StateName)
 {
+    /// <summary>The property of a grain class in the manifest that has its states.</summary>
+    public const string Property = "replication-rows";
+
     /// <summary>The provider from which the grain reads, as a name of the catalog; null if its silo has none.</summary>
     public string? Place { get; init; }
 
@@ -16,6 +21,11 @@ internal sealed record StateMapping(string Type, string Class, KeyKinds Keys, st
 
     /// <summary>The key of the only grain of the class; null if there can be many.</summary>
     public string? OnlyKey { get; init; }
+
+    /// <summary>Returns the states that the silos have published.</summary>
+    public static IEnumerable<StateMapping> In(ClusterManifest manifest) => manifest.Silos.Values.SelectMany(silo => silo.Grains.Values)
+        .Select(grain => grain.Properties.GetValueOrDefault(Property)).OfType<string>().Distinct()
+        .SelectMany(json => JsonSerializer.Deserialize<StateMapping[]>(json)!);
 
     public static StateMapping Of(GrainType type, Type grainClass, string stateName)
     {

@@ -20,6 +20,7 @@ internal sealed class StateMoves : IRemovalNotes
     private readonly Lazy<StatesMoveIn?> _in;
     private readonly Lazy<StatesMoveOut?> _out;
     private Tuple<IReadOnlyList<StateMapping>, RowPlacement>? _placement;
+    private Tuple<IReadOnlyList<StateMapping>, CatalogContent, KnownStates>? _known;
 
     /// <param name="name">The name of the storage provider.</param>
     public StateMoves(IServiceProvider services, string name)
@@ -81,7 +82,21 @@ internal sealed class StateMoves : IRemovalNotes
         }
     }
 
+    /// <summary>Only for a provider whose move in has begun.</summary>
+    public KnownStates Known
+    {
+        get
+        {
+            var (states, catalog) = (Declarations.All, Routes.View.Catalog);
+            return _known is { } known && known.Item1 == states && known.Item2 == catalog
+                ? known.Item3
+                : (_known = new(states, catalog, new(InMark.KeyFormat ?? OldKeys.Redis, catalog, _services))).Item3;
+        }
+    }
+
     public RowReview Review => new(Rows, Placement);
+
+    private ClearedCopies Copies => field ??= new(this, _services.GetRequiredService<OldRowGuard>().Providers);
 
     private PayloadCheck Payloads => field ??= new(Serializer, _services.GetRequiredService<RenamedTypes>());
 
@@ -100,6 +115,18 @@ internal sealed class StateMoves : IRemovalNotes
     }
 
     public Task NoteRemovalAsync(GrainId grain, string name, CancellationToken cancellationToken) => Clears.NoteAsync(cancellationToken);
+
+    public Task DropCopiesAsync(GrainId grain, string name, CancellationToken cancellationToken) =>
+        grain.Type == MovedRow.Type ? Task.CompletedTask : Copies.DropAsync(new(grain, name), cancellationToken);
+
+    /// <summary>Gives a state its row, as a read of its grain would.</summary>
+    public async Task FetchAsync(StateId state, CancellationToken cancellationToken)
+    {
+        if (Rows.IsBlank(state, await Rows.Records.FindAsync(Rows.KeyOf(state), cancellationToken).ConfigureAwait(false))
+            && await AdoptAsync(state, Declarations.TypeOf(Provider, state), cancellationToken).ConfigureAwait(false) is not null
+            && Out is { } target)
+            await target.FollowAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false);
+    }
 
     /// <summary>Creates the record of a state that has none, if the old store has or had a row for it.</summary>
     /// <param name="type">The type of the state; null if it is unknown.</param>
@@ -145,7 +172,11 @@ internal sealed class StateMoves : IRemovalNotes
         {
             RowVerdict[] verdicts = [];
             await StoreMove.RepeatAsync(
-                async () => verdicts = await Review.JudgeAsync(page, cancellationToken).ConfigureAwait(false),
+                async () =>
+                {
+                    verdicts = await Review.JudgeAsync(page, cancellationToken).ConfigureAwait(false);
+                    await Copies.CatchUpAsync(page, cancellationToken).ConfigureAwait(false);
+                },
                 _services.GetRequiredService<TimeProvider>(),
                 cancellationToken).ConfigureAwait(false);
             foreach (var (row, verdict) in page.Zip(verdicts))

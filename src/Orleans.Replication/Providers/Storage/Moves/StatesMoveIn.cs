@@ -120,13 +120,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
     {
         var names = name is null ? _moves.Declarations.Of(grain.Type).Select(state => state.StateName) : [name];
         foreach (var state in names.Select(one => new StateId(grain, one)).Where(state => grain.Type != MovedRow.Type && !IsElsewhere(state)))
-        {
-            var type = _moves.Declarations.TypeOf(_moves.Provider, state);
-            if (_rows.IsBlank(state, await _rows.Records.FindAsync(_rows.KeyOf(state), cancellationToken).ConfigureAwait(false))
-                && await _moves.AdoptAsync(state, type, cancellationToken).ConfigureAwait(false) is not null
-                && _moves.Out is { } target)
-                await target.FollowAsync(grain, state.Name, cancellationToken).ConfigureAwait(false);
-        }
+            await _moves.FetchAsync(state, cancellationToken).ConfigureAwait(false);
     }
 
     public async Task<RowCensus> RehearseAsync(CancellationToken cancellationToken)
@@ -147,6 +141,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         }
 
         await JudgeStoreAsync(census, cancellationToken).ConfigureAwait(false);
+        census.Notes.AddRange(await _old.FindNotesAsync(cancellationToken).ToListAsync(cancellationToken).ConfigureAwait(false));
         return census;
     }
 

@@ -1,0 +1,126 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Orleans.Providers;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Cluster.Catalog;
+
+/// <summary>
+/// Finds out whether grains really get a Raft provider. Of two registrations with one name, the later one wins. That
+/// may be a wrapper around ours, so its class decides nothing: the probe sends a read through it, and sees whether the
+/// read arrives. A keyed service, by the provider's name in the catalog.
+/// </summary>
+/// <param name="resolve">Returns what grains get. For the default provider, they ask with and without its name.</param>
+internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> resolve, TimeProvider time)
+{
+    /// <summary>The grain that a probe reads. Raft providers answer for it at once, without a group.</summary>
+    public static readonly GrainId Grain = GrainId.Create("sys.provider-probe", "probe");
+
+    /// <summary>How long a finding is used. A wrapper may have failed before it has passed the read on.</summary>
+    public static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
+
+    private static readonly TimeSpan ReadTimeout = TimeSpan.FromSeconds(5);
+
+    private readonly Lock _lock = new();
+    private IReadOnlyList<Resolved>? _resolved;
+    private (Task<string?> Result, long At)? _finding;
+    private volatile bool _isUsed;
+    private volatile bool _hasArrived;
+
+    /// <summary>True if grains get an object of another class. It may be a wrapper.</summary>
+    public bool HasOther => All.Any(provider => !provider.IsOwn);
+
+    /// <summary>True if real calls have come through such an object. A wrapper may pass on only those of some grains.</summary>
+    public bool IsUsedThroughOther => _isUsed && !All.Any(provider => provider.IsOwn);
+
+    private IReadOnlyList<Resolved> All
+    {
+        get
+        {
+            try
+            {
+                return _resolved ??= resolve();
+            }
+            catch (Exception error) when (error is not OutOfMemoryException)
+            {
+                // Grains fail with this error too, so none of them starts empty.
+                return [];
+            }
+        }
+    }
+
+    /// <param name="provider">The provider's name in the catalog.</param>
+    /// <param name="isOwn">True for the Raft provider itself.</param>
+    /// <param name="read">Reads <see cref="Grain"/>. Null if only a grain can call the provider: then its use decides.</param>
+    public static void Add<TService>(
+        IServiceCollection services, string provider, Func<TService, bool> isOwn, Func<TService, Task>? read = null)
+        where TService : class
+    {
+        var name = DataNames.Split(provider).Name;
+        services.TryAddKeyedSingleton(provider, (all, _) =>
+            new ProviderProbe(() => Resolve(all), all.GetService<TimeProvider>() ?? TimeProvider.System));
+
+        List<Resolved> Resolve(IServiceProvider all)
+        {
+            var named = name.Length > 0 ? all.GetKeyedService<TService>(name) : null;
+            var unnamed = name is "" or ProviderConstants.DEFAULT_STORAGE_PROVIDER_NAME ? all.GetService<TService>() : null;
+            return
+            [
+                .. from one in new[] { named, unnamed }.OfType<TService>().Distinct()
+                   select new Resolved(one.GetType(), isOwn(one), read is null ? null : () => read(one)),
+            ];
+        }
+    }
+
+    public static ProviderProbe Of(IServiceProvider services, string provider) =>
+        services.GetRequiredKeyedService<ProviderProbe>(provider);
+
+    /// <summary>The Raft provider calls this when it is used.</summary>
+    public void NoteUse()
+    {
+        if (!_isUsed)
+            _isUsed = true;
+    }
+
+    /// <summary>The Raft provider calls this for a read.</summary>
+    /// <returns>True for the probe, which the provider answers as a missing entry.</returns>
+    public bool NoteRead(GrainId grain)
+    {
+        if (grain.Type == Grain.Type)
+            return _hasArrived = true;
+        NoteUse();
+        return false;
+    }
+
+    /// <summary>Returns the class that grains get in place of the Raft provider; null if their reads reach it.</summary>
+    public Task<string?> FindOtherAsync(CancellationToken cancellationToken)
+    {
+        if (!HasOther)
+            return Task.FromResult<string?>(null);
+        lock (_lock)
+        {
+            if (_finding is not var (result, at)
+                || (result is { IsCompletedSuccessfully: true, Result: not null } && time.GetElapsedTime(at) >= Interval))
+                _finding = (Task.Run(ProbeAsync, CancellationToken.None), time.GetTimestamp());
+            return _finding.Value.Result.WaitAsync(cancellationToken);
+        }
+    }
+
+    private async Task<string?> ProbeAsync()
+    {
+        foreach (var other in All.Where(provider => !provider.IsOwn))
+        {
+            _hasArrived = false;
+            if (other.Read is { } read)
+                await Task.Run(read).WaitAsync(ReadTimeout, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            if (!(other.Read is null ? _isUsed : _hasArrived))
+                return other.Class.ToString();
+        }
+
+        return null;
+    }
+
+    /// <summary>An object that grains get as their provider.</summary>
+    internal sealed record Resolved(Type Class, bool IsOwn, Func<Task>? Read);
+}
