@@ -59,6 +59,7 @@ public static class RaftReminderServiceCollectionExtensions
         services.AddSingleton(CreateReminderTable);
         services.AddKeyedSingleton<IRemovalNotes>(DataNames.Reminders, (provider, _) => provider.GetRequiredService<RaftReminderTable>().Moves!);
         services.AddSingleton<IReminderTable>(provider => provider.GetRequiredService<RaftReminderTable>());
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, ReceiptSweeper>();
         ProviderProbe.Add<IReminderTable>(
             services, DataNames.Reminders, table => table is RaftReminderTable, table => table.ReadRow(ProviderProbe.Grain, "probe"));
         return services;

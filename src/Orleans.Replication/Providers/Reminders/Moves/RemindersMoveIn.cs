@@ -21,13 +21,16 @@ namespace Orleans.Replication.Providers.Reminders.Moves;
 internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTable old, MoveInOptions options)
     : StoreMove(services, MoveMark.In(services.GetRequiredService<DataRoutes>(), DataNames.Reminders), options), IMoveIn, IDisposable
 {
+    /// <summary>A setting that stays after the move collects at most this many receipts of reminders that were never copied.</summary>
+    public const int MaxRemovals = 1000;
+
     private const int BatchRows = 500;
 
     /// <summary>How long a call on a silo without a replica waits for the copy.</summary>
     private static readonly TimeSpan RemoteWait = TimeSpan.FromSeconds(20);
 
-    /// <summary>The receipt of a reminder that was removed here, but never copied. No reminder has this period.</summary>
-    private static readonly byte[] Removed = ReminderRecord.Encode(DateTime.UnixEpoch, TimeSpan.MinValue);
+    /// <summary>The receipt of a reminder that was removed here, but never copied.</summary>
+    private static readonly byte[] Removed = ReminderRecord.Encode(DateTime.UnixEpoch, ReminderReceipts.NeverCopied);
 
     private static readonly RowKind States = new(
         "The old store may have states too, but no storage provider moves in",
@@ -40,8 +43,8 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
     private readonly string _service = services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId;
     private readonly GrainRecords _records = new(services, ReminderMoves.RouteOf(services), ReminderStateTable.TableName);
     private readonly bool _mayLoad = services.GetRequiredService<IServiceProviderIsService>().IsService(typeof(IReplicationHost));
-    private readonly RaftReminderTable _receipts = ReminderMoves.TableOf(services, ReceiptsOf(services));
-    private readonly string _receiptService = ReceiptsOf(services);
+    private readonly RaftReminderTable _receipts = ReminderMoves.TableOf(services, ReminderReceipts.ServiceOf(services));
+    private readonly string _receiptService = ReminderReceipts.ServiceOf(services);
     private volatile bool _mayBeCorrected = true;
 
     public override string Store { get; } = MoveMark.StoreOf(options.ServiceId, options.StoreName ?? "");
@@ -116,16 +119,20 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         // The old store may be the target now. Its changes must not come back.
         if (Mark.IsCopied && MoveMark.Out(Routes, DataNames.Reminders).Exists)
         {
-            pass.Rows = (await _receipts.ReadRows(0, 0, cancellationToken).ConfigureAwait(false)).Reminders.Count(IsOfCopy);
+            var all = (await _receipts.ReadRows(0, 0, cancellationToken).ConfigureAwait(false)).Reminders;
+            pass.Rows = all.Count(IsOfCopy);
+            await LimitReceiptsAsync(all.Count - pass.Rows, cancellationToken).ConfigureAwait(false);
             return;
         }
 
         var (census, manifests) = (new RowCensus(), Services.GetRequiredService<IClusterManifestProvider>());
+        var removals = 0L;
         for (var slice = pass.Cursor.Length == 0 ? 0 : int.Parse(pass.Cursor, CultureInfo.InvariantCulture);
             slice < OtherReminderTable.Slices; slice++)
         {
             var (begin, end) = OtherReminderTable.RangeOf(slice);
             var receipts = await _receipts.ReadRows(begin, end, cancellationToken).ConfigureAwait(false);
+            removals += receipts.Reminders.Count(receipt => !IsOfCopy(receipt));
             var rows = await ReadOldAsync(table => table.ReadRows(begin, end), cancellationToken).ConfigureAwait(false);
             await RepeatAsync(() => CopyAsync(rows, census, pass, cancellationToken), Time, cancellationToken).ConfigureAwait(false);
             Judge(rows, type => manifests.Current.AllGrainManifests.Any(silo => silo.Grains.ContainsKey(type)) ? type.ToString() : null, census);
@@ -138,8 +145,10 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         await Mark.SetCopiedAsync(Store, KeyFormat, cancellationToken).ConfigureAwait(false);
         if (pass.IsFirst)
             return;
-        await JudgeStore(census).SaveAsync(Routes, Mark.Name, Store, cancellationToken).ConfigureAwait(false);
+        var isDecided = await JudgeStore(census).SaveAsync(Routes, Mark.Name, Store, cancellationToken).ConfigureAwait(false);
         await StoreMoveTable.ChangeAsync(Routes, Mark.Name, progress => progress.IsReviewed = true, cancellationToken).ConfigureAwait(false);
+        if (isDecided && pass is { WasEqual: true, IsClean: true } && !census.HasHeldRows)
+            await LimitReceiptsAsync(removals, cancellationToken).ConfigureAwait(false);
     }
 
     public void Dispose() => old.Dispose();
@@ -158,15 +167,15 @@ internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTa
         }
     }
 
-    private static string ReceiptsOf(IServiceProvider services) =>
-        $"{services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId}\0moved";
-
     private static GrainKey KeyOf(string service, ReminderEntry entry) =>
         new(entry.GrainId, ReminderStateTable.Key(service, entry.GrainId, entry.ReminderName));
 
-    private static bool IsOfCopy(ReminderEntry receipt) => receipt.Period != TimeSpan.MinValue;
+    private static bool IsOfCopy(ReminderEntry receipt) => receipt.Period != ReminderReceipts.NeverCopied;
 
     private static bool Has(StateRecord? record, ReadOnlyMemory<byte> value) => record is { } found && found.Value.Span.SequenceEqual(value.Span);
+
+    private Task LimitReceiptsAsync(long removals, CancellationToken cancellationToken) =>
+        removals > MaxRemovals ? new ReminderReceipts(Services).SweepAsync(cancellationToken) : Task.CompletedTask;
 
     /// <summary>Adds the findings that concern the whole store. A reminder table does not show the states beside it.</summary>
     private RowCensus JudgeStore(RowCensus census)
