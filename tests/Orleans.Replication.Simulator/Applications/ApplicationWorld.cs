@@ -25,8 +25,8 @@ internal sealed class ApplicationWorld
         _conditions.Apply(sim);
         sim.Network.FailsFast = sim.Chance(0.5);
         sim.Description = $"{settings}";
-        var (machines, data, places, stores) = (new MachineActs(this), new DataActs(this), new PlaceActs(this), new StoreActs(this));
-        var streams = new StreamActs(this);
+        var (machines, data, places) = (new MachineActs(this), new DataActs(this), new PlaceActs(this));
+        var (stores, streams) = (new StoreActs(this, data), new StreamActs(this));
         _acts = () => Users.Version < 3 ? machines.All
             : Settings.Store is StorePhase.Before or StorePhase.Left ? [.. machines.All, .. stores.All]
             : [.. machines.All, .. data.All, .. places.All, .. stores.All, .. streams.All];

@@ -14,7 +14,7 @@ internal sealed class DataActs(ApplicationWorld world)
     public IEnumerable<Act> All =>
     [
         new("backup", 3, BackUpAsync),
-        new("restore", 3, RestoreAsync),
+        new("restore", 3, async () => await RestoreAsync(await ChooseBackupAsync())),
         new("list", IsMovingIn ? 0 : 2, ListAsync),
         new("bring back", IsMovingIn ? 0 : 5, BringBackAsync),
         new("put", 2, () => EditAsync(deletes: false)),
@@ -22,6 +22,9 @@ internal sealed class DataActs(ApplicationWorld world)
         new("overwrite all", IsMovingIn ? 0 : 2, OverwriteAllAsync),
         new("new cluster", world.Settings.Store == StorePhase.Here ? 2 : 0, MigrateAsync),
     ];
+
+    /// <summary>The backups so far, oldest first.</summary>
+    public IReadOnlyList<Backup> Backups => _backups;
 
     private bool IsMovingIn => world.Settings.Store == StorePhase.MovingIn;
 
@@ -31,7 +34,7 @@ internal sealed class DataActs(ApplicationWorld world)
         : reply.Says("Nothing was") || reply.Says("not written") ? false
         : null;
 
-    private async Task<Backup> BackUpAsync()
+    public async Task<Backup> BackUpAsync()
     {
         var file = _terminal.NewFile();
 
@@ -52,9 +55,8 @@ internal sealed class DataActs(ApplicationWorld world)
         return backup;
     }
 
-    private async Task RestoreAsync()
+    public async Task RestoreAsync(Backup backup)
     {
-        var backup = await ChooseBackupAsync();
         foreach (var (row, content) in backup.Contents)
         {
             row.BeginReplacing(content);
@@ -203,5 +205,5 @@ internal sealed class DataActs(ApplicationWorld world)
         await _sim.Delay(Seconds(15));
     }
 
-    private sealed record Backup(string File, Dictionary<Row, Content> Contents, Settings Settings, int Version);
+    internal sealed record Backup(string File, Dictionary<Row, Content> Contents, Settings Settings, int Version);
 }

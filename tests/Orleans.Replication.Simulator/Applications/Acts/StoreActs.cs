@@ -1,7 +1,7 @@
 namespace Orleans.Replication.Simulator.Applications;
 
 /// <summary>The steps of a move in from another store, and of a move out. Other acts come between them.</summary>
-internal sealed class StoreActs(ApplicationWorld world)
+internal sealed class StoreActs(ApplicationWorld world, DataActs data)
 {
     private static readonly string[] Providers = ["storage/Default", "reminders"];
 
@@ -21,11 +21,33 @@ internal sealed class StoreActs(ApplicationWorld world)
 
     private Settings With(StorePhase phase) => world.Settings with { Store = phase };
 
+    /// <summary>Follows the manual. The earliest backup that <c>verify</c> calls complete must then work without the old store.</summary>
     private async Task FinishMoveInAsync()
     {
+        var restores = world.Sim.Chance(0.6);
+        if (restores)
+            await data.BackUpAsync();
         await CompleteAsync("move-in", compares: true);
+        if (restores)
+            await data.BackUpAsync();
         await _deployment.RollOutAsync(With(StorePhase.Here));
         world.Settings.OldStore.Erase();
+        if (!restores)
+            return;
+        await data.RestoreAsync(await FindCompleteBackupAsync());
+        world.Sim.Count("restores without the old store");
+        await _terminal.RequireAsync("stores --check");
+    }
+
+    private async Task<DataActs.Backup> FindCompleteBackupAsync()
+    {
+        foreach (var backup in data.Backups.Where(backup => backup.Settings.StreamPlace == world.Settings.StreamPlace))
+        {
+            if (!(await _terminal.RequireAsync($"verify {backup.File}")).Says("needs the old store"))
+                return backup;
+        }
+
+        throw new FindingException(new(ApplicationRules.Complete, "verify", "The backup after the move still needs the old store."));
     }
 
     private async Task GiveUpAsync()

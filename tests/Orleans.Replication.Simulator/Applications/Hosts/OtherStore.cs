@@ -20,6 +20,9 @@ internal sealed class OtherStore(Simulation sim, string keyFormat) : IReminderTa
     /// <summary>While this is true, a move finds no row by its key, as with a wrong hasher.</summary>
     public bool HasOtherHashes { get; set; }
 
+    /// <summary>The further time for the read of a range of reminders. A pass reads 64 ranges.</summary>
+    public TimeSpan RangeTime { get; set; }
+
     public States Open(IServiceProvider services) =>
         new(this, keyFormat, services.GetRequiredService<IGrainStorageSerializer>());
 
@@ -36,8 +39,13 @@ internal sealed class OtherStore(Simulation sim, string keyFormat) : IReminderTa
 
     public Task<ReminderTableData> ReadRows(GrainId grainId) => ReadAsync(grain => grain == grainId);
 
-    public Task<ReminderTableData> ReadRows(uint begin, uint end) => ReadAsync(grain =>
-        grain.GetUniformHashCode() is var hash && begin < end ? hash > begin && hash <= end : hash > begin || hash <= end);
+    public async Task<ReminderTableData> ReadRows(uint begin, uint end)
+    {
+        if (RangeTime > TimeSpan.Zero)
+            await sim.Delay(RangeTime);
+        return await ReadAsync(grain =>
+            grain.GetUniformHashCode() is var hash && begin < end ? hash > begin && hash <= end : hash > begin || hash <= end);
+    }
 
     public Task<ReminderEntry?> ReadRow(GrainId grainId, string reminderName) =>
         UseAsync(() => _reminders.TryGetValue((grainId, reminderName), out var entry) ? Copy(entry, entry.ETag) : null);
