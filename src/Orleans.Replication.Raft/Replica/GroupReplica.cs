@@ -129,6 +129,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             ("leader priority", new LeaderPreference(options, node.Local.Id, () => LeaderPriority, Engine, Peers, logger, checks).RunAsync),
             ("disk space", new DiskWatch(options, Disk, State, _snapshotTaker, retention, Loan, Engine, logger, checks).RunAsync),
             ("return of space", _space.RunAsync),
+            ("flush of deletions", new DeletionFlush(State, time).RunAsync),
             ("divergence", _divergence.RunAsync),
             ("holds", new HoldExpiry(options, Engine, Proposer, logger, time).RunAsync),
         ];

@@ -34,8 +34,13 @@ internal sealed class Database
     /// <summary>The files that one database keeps open. They hold about 16 GiB; others are opened when they are read.</summary>
     private const int MaxOpenFiles = 256;
 
-    /// <summary>A new file is merged at once if half of this many neighbouring entries are deletions, which slow down scans.</summary>
-    private const uint DeletionWindow = 8192;
+    /// <summary>A new file is merged at once if it has this many deletions, which slow down scans, among twice as many entries.</summary>
+    public const uint DeletionsBeforeMerge = 4096;
+
+    /// <summary>
+    /// RocksDB rewrites its list of files from this size on. By default it grows to 1 GiB, and each backup has it.
+    /// </summary>
+    private const ulong ManifestBytes = 256 << 10;
 
     private static readonly DatabaseMemory Memory = DatabaseMemory.Beside(HeapBudget.HeapBytes);
 
@@ -64,6 +69,9 @@ internal sealed class Database
 
     private Database(RocksDb rocks, string folder, Action<Exception>? failed) => (_rocks, _folder, _failed) = (rocks, folder, failed);
 
+    /// <summary>Called with the number of deletions that a scan has stepped over, if it has returned fewer records.</summary>
+    public Action<long>? Skipped { get; set; }
+
     /// <exception cref="RaftStorageException">RocksDB cannot open the folder.</exception>
     /// <param name="folder">The path of the database.</param>
     /// <param name="failed">Called after every failed read or write.</param>
@@ -81,6 +89,7 @@ internal sealed class Database
             .SetMaxOpenFiles(MaxOpenFiles)
             .SetLevel0FileNumCompactionTrigger(FilesBeforeMerge)
             .SetKeepLogFileNum(2)
+            .SetMaxManifestFileSize(ManifestBytes)
             .SetBytesPerSync(WriteBackBytes)
             .SetDisableAutoCompactions(mayCompact ? 0 : 1)
 
@@ -93,7 +102,8 @@ internal sealed class Database
 
         // Do not allocate space in advance. RocksDB releases such space when it closes on a full disk. The disk would then seem to have free space, and be full again after the database is opened.
         Native.Instance.rocksdb_options_set_allow_fallocate(options.Handle, 0);
-        Native.Instance.rocksdb_options_add_compact_on_deletion_collector_factory(options.Handle, DeletionWindow, DeletionWindow / 2);
+        Native.Instance.rocksdb_options_add_compact_on_deletion_collector_factory(
+            options.Handle, 2 * DeletionsBeforeMerge, DeletionsBeforeMerge);
         Native.Instance.rocksdb_options_set_write_buffer_manager(options.Handle, WriteBuffers);
         Platform.Current.BeforeDiskAccess(DiskAccess.Flush);
         return Guard(folder, () => new Database(Platform.Current.OpenDatabase(options, folder), folder, failed));
@@ -303,6 +313,9 @@ internal sealed class Database
     /// <summary>The number of bytes that are only in memory.</summary>
     public long UnwrittenBytes => ReadNumber("rocksdb.cur-size-all-mem-tables");
 
+    /// <summary>The number of deletions that are only in memory.</summary>
+    public long UnwrittenDeletions => ReadNumber("rocksdb.num-deletes-active-mem-table");
+
     /// <summary>The size of the database's files, in bytes.</summary>
     public long FileBytes => ReadNumber("rocksdb.total-sst-files-size");
 
@@ -416,10 +429,11 @@ internal sealed class Database
             options.SetSnapshot(snapshot);
         if (end is not null)
             options.SetIterateUpperBound(end);
+        var (skipped, records) = (SkippedDeletions.Begin(), 0L);
         try
         {
             using var iterator = _rocks.NewIterator(readOptions: options);
-            for (iterator.Seek(first.Span); iterator.Valid(); iterator.Next())
+            for (iterator.Seek(first.Span); iterator.Valid(); iterator.Next(), records++)
                 yield return new(iterator.Key(), iterator.Value());
             RequireReadToEnd(iterator);
         }
@@ -427,6 +441,8 @@ internal sealed class Database
         {
             // The options own the memory of the bound.
             GC.KeepAlive(options);
+            if (skipped.Count is var deletions && deletions > records)
+                Skipped?.Invoke(deletions);
         }
     }
 

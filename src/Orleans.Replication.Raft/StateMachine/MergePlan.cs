@@ -13,6 +13,8 @@ namespace Orleans.Replication.Raft.StateMachine;
 /// <param name="fileBytes">The size of new files.</param>
 internal sealed class MergePlan(IReadOnlyList<StateFile> start, long fileBytes)
 {
+    public const int LastLevel = Levels - 1;
+
     private const int Levels = 7;
 
     /// <summary>The number of parts into which a file is cut if it overlaps too much.</summary>

@@ -66,6 +66,9 @@ internal sealed class StateStore : IDisposable
     /// <summary>Called after every failed read or write.</summary>
     public Action<Exception>? Failed { get; set; }
 
+    /// <inheritdoc cref="Database.Skipped"/>
+    public Action<long>? Skipped { get; set; }
+
     /// <summary>True if a read or a write has failed.</summary>
     public bool HasFailed { get; private set; }
 
@@ -221,6 +224,9 @@ internal sealed class StateStore : IDisposable
 
     /// <summary>The number of bytes of the state that are not on disk yet.</summary>
     public long UnwrittenBytes => Ask(database => database.UnwrittenBytes);
+
+    /// <inheritdoc cref="Database.UnwrittenDeletions"/>
+    public long UnwrittenDeletions => Ask(database => database.UnwrittenDeletions);
 
     /// <summary>The minimum free space for a copy of the state, in bytes. The files that the copy shares with the state are not included.</summary>
     public long BytesToCopy => UnwrittenBytes + CheckpointBytes;
@@ -388,7 +394,9 @@ internal sealed class StateStore : IDisposable
         var path = GenerationFolder(_folder, generation);
         var bytes = Directory.Exists(path) ? new DirectoryInfo(path).EnumerateFiles("*.sst").Sum(file => file.Length) : 0;
         _mayCompact = Limits.AllowsAutomatic(DiskSpace.FreeIn(_folder) ?? long.MaxValue, bytes);
-        return Database.Open(path, OnFailed, _mayCompact, Limits);
+        var database = Database.Open(path, OnFailed, _mayCompact, Limits);
+        database.Skipped = deletions => Skipped?.Invoke(deletions);
+        return database;
     }
 
     /// <summary>Reads a property of the database. Returns the default value if the database is closed.</summary>
