@@ -40,6 +40,36 @@ public readonly partial struct OperationContext
 
     /// <summary>The grain that owns the state.</summary>
     public required GrainId GrainId { get; init; }
+
+    /// <summary>Null outside a group, as when a unit test calls an operation directly.</summary>
+    internal OperationScope? Scope { get; init; }
+
+    /// <summary>
+    /// Deletes the state when the operation returns, as <c>ClearAsync</c> does. The caller still gets the result, and the
+    /// state that the operation returns or has changed is ignored. If the operation throws, nothing is deleted.
+    /// </summary>
+    /// <remarks>Does nothing if the context is not from a group, as when a unit test calls an operation directly.</remarks>
+    /// <exception cref="InvalidOperationException">
+    /// This is an operation of a dictionary. Remove its items instead: an empty dictionary has no record.
+    /// </exception>
+    public void DeleteState()
+    {
+        if (Scope == OperationScope.OfDictionary)
+            throw new InvalidOperationException("An operation of a dictionary has no state to delete. Remove its items instead.");
+        Scope?.DeletesState = true;
+    }
+}
+
+/// <summary>What the leader and one run of an operation share, beside the state and the result.</summary>
+internal sealed class OperationScope
+{
+    public static readonly OperationScope OfDictionary = new();
+
+    /// <summary>False if the operation gets the initial state because no record exists.</summary>
+    public bool StateExists { get; init; }
+
+    /// <summary>See <see cref="OperationContext.DeleteState"/>.</summary>
+    public bool DeletesState { get; set; }
 }
 
 /// <summary>The return value of an operation. A tuple converts to it: <c>return (newState, result);</c></summary>

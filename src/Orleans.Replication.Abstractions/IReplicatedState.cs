@@ -120,7 +120,8 @@ public interface IReplicatedState<TState>
     /// An operation that does not change the state causes no event.
     /// </remarks>
     /// <param name="fromVersion">
-    /// The watch starts after this version. 0: with the first change of the state. Null: with the next change that this replica applies.
+    /// The watch starts after this version. 0: with the first change of the state, also from before a deletion. Null:
+    /// with the next change that this replica applies.
     /// </param>
     /// <param name="cancellationToken">Ends the watch.</param>
     /// <exception cref="ReplicationUnavailableException">This silo's replica is out of service or stopping. Resume on another silo.</exception>

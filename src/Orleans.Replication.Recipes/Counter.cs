@@ -1,4 +1,5 @@
 using Orleans.Concurrency;
+using Orleans.Replication.Providers.States;
 
 namespace Orleans.Replication.Recipes;
 
@@ -35,9 +36,11 @@ internal sealed class CounterGrain([ReplicatedState("counter")] IReplicatedState
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.CounterState")]
-internal sealed record CounterState
+internal sealed record CounterState : IDeletedWhenEmpty
 {
     [Id(0)] public long Value { get; init; }
+
+    bool IDeletedWhenEmpty.IsEmpty => Value == 0;
 }
 
 /// <summary>Adds an amount on the leader. Additions from different silos therefore do not overwrite each other.</summary>

@@ -56,7 +56,8 @@ public readonly record struct Leadership([property: Id(0)] string? Leader, [prop
 
 /// <inheritdoc cref="IElectionGrain"/>
 [Replicated]
-internal sealed class ElectionGrain([ReplicatedState("election")] IReplicatedState<LockState> state) : Grain, IElectionGrain
+internal sealed class ElectionGrain([ReplicatedState("election")] IReplicatedState<LockState> state, IReplicationGroup group)
+    : Grain, IElectionGrain
 {
     public async ValueTask<Leadership> Campaign(string candidate, TimeSpan lease)
     {
@@ -74,7 +75,7 @@ internal sealed class ElectionGrain([ReplicatedState("election")] IReplicatedSta
 
     public async IAsyncEnumerable<Leadership> Observe([EnumeratorCancellation] CancellationToken cancellationToken)
     {
-        var now = await state.ReadVersionedAsync(cancellationToken: cancellationToken);
+        var now = await ReadStartAsync(cancellationToken);
         var last = Leadership.Of(now.Value.Grant);
         yield return last;
         await foreach (var change in state.WatchAsync(now.Version, cancellationToken))
@@ -84,5 +85,20 @@ internal sealed class ElectionGrain([ReplicatedState("election")] IReplicatedSta
                 yield return next;
             last = next;
         }
+    }
+
+    /// <summary>
+    /// Reads the state, and the version after which to watch it. A deleted state has version 0, and a watch from there would
+    /// repeat the former leaders. The group's version takes its place then, which a page of a missing dictionary has.
+    /// </summary>
+    private async ValueTask<VersionedState<LockState>> ReadStartAsync(CancellationToken cancellationToken)
+    {
+        var now = await state.ReadVersionedAsync(cancellationToken: cancellationToken);
+        if (now.Exists || !ServiceProvider.HasCollections())
+            return now;
+        var page = await group.GetDictionary(new DictionaryReference<int, int>(state.Reference.Grain, state.Reference.StateName))
+            .GetRangeAsync(cancellationToken: cancellationToken);
+        now = await state.ReadVersionedAsync(cancellationToken: cancellationToken);
+        return now.Exists ? now : now with { Version = page.Version };
     }
 }

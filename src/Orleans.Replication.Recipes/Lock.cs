@@ -40,7 +40,7 @@ public interface ILockGrain : IGrainWithStringKey
     [Alias("Renew")]
     ValueTask<LockGrant?> Renew(string owner, long token, TimeSpan lease);
 
-    /// <summary>Releases the lock.</summary>
+    /// <summary>Releases the lock. A released lock takes no space.</summary>
     /// <returns>False when the lock was no longer held with this token.</returns>
     [Alias("Release")]
     ValueTask<bool> Release(string owner, long token);
@@ -88,10 +88,12 @@ internal sealed class LockGrain([ReplicatedState("lock")] IReplicatedState<LockS
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.LockState")]
-internal sealed record LockState : IHasTokens<LockState>
+internal sealed record LockState : IHasTokens<LockState>, IDeletedWhenEmpty
 {
     /// <summary>The current grant; null when the lock was released.</summary>
     [Id(0)] public LockGrant? Grant { get; init; }
+
+    bool IDeletedWhenEmpty.IsEmpty => Grant is null;
 
     /// <inheritdoc cref="LockGrant.At"/>
     public LockState At(DateTimeOffset now) => Grant?.At(now) is { } grant && grant != Grant ? this with { Grant = grant } : this;

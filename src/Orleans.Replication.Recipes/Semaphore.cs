@@ -12,6 +12,7 @@ namespace Orleans.Replication.Recipes;
 public interface ISemaphoreGrain : IGrainWithStringKey
 {
     /// <summary>Sets the number of permits, 0 to 10,000. Current holders keep their permits, even when there are now more holders than permits.</summary>
+    /// <remarks>A semaphore without permits and holders takes no space. So set 0 when it is no longer needed.</remarks>
     [Alias("SetPermits")]
     ValueTask SetPermits(int permits);
 
@@ -66,11 +67,13 @@ internal sealed class SemaphoreGrain([ReplicatedState("semaphore")] IReplicatedS
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.SemaphoreState")]
-internal sealed record SemaphoreState : IHasTokens<SemaphoreState>
+internal sealed record SemaphoreState : IHasTokens<SemaphoreState>, IDeletedWhenEmpty
 {
     [Id(0)] public int Permits { get; init; }
 
     [Id(1)] public ImmutableArray<LockGrant> Holders { get; init; } = [];
+
+    bool IDeletedWhenEmpty.IsEmpty => Permits == 0 && Holders.IsDefaultOrEmpty;
 
     /// <summary>Returns the state without the holders whose lease has expired, in the group's time.</summary>
     public SemaphoreState At(DateTimeOffset now) => Holders.All(holder => now < holder.ExpiresAt && holder.At(now) == holder)
@@ -87,7 +90,8 @@ internal sealed record SemaphoreState : IHasTokens<SemaphoreState>
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.SetPermits")]
 internal sealed record SetPermits([property: Id(0)] int Permits) : IReplicatedOperation<SemaphoreState, int>
 {
-    public OperationResult<SemaphoreState, int> Apply(SemaphoreState state, in OperationContext context) => (state with { Permits = Permits }, Permits);
+    public OperationResult<SemaphoreState, int> Apply(SemaphoreState state, in OperationContext context) =>
+        (state.At(context.Timestamp) with { Permits = Permits }, Permits);
 }
 
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.AcquirePermit")]

@@ -44,9 +44,9 @@ internal sealed class MethodCall<TState, TResult>(string name, Argument[] argume
         var target = (object?)state
             ?? throw new InvalidOperationException($"{this} cannot run, because the state is null. Write a state first.");
         var (after, result) = method.Invoke(target, values);
-        return after is null
+        return after is null && context.Scope is not { DeletesState: true }
             ? throw new InvalidOperationException($"{this} has returned no state. To change nothing, return (this, result).")
-            : ((TState)after, typeof(TResult) == typeof(ValueTuple) ? default! : (TResult)result!);
+            : (after is null ? state : (TState)after, typeof(TResult) == typeof(ValueTuple) ? default! : (TResult)result!);
     }
 
     public override string ToString() => $"{typeof(TState).Name}.{Name}";

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
+using Orleans.Replication.Providers.States;
 
 namespace Orleans.Replication.Recipes;
 
@@ -11,7 +12,10 @@ namespace Orleans.Replication.Recipes;
 /// The state is frozen, copied in several transactions, and then replaced by a mark. Each transaction requires the version of the frozen
 /// state. So any number of silos may convert at once, and the next write continues after a crash. Until the mark is written, reads use the
 /// state, and only copies are written to the dictionary. An operator may load a whole state over the mark at any time, so each
-/// use of the dictionary checks the version of the mark.
+/// use of the dictionary checks the mark.
+/// <para>From cluster version 5 on, the transaction that adds the first item writes the mark, and the one that removes
+/// the last
+/// item deletes it. Its version then changes often, so a change checks it with an operation, which never conflicts.</para>
 /// </remarks>
 /// <param name="whole">The state.</param>
 /// <param name="group">The group of the state.</param>
@@ -21,13 +25,15 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
     IReplicatedState<TState> whole, IReplicationGroup group, Func<bool> hasCollections, ILogger logger)
     where TState : class, IWholeState<TState, TKey, TValue>, new()
 {
-    private const int CollectionsVersion = 3;
     private const int ItemsInTransaction = 256;
 
     private Task _converting = Task.CompletedTask;
 
     /// <summary>The version of the mark; 0 while this activation knows of none.</summary>
     private long _mark;
+
+    /// <summary>True if the last read found no state. The dictionary may still have items that were loaded alone.</summary>
+    private bool _isMissing;
 
     /// <summary>True if the group has refused the items. The next activation tries again.</summary>
     private bool _staysWhole;
@@ -36,11 +42,12 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
         : this(
             whole,
             services.GetRequiredService<IReplicationGroup>(),
-            () => services.GetRequiredService<IReplicationHost>()
-                .GetGroup(ReplicationGroups.Default).GetStatus().ClusterVersion >= CollectionsVersion,
-            services.GetRequiredService<ILoggerFactory>().CreateLogger("Orleans.Replication.Recipes"))
-    {
-    }
+            services.HasCollections,
+            services.GetRequiredService<ILoggerFactory>().CreateLogger("Orleans.Replication.Recipes")) =>
+        DeletesMarks = services.DeletesEmptyStates;
+
+    /// <summary>Returns true once this silo knows that the cluster has version 5.</summary>
+    public Func<bool> DeletesMarks { get; init; } = () => false;
 
     public IReplicatedDictionary<TKey, TValue> Items { get; } =
         group.GetDictionary(new DictionaryReference<TKey, TValue>(whole.Reference.Grain, whole.Reference.StateName, whole.Reference.Group));
@@ -49,7 +56,7 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
     public async ValueTask<TResult> ReadAsync<TResult>(
         ReadConsistency consistency, Func<TState, TResult> ofState, Func<IReplicatedDictionary<TKey, TValue>, ValueTask<TResult>> ofItems)
     {
-        if (_mark is > 0 and var mark)
+        if (_mark is var mark && (mark > 0 || _isMissing))
         {
             // The read has brought the replica up to date, so the check of the mark needs no request.
             var result = await ofItems(Items);
@@ -59,7 +66,8 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
 
         var (state, version) = await whole.ReadVersionedAsync(consistency);
         _mark = state.Phase == ConversionPhase.Converted ? version : 0;
-        return _mark == 0 ? ofState(state) : await ofItems(Items);
+        _isMissing = version == 0 && hasCollections();
+        return _mark == 0 && !_isMissing ? ofState(state) : await ofItems(Items);
     }
 
     /// <summary>Makes a change in the form that the data has.</summary>
@@ -68,17 +76,23 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
     {
         for (var isFrozen = false; ; isFrozen = true)
         {
-            if (_mark == 0 && (isFrozen || (!_staysWhole && hasCollections())))
+            // The first attempt assumes that no whole state exists. That saves a read and a commit for each new dictionary.
+            var deletesMarks = DeletesMarks();
+            var mayBeWhole = !deletesMarks || isFrozen || _staysWhole;
+            if (_mark == 0 && mayBeWhole && (isFrozen || (!_staysWhole && hasCollections())))
                 await (_converting.IsCompleted ? _converting = ConvertAsync() : _converting);
             try
             {
-                return _mark == 0 ? await whole.ApplyAsync(onState) : await onItems(new(this, _mark));
+                return _mark == 0 && mayBeWhole
+                    ? await whole.ApplyAsync(onState) : await onItems(new(this, deletesMarks ? null : _mark));
             }
             catch (OperationRejectedException error) when (error.ErrorType == typeof(StateIsFrozenException).FullName)
             {
                 // Another silo has learned of the version first.
             }
-            catch (MarkReplacedException)
+            catch (Exception error) when (
+                error is MarkReplacedException
+                    || (error as OperationRejectedException)?.ErrorType == typeof(MarkReplacedException).FullName)
             {
                 _mark = 0;
             }
@@ -159,14 +173,27 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
         return result.Conflicts.Any(conflict => conflict.ExpectedVersion == mark) ? throw new MarkReplacedException() : result;
     }
 
-    /// <summary>Changes the dictionary, on the condition that the state still is a certain mark.</summary>
-    internal readonly struct MarkedItems(ConvertedState<TState, TKey, TValue> owner, long mark)
+    private async ValueTask<TResult> ApplyAndMarkAsync<TResult>(IDictionaryOperation<TKey, TValue, TResult> operation) =>
+        (await group.TransactAsync(new GroupTransaction()
+            .Apply(whole.Reference, new RequireMark<TState>())
+            .Apply(Items.Reference, operation, out var step)
+            .Apply(whole.Reference, new KeepMark<TState>()))).ResultOf(step);
+
+    /// <summary>Changes the dictionary, on the condition that no whole state has replaced the mark.</summary>
+    /// <param name="owner">The data.</param>
+    /// <param name="mark">The version of the mark; null if marks come and go with the items.</param>
+    internal readonly struct MarkedItems(ConvertedState<TState, TKey, TValue> owner, long? mark)
     {
         public async ValueTask<TResult> ApplyAsync<TResult>(IDictionaryOperation<TKey, TValue, TResult> operation) =>
-            (await owner.TransactAsync(owner.At(mark).Apply(owner.Items.Reference, operation, out var step), mark)).ResultOf(step);
+            mark is { } version
+            ? (await owner.TransactAsync(
+                owner.At(version).Apply(owner.Items.Reference, operation, out var step), version)).ResultOf(step)
+            : await owner.ApplyAndMarkAsync(operation);
 
-        public async ValueTask<bool> TryAddAsync(TKey key, TValue value) => (await owner.TransactAsync(
-            owner.At(mark).Require(owner.Items.Reference, key, 0).Set(owner.Items.Reference, key, value), mark)).Committed;
+        public async ValueTask<bool> TryAddAsync(TKey key, TValue value) => mark is { } version
+            ? (await owner.TransactAsync(
+                owner.At(version).Require(owner.Items.Reference, key, 0).Set(owner.Items.Reference, key, value), version)).Committed
+            : await owner.ApplyAndMarkAsync(new AddItem<TKey, TValue>(key, value));
     }
 }
 
@@ -179,8 +206,10 @@ internal enum ConversionPhase
     Converted = 2,
 }
 
-internal interface IWholeState<out TSelf>
+internal interface IWholeState<out TSelf> : IDeletedWhenEmpty
 {
+    bool IDeletedWhenEmpty.MarksDictionary => true;
+
     ConversionPhase Phase { get; }
 
     TSelf In(ConversionPhase phase);
@@ -220,4 +249,38 @@ internal sealed record Thaw<TState> : IReplicatedOperation<TState, bool>
     where TState : IWholeState<TState>
 {
     public OperationResult<TState, bool> Apply(TState state, in OperationContext context) => (state.In(ConversionPhase.Whole), true);
+}
+
+/// <summary>The first step of a change of the dictionary. Rejects it if a whole state exists.</summary>
+[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.RequireMark`1")]
+[FreesSpace]
+internal sealed record RequireMark<TState> : IReplicatedOperation<TState, bool>
+    where TState : IWholeState<TState>
+{
+    public OperationResult<TState, bool> Apply(TState state, in OperationContext context) =>
+        state.Phase == ConversionPhase.Converted || context.Scope is { StateExists: false }
+            ? (state, true) : throw new MarkReplacedException();
+}
+
+/// <summary>The last step of a change of the dictionary. The leader stores the mark only if the dictionary exists.</summary>
+[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.KeepMark`1")]
+[FreesSpace]
+internal sealed record KeepMark<TState> : IReplicatedOperation<TState, bool>
+    where TState : IWholeState<TState>
+{
+    public OperationResult<TState, bool> Apply(TState state, in OperationContext context) =>
+        (state.Phase == ConversionPhase.Converted ? state : state.In(ConversionPhase.Converted), true);
+}
+
+[GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.AddItem`2")]
+internal sealed record AddItem<TKey, TValue>([property: Id(0)] TKey Key, [property: Id(1)] TValue Value)
+    : IDictionaryOperation<TKey, TValue, bool>
+{
+    public bool Apply(IDictionaryItems<TKey, TValue> items, in OperationContext context)
+    {
+        if (items.ContainsKey(Key))
+            return false;
+        items.Set(Key, Value);
+        return true;
+    }
 }

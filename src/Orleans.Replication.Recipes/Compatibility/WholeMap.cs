@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Orleans.Replication.Providers.States;
 
 namespace Orleans.Replication.Recipes;
 
@@ -14,6 +15,8 @@ internal sealed record MapState<TValue> : IWholeState<MapState<TValue>, string, 
         ImmutableSortedDictionary.Create<string, TValue>(StringComparer.Ordinal);
 
     [Id(1)] public ConversionPhase Phase { get; init; }
+
+    bool IDeletedWhenEmpty.IsEmpty => Values.IsEmpty;
 
     public MapState<TValue> In(ConversionPhase phase) => this with { Phase = phase };
 

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Orleans.Replication.Providers.States;
 using WorkKey = (Orleans.Replication.Recipes.WorkPart Part, System.DateTimeOffset At, string Id);
 
 namespace Orleans.Replication.Recipes;
@@ -13,6 +14,8 @@ internal sealed record SchedulerState : IWholeState<SchedulerState, WorkKey, Wor
         ImmutableSortedDictionary.Create<string, WorkItem>(StringComparer.Ordinal);
 
     [Id(1)] public ConversionPhase Phase { get; init; }
+
+    bool IDeletedWhenEmpty.IsEmpty => Items.IsEmpty;
 
     public SchedulerState In(ConversionPhase phase) => this with { Phase = phase };
 

@@ -5,6 +5,7 @@ using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 
@@ -37,7 +38,10 @@ internal sealed partial class DataRequests(
         var reader = await listing.OpenAsync(cancellationToken).ConfigureAwait(false);
         var cluster = services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default);
         var canStage = cluster.ClusterVersion >= ReplacementTable.SinceVersion;
-        var writer = new EntryWriter(reader, routes, cluster.Settings.MaxCommandBytes, canStage, time);
+        var writer = new EntryWriter(reader, routes, cluster.Settings.MaxCommandBytes, canStage, time)
+        {
+            HasTokenFloor = cluster.ClusterVersion >= TokenFloorTable.SinceVersion,
+        };
         call.MayHaveChanged = request.KindCase != DataRequest.KindOneofCase.Read;
         switch (request.KindCase)
         {

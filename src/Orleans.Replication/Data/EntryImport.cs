@@ -125,7 +125,7 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
 
     private async ValueTask WriteAloneAsync(DecodedEntry entry, TokenMerge? merge, CancellationToken cancellationToken)
     {
-        var writing = merge is not null ? writer.MergeAsync(entry.Place, entry.Head!.Value, merge, Expected, cancellationToken)
+        var writing = merge is not null ? writer.MergeAsync(entry, merge, Expected, cancellationToken)
             : entry is { PartsBefore: 0, Head: not null } ? writer.ReplaceAsync(entry.Place, entry.Parts, entry.Head, Expected, cancellationToken)
             : WriteShareAsync(entry, cancellationToken);
         if (!await writing.ConfigureAwait(false))
@@ -148,9 +148,9 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
 
     private TokenMerge? TokensOf(DecodedEntry entry)
     {
-        if (Expected == 0)
-            return null;
         var key = (entry.Id.Provider, entry.Id.Grain.Type, entry.Id.Name);
-        return _merges.TryGetValue(key, out var known) ? known : _merges[key] = entry.Place.Layout.FindTokens(entry.Id, services);
+        var merge = _merges.TryGetValue(key, out var known) ? known
+            : _merges[key] = entry.Place.Layout.FindTokens(entry.Id, services);
+        return merge is not null && (Expected != 0 || EntryWriter.HasHolders(entry.Head!.Value, merge)) ? merge : null;
     }
 }

@@ -1,5 +1,6 @@
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
@@ -27,6 +28,9 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
     private const int MaxAttempts = 16;
 
     public bool CanStage => canStage;
+
+    /// <summary>False before the cluster version has the <see cref="TokenFloorTable"/>.</summary>
+    public bool HasTokenFloor { get; init; }
 
     /// <summary>The maximum size of the records of one command.</summary>
     public int MaxBytes => maxCommandBytes - CommandOverheadBytes;
@@ -95,20 +99,32 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
     }
 
     /// <summary>Like <see cref="ReplaceAsync"/>, for an entry of one record with tokens in its value.</summary>
-    public async Task<bool> MergeAsync(
-        EntryPlace place, ReadOnlyMemory<byte> head, TokenMerge merge, long? expected, CancellationToken cancellationToken)
+    public async Task<bool> MergeAsync(DecodedEntry entry, TokenMerge merge, long? expected, CancellationToken cancellationToken)
     {
-        for (var attempt = 0; attempt < (expected is null ? MaxAttempts : 1); attempt++)
+        var (place, head) = (entry.Place, entry.Head!.Value);
+        for (var attempt = 0; attempt < MaxAttempts; attempt++)
         {
             var former = await reader.ScanAsync(place.Group, new(place.Layout.Table, [RecordRange.Key(place.Head)]), cancellationToken)
                 .SingleOrDefaultAsync(cancellationToken).ConfigureAwait(false);
-            var record = new LoadedRecord(place.Head, former.Version == 0 ? head : merge(head, former), 0, expected ?? former.Version);
-            if (await TryWriteAsync(place, [record], cancellationToken).ConfigureAwait(false))
+            if (former.Version != (expected ?? former.Version))
+                return false;
+            var (merged, guard) = former.Version != 0 ? (merge(head, former), null)
+                : HasTokenFloor && HasHolders(head, merge)
+                    ? await MergeDeletedAsync(entry, merge, cancellationToken).ConfigureAwait(false)
+                : (head, null);
+            var record = new LoadedRecord(place.Head, merged, 0, former.Version);
+            var load = new BulkLoad(routes.ClientOf(place.Group), maxCommandBytes, time) { Guard = guard };
+            if (await TryAsync(load, one => one.AddAsync(place.Layout.Table, record, 0, cancellationToken), cancellationToken)
+                .ConfigureAwait(false))
                 return true;
         }
 
         return false;
     }
+
+    /// <summary>True if a record has tokens that must not come back after a deletion.</summary>
+    public static bool HasHolders(ReadOnlyMemory<byte> head, TokenMerge merge) =>
+        !merge(head, default(ScannedRecord) with { Version = long.MaxValue }).Equals(head);
 
     /// <summary>Writes the first parts of a large entry. No grain sees them before <see cref="EndAsync"/>.</summary>
     /// <returns>The id of the staged copy; 0 if the entry needs none; null if the head has another version.</returns>
@@ -196,6 +212,21 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
             await copy.AbandonAsync().ConfigureAwait(false);
             throw;
         }
+    }
+
+    /// <summary>Merges with a record that may have been deleted: in this group, or in another one before a move.</summary>
+    /// <returns>The record. If it keeps its holders, also the condition that no deletion has followed.</returns>
+    private async Task<(ReadOnlyMemory<byte> Merged, LoadGuard? Guard)> MergeDeletedAsync(
+        DecodedEntry entry, TokenMerge merge, CancellationToken cancellationToken)
+    {
+        var floor = await VersionOfAsync(TokenFloorTable.TableName, TokenFloorTable.Key).ConfigureAwait(false);
+        var moved = await VersionOfAsync(FenceTable.TableName, MoveGates.KeyOf(entry.Id.Provider)).ConfigureAwait(false);
+        var merged = merge(entry.Head!.Value, default(ScannedRecord) with { Version = Math.Max(floor, moved) });
+        return (merged, merged.Equals(entry.Head.Value) ? new(TokenFloorTable.TableName, TokenFloorTable.Key, floor) : null);
+
+        async Task<long> VersionOfAsync(string table, byte[] key) =>
+            (await reader.SeekAsync(entry.Place.Group, table, RecordRange.Key(key), cancellationToken)
+                .ConfigureAwait(false))?.Version ?? 0;
     }
 
     private StagedCopy CopyOf(EntryPlace place, long id) =>

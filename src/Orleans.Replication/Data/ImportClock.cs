@@ -28,7 +28,9 @@ internal sealed class ImportClock(DataMap map, DataRoutes routes, EntryWriter wr
         var (lead, behind) = (source - time.GetUtcNow(), new List<string>());
 
         // Single entries whose own groups are ahead come from this cluster, where all tokens have risen anyway.
-        var mayBeForeign = request.IsExport && request.Groups.Count > 0;
+        // An export without entries still has the counter that its deleted locks have reached.
+        var mayBeForeign = request.IsExport
+            && (request.Groups.Count > 0 || await IsForeignAsync(request, cancellationToken).ConfigureAwait(false));
         foreach (var group in request.Groups)
         {
             var now = await ReadAsync(group, cancellationToken).ConfigureAwait(false);

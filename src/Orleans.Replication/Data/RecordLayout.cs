@@ -164,6 +164,11 @@ internal abstract class RecordLayout(string kind, string table, params Type[] fa
 }
 
 /// <summary>Returns the record to store when a load replaces another one.</summary>
+/// <param name="loaded">The record of the file.</param>
+/// <param name="former">
+/// The stored record. Without a value, it stands for one that may have been deleted up to its version. The result is then
+/// <paramref name="loaded"/> itself, unless that has a token which may have ended.
+/// </param>
 internal delegate ReadOnlyMemory<byte> TokenMerge(ReadOnlyMemory<byte> loaded, ScannedRecord former);
 
 /// <summary>An entry that a grain class declares.</summary>

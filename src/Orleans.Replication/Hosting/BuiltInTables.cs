@@ -7,6 +7,7 @@ using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Replication.Providers.GrainDirectories;
@@ -30,7 +31,7 @@ internal static class BuiltInTables
         MembershipStateTable.TableName, DirectoryStateTable.TableName, LeaseTable.TableName, TypeNameTable.TableName,
         StoreMoveTable.TableName, ShardTable.TableName, HoldTable.TableName, FenceTable.TableName, CatalogTable.TableName,
         IncarnationTable.TableName, MoveTable.TableName, BackupLedgerTable.TableName, ReplacementTable.TableName,
-        SiteTable.TableName,
+        SiteTable.TableName, TokenFloorTable.TableName,
     ];
 
     public static void AddTo(IServiceCollection services)

@@ -22,6 +22,7 @@ using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Providers.Placement;
+using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Raft;
@@ -210,6 +211,7 @@ public static partial class RaftReplicationExtensions
         services.TryAddSingleton<IReplicaLocator, ReplicaLocator>();
         services.TryAddSingleton<LifecycleLoops>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, CollectionSweeper>();
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, EmptyStateSweeper>();
         services.AddSingleton<GroupActivations>();
         services.AddSingleton<IConfigureGrainContextProvider>(provider => provider.GetRequiredService<GroupActivations>());
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<GroupActivations>());

@@ -49,6 +49,61 @@ public abstract class MethodContract(IReplicationGroup group)
     }
 
     [Fact]
+    public async Task A_method_deletes_its_state_and_returns_its_result()
+    {
+        await Apples.ApplyAsync(s => s.Restock(3));
+        var version = (await Apples.ReadVersionedAsync()).Version;
+
+        Assert.Equal(3, await Apples.ApplyAsync(s => s.Close(false)));
+
+        Assert.Equal((0, 0), (Apples.Version, Apples.Value.Available));
+        Assert.Equal(StateChangeKind.Cleared, (await Apples.WatchAsync(version).FirstAsync()).Kind);
+        await Assert.ThrowsAsync<VersionMismatchException>(async () => await Apples.WriteAsync(new(), version));
+        Assert.Equal(0, await Apples.ApplyAsync(s => s.Close(false)));
+        Assert.True(await Apples.WriteAsync(new(), expectedVersion: 0) > version);
+    }
+
+    [Fact]
+    public async Task A_deletion_counts_only_if_its_operation_and_its_transaction_succeed()
+    {
+        var pears = Create<Stock>();
+        await Apples.ApplyAsync(s => s.Restock(3));
+        var closing = () => new GroupTransaction().Apply(Apples.Reference, s => s.Close(false));
+
+        await Assert.ThrowsAsync<OperationRejectedException>(async () => await Apples.ApplyAsync(s => s.Close(true)));
+        await Assert.ThrowsAsync<TransactionRejectedException>(
+            async () => await group.TransactAsync(closing().Apply(pears.Reference, s => s.Take(1))));
+        Assert.Equal(3, await Apples.ReadAsync(s => s.Available));
+
+        await group.TransactAsync(closing().Apply(pears.Reference, s => s.Restock(1)));
+        Assert.Equal((false, true), ((await Apples.ReadVersionedAsync()).Exists, (await pears.ReadVersionedAsync()).Exists));
+    }
+
+    [Fact]
+    public async Task A_step_after_a_deletion_gets_the_initial_state()
+    {
+        await Apples.ApplyAsync(s => s.Restock(3));
+
+        await group.TransactAsync(
+            new GroupTransaction().Apply(Apples.Reference, new Discard()).Apply(Apples.Reference, s => s.Restock(1)));
+
+        Assert.Equal(1, await Apples.ReadAsync(s => s.Available));
+    }
+
+    [Fact]
+    public async Task A_class_deletes_a_state_but_no_dictionary()
+    {
+        var items = group.GetDictionary(new DictionaryReference<int, int>(Apples.Reference.Grain, "items"));
+        await Apples.ApplyAsync(s => s.Restock(3));
+
+        await Apples.ApplyAsync(new Discard());
+        var error = await Assert.ThrowsAsync<OperationRejectedException>(async () => await items.ApplyAsync(new Discard()));
+
+        Assert.False((await Apples.ReadVersionedAsync()).Exists);
+        Assert.True(error.IsCausedBy<InvalidOperationException>());
+    }
+
+    [Fact]
     public async Task An_override_of_an_operation_runs()
     {
         Line[] lines = [new("tea", 1)];

@@ -73,7 +73,26 @@ public sealed class Stock : Shelf
     [Operation]
     public WithoutSerializer? Receive() => Available++ == 0 ? new() : null;
 
+    [Operation]
+    public int Close(bool fails, OperationContext context = default)
+    {
+        context.DeleteState();
+        return fails ? throw new InvalidOperationException("It stays open.") : Available;
+    }
+
     public int Unmarked() => Available;
+}
+
+[GenerateSerializer, Immutable, Alias("Methods.Discard")]
+public sealed record Discard : IReplicatedOperation<Stock, bool>, IDictionaryOperation<int, int, bool>
+{
+    public OperationResult<Stock, bool> Apply(Stock state, in OperationContext context)
+    {
+        context.DeleteState();
+        return default;
+    }
+
+    public bool Apply(IDictionaryItems<int, int> items, in OperationContext context) => Apply(new Stock(), context).Result;
 }
 
 [GenerateSerializer, Immutable, Alias("Methods.Score")]

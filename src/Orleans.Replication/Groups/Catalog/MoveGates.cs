@@ -25,6 +25,11 @@ internal sealed class MoveGates
     /// <summary>True for the key of a gate or a ticket.</summary>
     public static bool IsOwn(ReadOnlySpan<byte> key) => key is [0, ..];
 
+    /// <summary>
+    /// The key of a gate. After a move to this group, its version is above all versions of the former groups.
+    /// </summary>
+    public static byte[] KeyOf(string provider) => FieldWriter.Key().Byte(0).Text(provider).ToKey();
+
     /// <summary>Creates the command that changes a gate. It is rejected if the gate has a later step.</summary>
     public static Command Set(Gate gate) => new(FenceTable.TableName, KeyOf(gate.Provider), Encode(gate));
 
@@ -115,8 +120,6 @@ internal sealed class MoveGates
         reader.Skip();
         return reader.IsEnd;
     }
-
-    private static byte[] KeyOf(string provider) => FieldWriter.Key().Byte(0).Text(provider).ToKey();
 
     private static byte[] KeyOf(Ticket ticket) => FieldWriter.Key().Byte(0).Text(ticket.Provider).Text(ticket.Source).ToKey();
 

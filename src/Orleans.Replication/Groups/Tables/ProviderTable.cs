@@ -30,6 +30,7 @@ namespace Orleans.Replication.Groups.Tables;
 /// moves             name in the catalog | source group
 /// incarnations      group
 /// sites             peer id
+/// token-floor       0
 /// </code>
 /// </remarks>
 /// <typeparam name="TCommand">The type of a decoded command.</typeparam>

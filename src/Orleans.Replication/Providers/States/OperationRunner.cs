@@ -47,7 +47,7 @@ internal sealed class OperationRunner(IServiceProvider services)
 
     private BuildCheck Builds => field ??= ActivatorUtilities.CreateInstance<BuildCheck>(services);
 
-    /// <summary>Creates the context of an operation.</summary>
+    /// <summary>Creates the context of an operation. <see cref="Run"/> gives it the scope of a state.</summary>
     /// <param name="key">Starts with the grain.</param>
     /// <param name="command">The command.</param>
     /// <param name="step">The number of the step in a transaction.</param>
@@ -58,33 +58,44 @@ internal sealed class OperationRunner(IServiceProvider services)
         GrainId = StateKey.GrainOf(key),
         Seed = unchecked(command.Seed + ((ulong)step * SeedDistance)),
         Version = Version,
+        Scope = OperationScope.OfDictionary,
     };
 
-    /// <summary>Runs an operation, and writes the state if it has changed.</summary>
+    /// <summary>Runs an operation, and writes the state if it has changed, or deletes it.</summary>
     /// <param name="operation">The operation, serialized by Orleans as an object.</param>
     /// <param name="context">The context of the operation.</param>
     /// <param name="key">The key of the state (<see cref="StateKey"/>).</param>
     /// <param name="states">Reads and writes the states.</param>
     /// <param name="large">The cache of large states; null to always read the record.</param>
+    /// <param name="empty">Decides about the states that go without a request of the operation.</param>
     /// <returns>The result, serialized by Orleans. If the operation was rejected, the <see cref="Rejection"/>.</returns>
-    public CommandOutcome Run(ReadOnlyMemory<byte> operation, in OperationContext context, ReadOnlySpan<byte> key, IStateTransaction states, LargeStates? large)
+    public CommandOutcome Run(
+        ReadOnlyMemory<byte> operation, in OperationContext context, ReadOnlySpan<byte> key, IStateTransaction states,
+        LargeStates? large, in EmptyStates empty)
     {
         var (before, version) = states.TryGet(key, out var record) ? (record.Pieces, record.Version) : default;
+        var scope = new OperationScope { StateExists = version != 0 };
         (ReadOnlyMemory<byte> Result, ReadOnlyMemory<byte> After, object? State) outcome;
         try
         {
             var (read, length) = Read(operation, key);
             var type = _types.GetOrAdd(read.GetType(), CreateType);
             var losses = CheckBuild(operation, length, read, type.Types);
-            outcome = type.Run(read, key, before, large?.Take(key, version), context);
+            outcome = type.Run(read, key, before, large?.Take(key, version), context with { Scope = scope });
             if (!before.IsEmpty)
                 losses?.Read(before);
-            outcome.Result = losses?.End(outcome.Result, writes: !outcome.After.IsEmpty) ?? outcome.Result;
+            outcome.Result = losses?.End(outcome.Result, writes: !outcome.After.IsEmpty || scope.DeletesState) ?? outcome.Result;
         }
         catch (Exception error)
         {
             LogFault(operation, key, error);
             return CommandOutcome.Rejected(Rejection.Encode(error));
+        }
+
+        if (scope.DeletesState || empty.TryGiveUp(outcome.State, key, scope.StateExists))
+        {
+            states.Delete(key);
+            return CommandOutcome.Ok(outcome.Result);
         }
 
         if (!outcome.After.IsEmpty)
@@ -270,11 +281,15 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
         var state = kept is TState known ? known : Read(key, before);
         var unchanged = before.IsEmpty ? new(Write(state, key).ToArray()) : before;
         var (after, result) = ((IReplicatedOperation<TState, TResult>)operation).Apply(state, context);
-        if (after is null && EqualityComparer<TResult>.Default.Equals(result, default) && !AllowsNull(operation.GetType()))
+        var deletes = context.Scope is { DeletesState: true };
+        if (after is null && !deletes
+            && EqualityComparer<TResult>.Default.Equals(result, default) && !AllowsNull(operation.GetType()))
             throw new DefaultResultException(operation.GetType());
 
         using var answer = new FieldWriter();
         Nesting.Serialize(results, result, answer, "The result of an operation on", key);
+        if (deletes)
+            return (answer.WrittenMemory.ToArray(), default, null);
         var record = Write(after, key);
 
         // The state may have changed even if the object is the same: an operation may change the object that it receives, and return it.

@@ -87,6 +87,10 @@ internal sealed class ReplicatedState<TState>(
         }
 
         End(payload, result);
+
+        // The operation may have deleted the state.
+        if (result.Version == 0 && _last is { Version: > 0 } deleted)
+            Interlocked.CompareExchange(ref _last, null, deleted);
         if (!group.HasReplica && (isReplicatedGrain || group.WasLocal))
             await RememberOwnChangeAsync(result.Version, cancellationToken).ConfigureAwait(false);
         return Operations.Read<TResult>(operation, result.Payload);

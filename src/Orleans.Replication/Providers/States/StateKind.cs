@@ -45,12 +45,18 @@ internal sealed class StateKind()
 
     /// <inheritdoc cref="TokenMerge"/>
     public static ReadOnlyMemory<byte> Merge<TState>(Serializer serializer, ReadOnlyMemory<byte> loaded, ScannedRecord former)
-        where TState : IHasTokens<TState>
+        where TState : class, IHasTokens<TState>, new()
     {
+        var isMissing = former.Value.IsEmpty;
+        if (isMissing && !typeof(TState).IsAssignableTo(typeof(IDeletedWhenEmpty)))
+            return loaded;
         try
         {
-            var merged = serializer.Deserialize<TState>(loaded[1..])!.After(serializer.Deserialize<TState>(former.Value[1..])!, former.Version);
-            return (byte[])[FieldWriter.Format, .. serializer.SerializeToArray(merged)];
+            var state = serializer.Deserialize<TState>(loaded[1..])!;
+            var merged = state.After(isMissing ? new() : serializer.Deserialize<TState>(former.Value[1..])!, former.Version);
+            return isMissing && ReferenceEquals(merged, state)
+                ? loaded
+                : (byte[])[FieldWriter.Format, .. serializer.SerializeToArray(merged)];
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -61,10 +67,18 @@ internal sealed class StateKind()
 }
 
 /// <summary>A replicated state whose value has tokens or versions that callers have seen, and that must never fall.</summary>
-internal interface IHasTokens<TSelf>
+internal interface IHasTokens;
+
+/// <inheritdoc cref="IHasTokens"/>
+internal interface IHasTokens<TSelf> : IHasTokens
 {
     /// <summary>Returns the state to store when an operator replaces another one with this one.</summary>
-    /// <param name="former">The state that is replaced.</param>
-    /// <param name="version">Its version. No token of it is higher, and all later tokens are above the next number.</param>
+    /// <param name="former">
+    /// The state that is replaced; the initial one for an <see cref="IDeletedWhenEmpty"/> without a record.
+    /// </param>
+    /// <param name="version">
+    /// Its version, or one from its deletion on. No token of it is higher, and all later tokens are above the next
+    /// number.
+    /// </param>
     TSelf After(TSelf former, long version);
 }

@@ -31,9 +31,9 @@ internal sealed class StatesTable(OperationRunner operations)
     /// <inheritdoc/>
     public StateHistory History { get; init; } = new();
 
-    /// <summary>Gives every group this table.</summary>
-    public static void Register(IServiceCollection services) =>
-        GroupTables.Register(services, (provider, _) => new StatesTable(provider.GetRequiredService<OperationRunner>()));
+    /// <summary>Gives every group this table, and the <see cref="TokenFloorTable"/> that its commands write.</summary>
+    public static void Register(IServiceCollection services) => GroupTables.RegisterAll(
+        services, (provider, _) => [new StatesTable(provider.GetRequiredService<OperationRunner>()), new TokenFloorTable()]);
 
     /// <inheritdoc/>
     public override string Describe(in Command command)
@@ -107,7 +107,8 @@ internal sealed class StatesTable(OperationRunner operations)
         var collections = command.Kind == StateCommandKind.TransactWithCollections ? context.OtherTables!.Open(ICollectionsTable.TableName) : null;
         var outcome = command.IsTransaction
             ? Transact(TransactionBody.Parse(command.Body), context, state, collections)
-            : Run(new(command.Kind, default, command.Body), context.Key, context, state, LargeStates.In(context.Cache));
+            : Run(new(command.Kind, default, command.Body), context.Key, context, state, LargeStates.In(context.Cache),
+                EmptyStates.OfCommand(context));
         return outcome with { Note = command.Origin.ToArray() };
     }
 
@@ -124,12 +125,13 @@ internal sealed class StatesTable(OperationRunner operations)
         $"{(step.Kind == StateCommandKind.Apply ? $"operation {operations.TypeOf(step.Body)}" : step.Kind)} on {StateKey.Describe(step.Key.Span)}";
 
     private CommandOutcome Run(
-        in TransactionBody.Step step, ReadOnlySpan<byte> key, in CommandContext context, IStateTransaction states, LargeStates? large, int number = 0)
+        in TransactionBody.Step step, ReadOnlySpan<byte> key, in CommandContext context, IStateTransaction states, LargeStates? large,
+        in EmptyStates empty, int number = 0)
     {
         switch (step.Kind)
         {
             case StateCommandKind.Apply:
-                return operations.Run(step.Body, operations.PlaceOf(key, context, number), key, states, large);
+                return operations.Run(step.Body, operations.PlaceOf(key, context, number), key, states, large, empty);
             case StateCommandKind.Write:
                 Nesting.Check(StateFormat.Body(new ReadOnlySequence<byte>(step.Body)).FirstSpan, "The value of", key);
                 states.Put(key, step.Body.Span);
@@ -173,7 +175,7 @@ internal sealed class StatesTable(OperationRunner operations)
                 throw new UnreadableStateException("The key in a step of a transaction is not the key of a state.");
             var outcome = isOfCollection
                 ? _collections.Run(step.Key.Span, step.Body, operations.PlaceOf(step.Key.Span, context, i), collections!)
-                : Run(step, step.Key.Span, context, states, large: null, number: i);
+                : Run(step, step.Key.Span, context, states, large: null, EmptyStates.OfTransaction(collections), number: i);
             if (!outcome.Accepted)
                 return TransactionAnswer.Refused(i, outcome.Payload);
             results[i] = step.Kind == StateCommandKind.Apply || isOfCollection ? outcome.Payload : default;
