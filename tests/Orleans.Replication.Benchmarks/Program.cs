@@ -1,5 +1,6 @@
 using System.CommandLine;
 using Orleans.Replication.Benchmarks.Calls;
+using Orleans.Replication.Benchmarks.Churn;
 using Orleans.Replication.Benchmarks.Clustering;
 using Orleans.Replication.Benchmarks.Dashboard;
 using Orleans.Replication.Benchmarks.Data;
@@ -38,6 +39,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new OverloadCommand(),
     new GroupsCommand(),
     new GrowthCommand(),
+    new ChurnCommand(),
     new DataCommand(),
     new ServePartitionsCommand(),
 }.Parse(args).InvokeAsync();

@@ -33,7 +33,11 @@ internal sealed class ServeClusteringCommand : Command
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.Logging.AddConsole().SetMinimumLevel(LogLevel.Error);
-        builder.UseOrleans(silo => Configure(silo, arguments));
+        builder.UseOrleans(silo =>
+        {
+            Silos.BenchSilo.ChooseGrains(silo);
+            Configure(silo, arguments);
+        });
         using var host = builder.Build();
         await host.StartAsync(cancellationToken);
 

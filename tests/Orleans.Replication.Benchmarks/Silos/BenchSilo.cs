@@ -62,6 +62,9 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
     /// <summary>Further options of the replication, as <c>NAME=VALUE</c>.</summary>
     public IReadOnlyList<string> Settings { get; init; } = [];
 
+    /// <summary>True for the grains of the recipes, instead of those of the sample.</summary>
+    public bool HasRecipes { get; init; }
+
     /// <summary>Another build of this program that runs the silo; null for this one.</summary>
     public string? Program { get; init; }
 
@@ -81,6 +84,15 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
         return [.. folders.Select((path, i) => new BenchSilo(path, ports[i], ports[count + i], store, servers))];
     }
 
+    /// <summary>
+    /// The recipes and the sample both have the grain type <c>counter</c>, so a silo can have only one of them.
+    /// </summary>
+    public static void ChooseGrains(ISiloBuilder silo, bool hasRecipes = false)
+    {
+        var other = (hasRecipes ? typeof(KeyValue.Grains.ICounterGrain) : typeof(Recipes.ICounterGrain)).Assembly;
+        silo.Configure<GrainTypeOptions>(types => types.Classes.RemoveWhere(type => type.Assembly == other));
+    }
+
     /// <summary>The silo, not started yet.</summary>
     /// <param name="configure">Adds more to it.</param>
     public IHost Build(Action<ISiloBuilder>? configure = null)
@@ -92,6 +104,7 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
         {
             silo.Configure<ClusterOptions>(cluster => (cluster.ClusterId, cluster.ServiceId) = (Cluster, Cluster));
             silo.ConfigureEndpoints(IPAddress.Loopback, SiloPort, GatewayPort);
+            ChooseGrains(silo, HasRecipes);
             AddStore(silo);
             configure?.Invoke(silo);
             if (Transport == SiloTransport.Libp2p)
