@@ -26,10 +26,10 @@ internal sealed class ApplicationWorld
         sim.Network.FailsFast = sim.Chance(0.5);
         sim.Description = $"{settings}";
         var (machines, data, places) = (new MachineActs(this), new DataActs(this), new PlaceActs(this));
-        var (stores, streams) = (new StoreActs(this, data), new StreamActs(this));
+        var (stores, streams, churn) = (new StoreActs(this, data), new StreamActs(this), new ChurnActs(this));
         _acts = () => Users.Version < 3 ? machines.All
             : Settings.Store is StorePhase.Before or StorePhase.Left ? [.. machines.All, .. stores.All]
-            : [.. machines.All, .. data.All, .. places.All, .. stores.All, .. streams.All];
+            : [.. machines.All, .. data.All, .. places.All, .. stores.All, .. streams.All, .. churn.All];
     }
 
     public Simulation Sim { get; }

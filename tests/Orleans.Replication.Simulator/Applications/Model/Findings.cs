@@ -11,6 +11,7 @@ internal static class ApplicationRules
     public const string Answers = "after healing, every silo is ready and every grain answers";
     public const string Commands = "after healing, the operator's commands work";
     public const string Alarms = "when calls fail for long, an alarm says why";
+    public const string Leftovers = "removed data leaves only the records that the sizing guide lists";
 }
 
 /// <summary>A violated rule of <see cref="ApplicationRules"/>.</summary>

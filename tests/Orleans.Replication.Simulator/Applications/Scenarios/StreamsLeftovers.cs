@@ -110,6 +110,15 @@ internal static class StreamsLeftovers
         sim.Require(most is 2 or 3, $"{most} of {Inboxes.Streams} subscribers had an event at once.");
     }
 
+    [Scenario]
+    public static async Task Short_lived_grains_leave_no_record(Simulation sim)
+    {
+        var settings = Defaults(sim) with { DeletesOnClear = true, HasStateChanges = true };
+        var world = new ApplicationWorld(sim, settings, [Kind.Named("stored")]);
+        await world.StartAsync();
+        await new ChurnActs(world).ChurnAsync();
+    }
+
     /// <summary>Holds the calls that remove records, after the sweep has found that the streams are idle.</summary>
     private static async Task DuringRemovalAsync(Simulation sim, Func<Inboxes, Task> during, Func<Inboxes, Task> after)
     {
