@@ -18,14 +18,13 @@ public sealed partial class RaftGroup
     private Task _recovering = Task.CompletedTask;
     private volatile string? _fault;
     private volatile string? _diskFault;
-    private volatile bool _isDispensable;
+    private volatile IReadOnlyList<RaftMember> _votersAtFailure = [];
     private long _failedAt;
     private long _appliedBeforeFailure;
 
-    /// <summary>
-    /// How long the disk has kept the replica out of service. Null if it serves, and if the group has no majority without it.
-    /// </summary>
-    internal TimeSpan? DiskOutage => _diskFault is not null && _isDispensable ? _time.GetElapsedTime(Volatile.Read(ref _failedAt)) : null;
+    /// <summary>How long the disk has kept the replica out of service, and its last voters. Null if it serves.</summary>
+    internal (TimeSpan Length, IReadOnlyList<RaftMember> Voters)? DiskOutage =>
+        _diskFault is null ? null : (_time.GetElapsedTime(Volatile.Read(ref _failedAt)), _votersAtFailure);
 
     /// <summary>True while a new replica lacks commands that the failed one had applied, and may have acknowledged.</summary>
     internal bool IsBehindFailedReplica =>
@@ -112,8 +111,7 @@ public sealed partial class RaftGroup
         // Continue on another thread: closing the replica may wait for the thread that reported the failure.
         await before.ConfigureAwait(ConfigureAwaitOptions.ForceYielding | ConfigureAwaitOptions.SuppressThrowing);
         var (fault, kind) = (failed.Health.Fault!, failed.Health.Kind);
-        var voters = failed.Engine.Configuration.Configuration.Voters;
-        _isDispensable = 2 * voters.Count(voter => voter.Id != LocalId) > voters.Count;
+        _votersAtFailure = failed.Engine.Configuration.Configuration.Voters;
         Volatile.Write(ref _failedAt, _time.GetTimestamp());
         _fault = fault;
         _diskFault = kind == FaultKind.Disk ? fault : null;

@@ -24,7 +24,8 @@ internal sealed class CanStopCommand : RemoteCommand
     public CanStopCommand() : base(
         "can-stop",
         """
-        Answers whether every group and shard keeps a working majority without a silo. Changes nothing, and works on any silo.
+        Answers whether every group and shard keeps a working majority without a silo, so that writes which work now go on.
+        Changes nothing, and works on any silo.
 
         Only the exit code 0 means yes. The answer holds for one silo: ask again before you stop the next one.
         """)

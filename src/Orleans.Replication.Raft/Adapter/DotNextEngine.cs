@@ -104,6 +104,8 @@ internal sealed partial class DotNextEngine : IConsensusEngine, ILogOwner
 
     public bool HasLowVoter => Rounds.HasLowVoter;
 
+    public bool WouldBeLow(IReadOnlyList<RaftMember> voters) => Rounds.LacksMajorityWithRoom(voters);
+
     public TimeSpan? ClockOffset
     {
         get

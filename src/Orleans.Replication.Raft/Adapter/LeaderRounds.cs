@@ -59,7 +59,8 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
     private readonly SharedHeartbeats _shared = engine.Setup.Heartbeats;
     private Task _beating = Task.CompletedTask;
 
-    public bool IsGroupLow => engine.Leadership is not null ? LacksMajorityWithRoom() : following.IsToldLow;
+    public bool IsGroupLow =>
+        engine.Leadership is not null ? LacksMajorityWithRoom(engine.Members.Voters) : following.IsToldLow;
 
     /// <inheritdoc cref="IConsensusEngine.HasLowVoter"/>
     public bool HasLowVoter =>
@@ -203,9 +204,9 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
     /// free space, because it would not receive deletions.
     /// </para>
     /// </summary>
-    private bool LacksMajorityWithRoom()
+    public bool LacksMajorityWithRoom(IReadOnlyList<RaftMember> voters)
     {
-        var (voters, own) = (engine.Members.Voters, engine.Setup.Disk);
+        var own = engine.Setup.Disk;
         if (!own.IsLow && Array.TrueForAll(members.Others, one => one.Contact.Disk == default))
             return false;
         var (low, withRoom) = (0, 0);
@@ -213,7 +214,7 @@ internal sealed partial class LeaderRounds(EngineContext engine, MemberSet membe
         {
             var (isLow, isFilled) = voter.Id == engine.LocalId
                 ? (own.IsLow, own.IsFilledByState)
-                : members.FindVoter(voter.Id)?.Contact.Disk ?? default;
+                : members.Find(voter.Id)?.Contact.Disk ?? default;
             if (isFilled && members.HasHeardFrom(voter.Id))
                 return true;
             if (isLow)

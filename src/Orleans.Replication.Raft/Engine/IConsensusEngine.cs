@@ -221,6 +221,9 @@ internal interface IConsensusEngine : IAsyncDisposable
     /// <summary>On the leader: true if the disk of any voter is nearly full.</summary>
     bool HasLowVoter { get; }
 
+    /// <summary>On the leader: what <see cref="IsGroupLow"/> would be if these members were the voters.</summary>
+    bool WouldBeLow(IReadOnlyList<RaftMember> voters);
+
     /// <summary>On the leader: the reachable voter with the most log entries, or one of them at random, so that many groups get different leaders. Null if no voter can be reached.</summary>
     string? FindSuccessor(Leadership leadership);
 

@@ -40,6 +40,7 @@ internal sealed class LeaderMembership(
             }
 
             await RequireMajorityAsync(next, logged.Configuration, cancellationToken).ConfigureAwait(false);
+            await RequireRoomAsync(change.Id, next, logged.Configuration, cancellationToken).ConfigureAwait(false);
             if (!next.IsVoter(localId))
             {
                 await StepDownAsync(leadership, cancellationToken).ConfigureAwait(false);
@@ -145,6 +146,35 @@ internal sealed class LeaderMembership(
         throw new MembershipChangeException(
             MembershipChangeRefusal.NoMajority,
             $"Of the {next.Voters.Count} voters that group '{options.Name}' would have, {string.Join(", ", silent)} cannot be reached. The others are not a majority.");
+    }
+
+    /// <summary>
+    /// Requires that writes which work now still work without a voter. For example, one of three disks is nearly full.
+    /// Without one of the other two, the voters with room are not a majority. A shard is exempt: its map replaces the voter.
+    /// </summary>
+    private async ValueTask RequireRoomAsync(
+        string leaving, GroupConfiguration next, GroupConfiguration now, CancellationToken cancellationToken)
+    {
+        if (options.Set is not null || next.Voters.Count >= now.Voters.Count || engine.IsGroupLow
+            || !engine.WouldBeLow(next.Voters) || !await AnswersAsync(leaving, cancellationToken).ConfigureAwait(false))
+        {
+            return;
+        }
+
+        // A learner with room gets the free vote by itself.
+        foreach (var learner in now.Members.Where(member => options.AutoAdmit && !now.IsVoter(member.Id)))
+        {
+            if (!engine.WouldBeLow([.. next.Voters, learner]) && peers.TryGetValue(learner.Id, out var channel)
+                && await TryAskAsync(channel, cancellationToken).ConfigureAwait(false) is { NeverVotes: false })
+            {
+                return;
+            }
+        }
+
+        throw new MembershipChangeException(
+            MembershipChangeRefusal.NoMajority,
+            $"The disk of another voter of group '{options.Name}' is nearly full. Without '{leaving}', the voters with room "
+            + "are not a majority, and writes would be refused. Free space on that disk, or add a voter first.");
     }
 
     private async Task<bool> AnswersAsync(string voter, CancellationToken cancellationToken) =>

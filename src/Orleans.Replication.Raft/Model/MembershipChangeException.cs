@@ -39,7 +39,10 @@ public enum MembershipChangeRefusal
     /// <summary>The last voter cannot be removed or demoted.</summary>
     LastVoter = 6,
 
-    /// <summary>Too few of the remaining voters can be reached for a majority. After the change, the group could not write until some of them are back.</summary>
+    /// <summary>
+    /// Too few of the remaining voters can be reached, or have room on their disks, for a majority. After the change, the
+    /// group could not write until some of them are back or have room.
+    /// </summary>
     NoMajority = 7,
 
     /// <summary>The silo has replicas of shards that cannot move to other silos. The message says what is missing.</summary>

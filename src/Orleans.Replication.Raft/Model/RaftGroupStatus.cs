@@ -5,6 +5,15 @@ namespace Orleans.Replication.Raft;
 /// <summary>The status of one replica at one moment.</summary>
 public sealed record RaftGroupStatus
 {
+    /// <summary>
+    /// Starts the <see cref="DiskAlarm"/> of a replica whose own disk is nearly full. Other silos recognize that state by
+    /// this text, also those of other releases: do not change it.
+    /// </summary>
+    internal const string OwnDiskIsLow = "The disk is nearly full";
+
+    /// <summary>Like <see cref="OwnDiskIsLow"/>, for a replica with room whose group refuses writes.</summary>
+    internal const string OtherDisksAreLow = "The disks of other members are nearly full";
+
     /// <summary>The group's name.</summary>
     public required string Name { get; init; }
 

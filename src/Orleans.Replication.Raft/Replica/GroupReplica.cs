@@ -263,12 +263,16 @@ internal sealed partial class GroupReplica : IAsyncDisposable
                 return Health.Kind == FaultKind.Disk ? fault : null;
             if (Disk.IsLow)
             {
-                return $"The disk is nearly full: {Math.Max(0, Disk.FreeBytes) >> 20} MiB are free, "
+                return $"{RaftGroupStatus.OwnDiskIsLow}: {Math.Max(0, Disk.FreeBytes) >> 20} MiB are free, "
                     + $"and {Disk.ReserveBytes >> 20} MiB are kept in reserve. Delete data, or add space.";
             }
 
             if (Engine.IsGroupLow)
-                return "The disks of other members are nearly full, and writes that need space are refused. Delete data, or add space there.";
+            {
+                return $"{RaftGroupStatus.OtherDisksAreLow}, and writes that need space are refused. "
+                    + "Delete data, or add space there.";
+            }
+
             return _snapshotTaker.Failure is { } failure ? $"No snapshot can be taken, and the log grows: {failure}" : null;
         }
     }

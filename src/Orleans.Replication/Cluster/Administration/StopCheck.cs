@@ -6,6 +6,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
+using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Cluster.Administration;
 
@@ -18,7 +19,7 @@ internal sealed class StopCheck(
     /// <param name="request">The question.</param>
     /// <param name="describeLocal">Returns the status of this silo.</param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
-    /// <exception cref="Raft.RaftException">The group <c>default</c> is unavailable.</exception>
+    /// <exception cref="RaftException">The group <c>default</c> is unavailable.</exception>
     /// <exception cref="ArgumentException">The cluster does not know the silo.</exception>
     public async Task<CanStopReply> AnswerAsync(
         CanStopRequest request, Func<StatusReply> describeLocal, CancellationToken cancellationToken)
@@ -60,7 +61,8 @@ internal sealed class StopCheck(
 
 /// <summary>
 /// Decides whether a group can do without a silo. To stop it, the other voters that are in service and up to date must be a
-/// majority. To destroy a running silo, all of them must be, so that only one repair is under way at a time.
+/// majority. To destroy a running silo, all of them must be, so that only one repair is under way at a time. Writes that
+/// work now must still work, so those voters that also have room on their disks must be a majority too.
 /// </summary>
 /// <param name="silo">The peer id of the silo.</param>
 /// <param name="destroys">True if its disk is lost too.</param>
@@ -96,12 +98,31 @@ internal sealed class StopRule(
 
         var missing = voters.Where(voter => voter != silo && !IsUpToDate(voter, leader)).ToList();
         if (voters.Count - missing.Count - 1 > voters.Count / 2 && !(destroys && missing.Count > 0 && statuses.ContainsKey(silo)))
-            return null;
+            return FindLackOfRoom(leader, voters, missing);
         return missing.Count > 0
             ? $"the replica on {string.Join(", ", missing)} is down or has not caught up. Start that silo, or wait until it is replaced. "
                 + "If it is gone for good, 'orleans-replication members remove' with that peer id starts the replacement now."
             : $"with {voters.Count} voter(s), there is no majority without this silo. Wait for a new silo, or add one"
                 + (planned.Count > 0 ? ", or move the replicas away with 'orleans-replication shards --leave'." : ".");
+    }
+
+    private static bool HasAlarm(GroupStatus replica, string start) =>
+        replica.DiskAlarm.StartsWith(start, StringComparison.Ordinal);
+
+    /// <summary>
+    /// Anticipates the leader's rule: while a disk is nearly full, a voter that does not answer counts as one without room.
+    /// If the group refuses writes already, there is no obstacle, because a restart may be the remedy.
+    /// </summary>
+    private string? FindLackOfRoom(GroupStatus leader, List<string> voters, List<string> missing)
+    {
+        var serving = _replicas[leader.Name].Where(one => voters.Contains(one.Silo) && one.Status.Fault.Length == 0)
+            .ToLookup(one => HasAlarm(one.Status, RaftGroupStatus.OwnDiskIsLow), one => one.Silo);
+        var (low, withRoom) = (serving[true].ToList(), serving[false].ToList());
+        var worksNow = withRoom.Count > voters.Count / 2 && !HasAlarm(leader, RaftGroupStatus.OtherDisksAreLow);
+        return low.Count > 0 && worksNow && withRoom.Except([silo, .. missing]).Count() <= voters.Count / 2
+            ? $"the disk of {string.Join(", ", low)} is nearly full. Without this silo, the voters with room are not a "
+                + "majority, and writes would be refused. Free space there first."
+            : null;
     }
 
     private bool IsUpToDate(string voter, GroupStatus leader) => _replicas[leader.Name].Any(one => one.Silo == voter

@@ -1,6 +1,4 @@
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Options;
-using Orleans.Configuration;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Lifecycle;
@@ -63,14 +61,10 @@ internal static class Alarms
         },
         new("writable", Fails, "A disk accepts no writes", "repair/alarms.md#the-disk-is-full")
         {
-            When = "a full or failing disk has kept a group out of service for `DiskStallTimeout` (20 s), and the other "
-                + "voters are a majority",
+            When = "a full or failing disk has kept a group out of service for `DiskStallTimeout` (20 s), while a "
+                + "majority of its voters works",
             Remedy = "Delete other files on the volume, enlarge it, or repair it. Until then, stop the silo, so that its grains move.",
-            Check = Of(services => Loops.Join(
-                from replica in services.GetService<IReplicationHost>()?.Groups ?? []
-                where !replica.IsInSet
-                    && replica.DiskOutage >= services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.DiskStallTimeout
-                select $"The grains of this silo cannot use group '{replica.Name}': {replica.GetStatus().Fault}")),
+            Check = By<WritableCheck>,
             Tags = ["live"],
         },
         new("ready", Fails, "A silo is not ready", "repair/alarms.md#a-silo-is-live-but-not-ready")

@@ -14,6 +14,7 @@ internal sealed class MachineActs(ApplicationWorld world)
         new("rollout", 2, () => _deployment.RollOutAsync(world.Settings)),
         new("cold start", 1, () => _deployment.RestartAsync(world.Settings)),
         new("new machine", world.Settings.Silos > 1 ? 2 : 0, ReplaceAsync),
+        new("stop one", world.Settings.Silos > 1 ? 1 : 0, StopOneAsync),
         new("outage", 1, OutageAsync),
         new("upgrade", world.Users.Version < ClusterVersions.Newest ? 16 : 0, UpgradeAsync),
     ];
@@ -29,6 +30,28 @@ internal sealed class MachineActs(ApplicationWorld world)
         _sim.Spawn(silo.StartAsync);
         await world.Terminal.RequireAsync($"members remove {lost}");
         await _deployment.WaitForAsync(_deployment.Silos, "ready", "shards");
+    }
+
+    /// <summary>If the tool says that a silo can stop, the grains must work without it. Often a disk is nearly full.</summary>
+    private async Task StopOneAsync()
+    {
+        await world.Healed;
+        await _deployment.WaitForAsync(_deployment.Silos, "ready", "shards");
+        if (_sim.Chance(0.7))
+            _sim.Pick(_deployment.Silos).Machine.Disk.Fault = DiskFault.NearlyFull;
+        await _sim.Delay(Seconds(5));
+        var silo = _sim.Pick(_deployment.Silos);
+        if ((await world.Terminal.RequireAsync($"can-stop {silo.PeerId}", "nearly full")).IsDone)
+        {
+            await silo.StopAsync();
+            await world.Users.PauseAsync();
+
+            // A subscriber may need the class of the stopped silo.
+            await Task.WhenAll(world.Users.Rows.Where(row => !row.IsDormant && !row.Kind.Is(Traits.Streamed))
+                .Select(row => row.CheckAsync()));
+        }
+
+        world.Heal();
     }
 
     private async Task UpgradeAsync()

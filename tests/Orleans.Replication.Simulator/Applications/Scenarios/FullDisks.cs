@@ -40,6 +40,69 @@ internal static class FullDisks
     }
 
     [Scenario]
+    public static async Task Silos_with_full_disks_stay_live_until_a_majority_works(Simulation sim)
+    {
+        var silos = (await StartAsync(sim, silos: 3)).Deployment.Silos;
+        await FillAsync(sim, silos[0]);
+        await FillAsync(sim, silos[1]);
+        silos[2].Machine.Disk.Fault = DiskFault.Full;
+        await sim.Delay(Seconds(25));
+        foreach (var silo in silos)
+            sim.Require(await silo.FindAlarmAsync("live") is null, $"{silo} would be restarted, but no other silo can serve.");
+
+        silos[1].Machine.Disk.Fault = silos[2].Machine.Disk.Fault = DiskFault.None;
+        await silos[0].Deployment.WaitForAsync(silos.Skip(1), "ready");
+        sim.Require(await silos[0].FindAlarmAsync("live") is not null, "The only silo with a full disk keeps its grains.");
+    }
+
+    [Scenario]
+    public static async Task Beside_a_nearly_full_disk_no_needed_silo_can_go(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim), [Kind.Named("stored"), Kind.Named("replicated")]);
+        await world.StartAsync();
+        var (silos, low, other) = (world.Deployment.Silos, world.Deployment.Silos[1], world.Deployment.Silos[2]);
+        await SetFaultAsync(DiskFault.NearlyFull, low);
+        foreach (var command in (string[])["can-stop", "can-stop --destroy", "members demote", "members remove"])
+        {
+            var reply = await world.Terminal.RunAsync($"{command} {other.PeerId}");
+            sim.Require(!reply.IsDone && reply.Says("nearly full"), $"{command}: {reply}");
+        }
+
+        // When writes are refused anyway, a restart may be the remedy.
+        await SetFaultAsync(DiskFault.NearlyFull, other);
+        await world.Terminal.RequireAsync($"can-stop {silos[0].PeerId}");
+        await SetFaultAsync(DiskFault.None, other);
+
+        await world.Terminal.RequireAsync($"can-stop {low.PeerId}");
+        await low.StopAsync();
+        await world.Users.CheckAsync(wakesAll: true);
+
+        Task SetFaultAsync(DiskFault fault, Node silo)
+        {
+            silo.Machine.Disk.Fault = fault;
+            return sim.Delay(Seconds(10));
+        }
+    }
+
+    [Scenario]
+    public static async Task Beside_a_nearly_full_disk_a_voter_with_a_successor_can_go(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 4 }, [Kind.Named("stored")]);
+        await world.StartAsync();
+        var members = await world.Deployment.CallAsync(services =>
+            Task.FromResult(services.GetRequiredService<IReplicationHost>().GetGroup("default").GetStatus().Members));
+        var voters = world.Deployment.Silos
+            .Where(silo => members.Any(member => member.Id == silo.PeerId && member.Role == RaftMemberRole.Voter)).ToList();
+        voters[0].Machine.Disk.Fault = DiskFault.NearlyFull;
+        await sim.Delay(Seconds(10));
+
+        await world.Terminal.RequireAsync($"members remove {voters[1].PeerId}");
+        await voters[1].StopAsync();
+
+        await world.Users.CheckAsync(wakesAll: true);
+    }
+
+    [Scenario]
     public static async Task Reads_see_the_writes_of_their_silo_or_fail_after_a_full_disk(Simulation sim)
     {
         var world = await StartAsync(sim, silos: 3);
