@@ -44,6 +44,9 @@ internal sealed partial class BackupScheduler(
     private ClaimWatch? _claim;
     private long? _deletionFailedAt;
 
+    /// <summary>The next attempt after backups have expired to make room. It skips a long retry delay.</summary>
+    private DateTimeOffset? _earlyRetry;
+
     private IBackupStore Store => settings.Store!;
 
     private TimeSpan TakeoverTimeout => settings.Options.TakeoverTimeout;
@@ -105,9 +108,23 @@ internal sealed partial class BackupScheduler(
 
         // First, because the next backup may need the space.
         await DeleteDiscardedAsync(group, ledger, leads, stopping).ConfigureAwait(false);
-        if (!leads || reader.ReadLedger() is not (var current, { Running: null } idle) || reader.Due(idle, now) > now)
+        if (!leads || reader.ReadLedger() is not (var current, { Running: null } idle))
             return;
-        now = time.GetUtcNow();
+
+        // A lower retention is the remedy for a full store, so it cannot wait for the next good backup. The ledger of
+        // discarded backups is limited, so a much lower retention takes several steps.
+        if (idle is { Failures: > 0, Discarded.Count: < ScheduleRules.MaxDiscarded / 2 }
+            && idle.Clone() is var smaller && settings.Rules.Expire(smaller, now))
+        {
+            // Each silo deletes its own files first.
+            if (await TryWriteAsync(smaller, current, stopping).ConfigureAwait(false))
+                _earlyRetry = now + (TakeoverTimeout / 6);
+            return;
+        }
+
+        if (reader.Due(idle, now) > now && !(idle.Failures > 0 && _earlyRetry <= now))
+            return;
+        (now, _earlyRetry) = (time.GetUtcNow(), null);
         var backup = new ScheduledBackup
         {
             Name = ScheduleRules.CreateName(options.Value.ClusterId ?? cluster.Value.ClusterId, now),

@@ -24,7 +24,11 @@ internal sealed class FolderBackupStore(string folder, Func<string, long, bool> 
             while (await source.ReadAtLeastAsync(buffer, buffer.Length, false, cancellationToken).ConfigureAwait(false) is > 0 and var read)
             {
                 if (!hasRoom(folder, read))
-                    throw new IOException($"The disk of '{folder}' is nearly full. Free some space, or keep fewer backups.");
+                {
+                    throw new IOException($"The disk of '{folder}' is nearly full. Free some space, or keep fewer backups: "
+                        + "it needs room for the kept ones, which are at least one, and for a new one.");
+                }
+
                 await file.WriteAsync(buffer.AsMemory(0, read), cancellationToken).ConfigureAwait(false);
                 if (file.Position % FlushBytes == 0)
                     DiskWork.Flush(file);

@@ -78,12 +78,18 @@ internal sealed class ScheduleRules
         return (now > from ? now - from : TimeSpan.Zero, now > limit);
     }
 
-    /// <summary>Records the running backup as good, and discards the backups that are no longer kept. Only this expires a backup.</summary>
+    /// <summary>Records the running backup as good, and discards the backups that are no longer kept.</summary>
     public void Succeed(BackupLedger ledger, ScheduledBackup backup, DateTimeOffset now)
     {
         (ledger.Running, ledger.Failures, ledger.FailedTicks, ledger.Failure) = (null, 0, 0, "");
         ledger.Good.Add(backup);
+        Expire(ledger, now);
+    }
 
+    /// <summary>Discards the good backups that no option keeps. The newest one always stays.</summary>
+    /// <returns>True if there were any.</returns>
+    public bool Expire(BackupLedger ledger, DateTimeOffset now)
+    {
         // The order of the ledger counts, and only periods with a backup. So neither a wrong clock nor an outage expires all.
         var newestFirst = ledger.Good.Reverse().ToList();
         var kept = newestFirst.Take(_options.KeepLast)
@@ -94,11 +100,14 @@ internal sealed class ScheduleRules
             .ToHashSet();
 
         // After a much lower retention, the rest expires with the next backups.
-        foreach (var expired in ledger.Good.Where(good => !kept.Contains(good.Name)).Take(MaxDiscarded / 2).ToList())
+        var expired = ledger.Good.Where(good => !kept.Contains(good.Name)).Take(MaxDiscarded / 2).ToList();
+        foreach (var backup in expired)
         {
-            ledger.Good.Remove(expired);
-            Discard(ledger, expired, now);
+            ledger.Good.Remove(backup);
+            Discard(ledger, backup, now);
         }
+
+        return expired.Count > 0;
     }
 
     /// <summary>Records that the running backup has failed, and discards its file.</summary>
