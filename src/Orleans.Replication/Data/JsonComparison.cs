@@ -177,6 +177,8 @@ internal static partial class JsonComparison
     private static DifferenceKind? CompareScalars(JsonElement given, JsonElement kept)
     {
         var (text, read) = (given.ToString(), kept.ToString());
+        if ((given.ValueKind, kept.ValueKind) is (JsonValueKind.Null, JsonValueKind.Number or JsonValueKind.False))
+            return DifferenceKind.Changed;
         if (text == read || (IsBlank(given) && IsBlank(kept)))
             return null;
         return (given.ValueKind, kept.ValueKind) switch

@@ -32,6 +32,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
 
     private readonly Dictionary<Runtime.GrainType, GrainKeys> _keys = [];
 
+    private readonly Dictionary<ValueFormat, WholeNumbers> _numbers = [];
+
     private readonly ImportedNames? _names = services.GetService<RenamedTypes>()
         ?.ForImport(request.Classes.Select(pair => new TypeAlias(pair.Name, pair.Alias)));
 
@@ -190,8 +192,13 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
                 + "--unchecked stores only what 'value' has.");
         }
 
-        var value = line.Bytes ?? entry.Format.FromJson(line.Json);
-        value = _names?.Replace(value) ?? value;
+        if (line.Bytes is null && entry.Format.KnowsType)
+        {
+            var json = await NumbersOf(entry.Format).RewriteAsync(line.Json, cancellationToken).ConfigureAwait(false);
+            line = line with { Json = json };
+        }
+
+        var value = Renamed(line.Bytes ?? entry.Format.FromJson(line.Json));
         var frame = line.Frame is { } own ? own.Span : layout.Frame;
         var record = Valid(layout, line, (byte[])[.. frame, .. value.Span], frame.Length);
         if (AsksGrains)
@@ -199,6 +206,24 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
         if (!request.Writes && line is { Json.IsEmpty: false, Bytes: { } bytes })
             RequireAgreement(entry, bytes, line.Json);
         return record;
+    }
+
+    private ReadOnlyMemory<byte> Renamed(ReadOnlyMemory<byte> value) => _names?.Replace(value) ?? value;
+
+    private WholeNumbers NumbersOf(ValueFormat format) => _numbers.TryGetValue(format, out var known) ? known
+        : _numbers[format] = new((json, cancellationToken) => CanReadAsync(format, json, cancellationToken));
+
+    private async ValueTask<bool> CanReadAsync(ValueFormat format, ReadOnlyMemory<byte> json, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await format.CheckAsync(Renamed(format.FromJson(json)), cancellationToken).ConfigureAwait(false);
+            return true;
+        }
+        catch (FormatException)
+        {
+            return false;
+        }
     }
 
     private void RequireAgreement(DecodedEntry entry, ReadOnlyMemory<byte> bytes, ReadOnlyMemory<byte> json)

@@ -27,6 +27,16 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
     /// <summary>Each probe reads the whole value again.</summary>
     private const int MaxProbes = 64;
 
+    /// <summary>The defaults of value types. Dates come before times, because a date reads a time as one of today.</summary>
+    private static readonly byte[][] Defaults =
+    [
+        [.. "0"u8], [.. "{}"u8], [.. "\"0001-01-01T00:00:00Z\""u8], [.. "\"0001-01-01\""u8], [.. "\"00:00:00\""u8],
+        [.. "\"00000000-0000-0000-0000-000000000000\""u8],
+    ];
+
+    /// <summary>Whether the serializer reads null as the default of a value type, by the path of the member.</summary>
+    private readonly Dictionary<string, bool> _losesNull = [];
+
     /// <summary>Whether the serializer reads a member, by its path.</summary>
     private readonly Dictionary<(string Member, bool IsBlank), bool> _isRead = [];
 
@@ -133,6 +143,23 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
         return difference.Given.ValueKind == JsonValueKind.False;
     }
 
+    /// <summary>
+    /// A serializer that skips nulls and defaults leaves out both <c>null</c> and the <c>0</c> of an <c>int</c>, but writes the
+    /// <c>0</c> of an <c>int?</c>. So a member cannot hold null if a default in its place gives the same result.
+    /// </summary>
+    private async Task<bool> LosesNullAsync(
+        ReadOnlyMemory<byte> given, ReadOnlyMemory<byte> kept, JsonElement member, CancellationToken cancellationToken)
+    {
+        foreach (var other in Defaults)
+        {
+            var result = await rewrite(With(given.Span, member, other), cancellationToken).ConfigureAwait(false);
+            if (!result.IsEmpty)
+                return result.Span.SequenceEqual(kept.Span);
+        }
+
+        return false;
+    }
+
     private async Task<Misreading?> CompareAsync(
         ReadOnlyMemory<byte> given, ReadOnlyMemory<byte> kept, ReadOnlyMemory<byte> original, CancellationToken cancellationToken)
     {
@@ -141,7 +168,7 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
         var edits = before is null
             ? null
             : JsonComparison.Compare(one.RootElement, before.RootElement).Select(edit => edit.Path).ToHashSet();
-        var (worst, probes) = (default(Misreading), 0);
+        var (worst, probes, nullProbes) = (default(Misreading), 0, 0);
         foreach (var difference in JsonComparison.Compare(one.RootElement, other.RootElement))
         {
             // A member that was not edited may follow one that was. A lost reference is no such member.
@@ -150,7 +177,18 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
             var member = (difference.Member, JsonComparison.IsBlank(difference.Given));
             if (!_isRead.ContainsKey(member) && probes++ < MaxProbes)
                 _isRead[member] = await IsReadAsync(given, kept, difference, cancellationToken).ConfigureAwait(false);
-            var found = Judge(difference, _isRead.GetValueOrDefault(member, true), edits?.Contains(difference.Path) == true);
+            var isRead = _isRead.GetValueOrDefault(member, true);
+            var isSkippedNull = isRead && difference is { Kind: DifferenceKind.Missing, Given.ValueKind: JsonValueKind.Null };
+            if (isSkippedNull && !_losesNull.ContainsKey(member.Member) && nullProbes++ < MaxProbes)
+            {
+                _losesNull[member.Member] =
+                    await LosesNullAsync(given, kept, difference.Given, cancellationToken).ConfigureAwait(false);
+            }
+
+            var found = isSkippedNull && _losesNull.GetValueOrDefault(member.Member)
+                ? new(Severity.Doubt, $"'{member.Member}' is null, but its type cannot hold that: the grain would read its "
+                    + "default. Write a value, or leave the member out.")
+                : Judge(difference, isRead, edits?.Contains(difference.Path) == true);
             worst = worst is null || found?.Severity > worst.Severity ? found : worst;
         }
 

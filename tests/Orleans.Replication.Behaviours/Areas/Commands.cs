@@ -67,6 +67,31 @@ public static class Commands
         await NoteCodesAsync(facts, tool, target, "import all.jsonl", "import all.jsonl --keep-existing");
     }
 
+    /// <summary>A member that can hold null takes it, and a decimal keeps its digits.</summary>
+    [Behaviour]
+    public static async Task ImportedNullsAndFractions(Facts facts, Tool tool)
+    {
+        await using var cluster = await Cluster.StartAsync();
+        await File.WriteAllTextAsync(
+            Path.Combine(cluster.Folder, "in.jsonl"),
+            """{"grain":"offer/1","name":"offer","value":{"Price":20.00,"Limit":null,"Remark":null,"Ends":null}}""");
+        await tool.OutputAsync(cluster, "import in.jsonl");
+        facts.Note("imported", await cluster.Grain<IOfferGrain>("1").Describe());
+    }
+
+#if SINCE_0_3
+    /// <summary>The silo whose own disk is nearly full is not needed for writes.</summary>
+    [Behaviour]
+    public static async Task SiloWithLowDiskGoes(Facts facts, Tool tool)
+    {
+        await using var cluster = await Cluster.StartAsync(silos: 3, configure: silo =>
+            silo.Configure<Orleans.Configuration.RaftReplicationOptions>(options => options.MinFreeDiskBytes =
+                options.DataDirectory?.EndsWith("silo-2", StringComparison.Ordinal) == true ? 1L << 60 : 0));
+        await NoteCodesAsync(facts, tool, cluster, "can-stop silo-2 --wait 2min", "members remove silo-2 --timeout 2min");
+        await cluster.Group.State<int>(facts).WriteAsync(1);
+    }
+#endif
+
     [Behaviour]
     public static async Task BackupAndRestore(Facts facts, Tool tool)
     {
@@ -125,4 +150,24 @@ public static class Commands
         _ when node?.GetValueKind() is JsonValueKind.True or JsonValueKind.False => [(path, "Boolean")],
         _ => [(path, $"{node?.GetValueKind() ?? JsonValueKind.Null}")],
     };
+}
+
+public interface IOfferGrain : IGrainWithStringKey
+{
+    Task<string> Describe();
+}
+
+[GenerateSerializer, Alias("Offer")]
+public sealed class Offer
+{
+    [Id(0)] public decimal Price { get; set; }
+    [Id(1)] public int? Limit { get; set; }
+    [Id(2)] public string? Remark { get; set; }
+    [Id(3)] public DateTime? Ends { get; set; }
+}
+
+[GrainType("offer")]
+public sealed class OfferGrain([PersistentState("offer")] IPersistentState<Offer> offer) : Grain, IOfferGrain
+{
+    public Task<string> Describe() => Task.FromResult(JsonSerializer.Serialize(offer.State));
 }

@@ -130,6 +130,12 @@ public sealed class Bill
     [Id(6)] public DayOfWeek Day { get; set; }
     [Id(7)] public bool IsPaid { get; set; }
     [Id(8)] public Payment? Payment { get; set; }
+    [Id(9)] public int Count { get; set; }
+    [Id(10)] public int? Limit { get; set; }
+    [Id(11)] public List<short>? Sizes { get; set; }
+    [Id(12)] public Guid Id { get; set; }
+    [Id(13)] public string? Remark { get; set; }
+    [Id(14)] public DateTime? PaidAt { get; set; }
 }
 
 [GenerateSerializer, Alias("payment")]

@@ -104,6 +104,17 @@ public sealed class ValueTests(ValuesSilo shared)
     [InlineData("""{"Weight":16777217}""")]
     [InlineData("""{"Points":2.7}""")]
     [InlineData("""{"Points":0.4}""")]
+    [InlineData("""{"Count":1500.5}""")]
+    [InlineData("""{"Count":1e-40}""")]
+    [InlineData("""{"Count":3e9}""")]
+    [InlineData("""{"Count":null}""")]
+    [InlineData("""{"Total":null}""")]
+    [InlineData("""{"IsPaid":null}""")]
+    [InlineData("""{"Day":null}""")]
+    [InlineData("""{"Due":null}""")]
+    [InlineData("""{"Term":null}""")]
+    [InlineData("""{"Id":null}""")]
+    [InlineData("""{"Sizes":[1,null]}""")]
     [InlineData("""{"Points":9007199254740993.0}""")]
     [InlineData("""{"Points":2.0,"Points":3.0}""")]
     [InlineData("""{"Points":2,"points":3}""")]
@@ -132,6 +143,31 @@ public sealed class ValueTests(ValuesSilo shared)
 
         var bill = await _silo.Grains.GetGrain<IBillGrain>("spelled").Read(name);
         Assert.Equal((19.9m, 2, 1, DayOfWeek.Monday, true), (bill.Total, bill.Points, bill.Due.Month, bill.Day, bill.IsPaid));
+    }
+
+    [Theory]
+    [InlineData("json")]
+    [InlineData("state")]
+    public async Task Whole_numbers_fit_integers_and_null_fits_only_what_can_hold_it(string name)
+    {
+        const string Whole = """{"Total":20.00,"Count":1500.0,"Limit":1.5e3,"Sizes":[1.0,2,-3E0],"Day":1.0}""";
+        const string Nulls = """{"Count":7.0,"Limit":null,"Sizes":null,"Remark":null,"PaidAt":null,"Payment":null}""";
+
+        await _silo.SucceedAsync(
+            "import", _silo.Save(Line("whole1", name, Whole), Line("whole2", name, Whole), Line("whole3", name, Nulls)));
+        await _silo.FailAsync(2, "Count", "state", "put", _silo.Save(Line("whole4", name, """{"Count":null}""")));
+        await _silo.FailAsync(2, "2.5", "state", "put", _silo.Save(Line("whole4", name, """{"Count":1.0,"Limit":2.5}""")));
+        await _silo.SucceedAsync("state", "put", _silo.Save(Line("whole4", name, Whole)));
+
+        foreach (var key in (string[])["whole1", "whole2", "whole4"])
+        {
+            var bill = await _silo.Grains.GetGrain<IBillGrain>(key).Read(name);
+            Assert.Equal((20m, (byte)2, 1500, (int?)1500, DayOfWeek.Monday),
+                (bill.Total, bill.Total.Scale, bill.Count, bill.Limit, bill.Day));
+            Assert.Equal([1, 2, -3], bill.Sizes!);
+        }
+
+        Assert.True(await _silo.Grains.GetGrain<IBillGrain>("whole3").Read(name) is { Count: 7, Limit: null, Remark: null });
     }
 
     [Theory]
