@@ -113,6 +113,7 @@ public sealed class GatewayDiscoveryTests
         var error = await Assert.ThrowsAsync<SiloUnavailableException>(() => Provider(cluster, cluster.Peer(0)).GetGatewaysAsync().WaitAsync(Deadline));
 
         Assert.Contains("Set RaftClusteringOptions.ServeGateways on the silos", error.Message, StringComparison.Ordinal);
+        Assert.Contains("the same GatewayToken", error.Message, StringComparison.Ordinal);
     }
 
     [Fact]

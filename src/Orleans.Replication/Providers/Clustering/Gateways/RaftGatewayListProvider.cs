@@ -21,6 +21,11 @@ namespace Orleans.Replication.Providers.Clustering.Gateways;
 /// </summary>
 internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
 {
+    private const string HowToAdmit =
+        $"Give the silos and this client the same {nameof(RaftReplicationOptions.GatewayToken)}, which allows only grain calls. "
+        + $"Set {nameof(RaftClusteringOptions)}.{nameof(RaftClusteringOptions.ServeGateways)} on the silos only if everyone may "
+        + "read the addresses of the gateways.";
+
     private const int MaxParallelRequests = 3;
 
     /// <summary>The time after which the next silo is asked in parallel.</summary>
@@ -174,9 +179,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
                 if (reply.Failure is { } failure)
                 {
                     throw new InvalidDataException(failure.Kind == FailureKind.NotAllowed && !_token.IsSet
-                        ? $"The silo serves only clients with its {nameof(RaftReplicationOptions.AccessToken)}. "
-                            + $"Set {nameof(RaftClusteringOptions)}.{nameof(RaftClusteringOptions.ServeGateways)} on the silos, "
-                            + "or give the token to the client."
+                        ? $"The silo serves only clients with a token. {HowToAdmit}"
                         : failure.Message);
                 }
 
@@ -209,7 +212,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
     private string Explain(Exception error) => error switch
     {
         OperationCanceledException => $"The silo did not answer within {_options.RequestTimeout}, or another silo answered first.",
-        ServiceRefusedException => $"{error.Message} Set {nameof(RaftClusteringOptions)}.{nameof(RaftClusteringOptions.ServeGateways)} on the silos to accept connections from clients.",
+        ServiceRefusedException => $"{error.Message} {HowToAdmit}",
         _ => error.Message,
     };
 
