@@ -40,7 +40,7 @@
 #   build/bench.sh overload [--impatient] [--one-process] 30,000 callers on silos with the heap of a small container, beside their peak rate
 #   build/bench.sh groups [--shards N...]                 what idle shards cost three silos: start, processor time, memory
 #   build/bench.sh data [COUNT]                           a million states of 1 KiB on three silos, with the tool: import, list, export, backup, the move to 16 shards
-#                                                         under load, and a restore; each with its time and the peak memory of tool and silos
+#                                                         under load, a restore, and the deletion by type; each with its time and the peak memory of tool and silos
 #   build/bench.sh data [COUNT] --replace                 only its last step: replaces a dictionary of COUNT items, and one of a tenth
 #   build/bench.sh against COMMIT data [COUNT]            only its import, with the silos and the tool of this commit and of another one in turn
 set -euo pipefail

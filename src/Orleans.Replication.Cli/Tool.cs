@@ -33,7 +33,7 @@ internal sealed class Tool : InvocationConfiguration
 
         Commands for a running silo, over the network (--at): status, catalog, move, members, shards, incarnations, settings,
         can-stop, stores, streams, raise-version, transfer, snapshot, compact, backup.
-        Commands for the data of grains: state list, state get, state put, state delete, usage, export, import.
+        Commands for the data of grains: state list, state get, state put, state delete, state delete-all, usage, export, import.
         Commands for local files, while the silo is stopped: keygen, verify, restore, migrate, log dump, recover, quarantine undo.
 
         Exit codes: 0 done; 1 not done, see the message; 2 wrong arguments; 3 damage found; 4 the silo cannot be reached or is not ready: retry.

@@ -111,12 +111,8 @@ internal sealed class MoveCommand : RemoteCommand
             .ConfigureAwait(false);
         foreach (var warning in plan.Warnings)
             await errors.WriteLineAsync($"- {warning}").ConfigureAwait(false);
-        if (isConfirmed)
-            return;
-        await errors.WriteAsync("Start the move? [y/N] ").ConfigureAwait(false);
-        var answer = await Task.Run(Console.ReadLine, cancellationToken).WaitAsync(cancellationToken).ConfigureAwait(false);
-        if (answer?.Trim().ToUpperInvariant() is not ("Y" or "YES"))
-            throw new AdminException(ExitCodes.NotDone, "Nothing was changed. In a script, add --yes.");
+        if (!isConfirmed)
+            await Confirmation.RequireAsync("Start the move?", errors, cancellationToken).ConfigureAwait(false);
     }
 
     /// <summary>Shows the progress until the move has ended. A silo that does not answer gets the time of <c>--timeout</c>.</summary>

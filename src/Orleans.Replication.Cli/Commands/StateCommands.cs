@@ -17,6 +17,7 @@ internal sealed class StateCommands : Command
         Subcommands.Add(new StateGetCommand());
         Subcommands.Add(new StatePutCommand());
         Subcommands.Add(new StateDeleteCommand());
+        Subcommands.Add(new StateDeleteAllCommand());
     }
 
     public static Argument<string> OptionalName()

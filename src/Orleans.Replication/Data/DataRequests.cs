@@ -71,6 +71,12 @@ internal sealed partial class DataRequests(
                 return new();
             case DataRequest.KindOneofCase.Delete:
                 return await DeleteAsync(call.Peer, request.Delete, reader, writer, cancellationToken).ConfigureAwait(false);
+            case DataRequest.KindOneofCase.DeleteAll:
+                call.MayHaveChanged = request.DeleteAll.Deletes;
+                if (request.DeleteAll.Deletes)
+                    LogDeleteAll(call.Peer, request.DeleteAll);
+                return await new TypeDeletion(reader.Map, routes, writer, new(services, time, _logger), services)
+                    .RunAsync(request.DeleteAll, answer.SendProgressAsync, cancellationToken).ConfigureAwait(false);
             default:
                 throw new RpcException(FailureKind.Invalid, "This silo's version does not know the request. Update the silo.");
         }
@@ -152,8 +158,7 @@ internal sealed partial class DataRequests(
         }
 
         await moves.PrepareChangeAsync([entry], cancellationToken).ConfigureAwait(false);
-        var isInOtherStore = !layout.Tombstone.IsEmpty && new[] { DataNames.MoveIn, DataNames.MoveOut }
-            .Any(kind => routes.View.Catalog.Find(DataNames.Of(kind, entry.Provider)) is not null);
+        var isInOtherStore = RunningMoves.NeedsTombstone(routes, layout, entry.Provider);
         if (isInOtherStore && layout.IsCleared(head.Value))
         {
             throw new RpcException(
@@ -188,6 +193,9 @@ internal sealed partial class DataRequests(
     [LoggerMessage(Level = LogLevel.Warning, Message = "{Peer} imports data into {Groups}.")]
     private partial void LogImport(string peer, IEnumerable<string> groups);
 
+    [LoggerMessage(Level = LogLevel.Warning, Message = "{Peer} deletes all entries that match {Filter}.")]
+    private partial void LogDeleteAll(string peer, DeleteAllRequest filter);
+
     [LoggerMessage(Level = LogLevel.Warning, Message = "{Peer} has {Change} {Entry}.")]
     private partial void LogChanged(string peer, string change, EntryId entry);
 
@@ -206,6 +214,9 @@ internal sealed partial class DataRequests(
             lock (_lock)
                 return new(_sending = SendAfterAsync(_sending, response));
         }
+
+        public ValueTask SendProgressAsync(long done) =>
+            SendAsync(new() { Chunk = Google.Protobuf.ByteString.CopyFromUtf8(FormattableString.Invariant($"{done}\n")) });
 
         public async Task<DataReply> WaitAsync(Task<DataReply> work)
         {

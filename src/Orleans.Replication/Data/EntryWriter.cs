@@ -51,7 +51,7 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
     public async Task<bool> ClearAsync(EntryPlace place, long expected, CancellationToken cancellationToken)
     {
         var command = new Command(place.Layout.Table, place.Head, place.Layout.Tombstone, expected);
-        var result = await routes.ClientOf(place.Group).ProposeAsync(command, cancellationToken).ConfigureAwait(false);
+        var result = await CreateLoad(place.Group).ProposeAsync(command, cancellationToken).ConfigureAwait(false);
         return result.Status == CommandStatus.Ok;
     }
 

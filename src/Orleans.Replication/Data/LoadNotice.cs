@@ -39,7 +39,7 @@ internal sealed partial class LoadNotice(IServiceProvider services, TimeProvider
             await TryAsync("the silos", ClusterTimeout, async () => candidates = await NarrowAsync(grains).ConfigureAwait(false))
                 .ConfigureAwait(false);
         await Parallel.ForEachAsync(
-            candidates.TakeWhile(_ => Volatile.Read(ref _failures) < MaxFailures),
+            candidates.Where(grain => MayExist(grain.Type)).TakeWhile(_ => Volatile.Read(ref _failures) < MaxFailures),
             new ParallelOptions { MaxDegreeOfParallelism = MaxParallel },
             (grain, _) => TryAsync(grain, GrainTimeout, () => DeactivateAsync(grain))).ConfigureAwait(false);
         foreach (var kind in areNew ? [] : DataKinds.All)
@@ -49,6 +49,10 @@ internal sealed partial class LoadNotice(IServiceProvider services, TimeProvider
 
     /// <summary>Orleans cannot look up one grain of a generic class.</summary>
     private static bool IsGeneric(GrainType type) => GenericGrainType.TryParse(type, out _);
+
+    /// <summary>False if no silo has the class, for example after it was removed. Then none of its grains is active.</summary>
+    private bool MayExist(GrainType type) => IsGeneric(type) || services.GetRequiredService<IClusterManifestProvider>().Current
+        .AllGrainManifests.Any(manifest => manifest.Grains.ContainsKey(type));
 
     /// <summary>Leaves out the grains that are not active, if listing the active ones is cheaper than a call for each.</summary>
     private async Task<IEnumerable<GrainId>> NarrowAsync(HashSet<GrainId> grains)
@@ -81,7 +85,7 @@ internal sealed partial class LoadNotice(IServiceProvider services, TimeProvider
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
-            // For example, no silo has the grain class, or the grain is busy.
+            // For example, the grain is busy.
             LogNotNotified(error, holder);
             Interlocked.Increment(ref _failures);
         }

@@ -29,7 +29,8 @@ internal sealed class DataCommand : Command
 
     private readonly Option<bool> _replace = new("--replace") { Description = "Only measures the replacement of a dictionary." };
 
-    public DataCommand() : base("data", "Measures import, list, export, backup, move, restore and replacement on three silos.")
+    public DataCommand()
+        : base("data", "Measures import, list, export, backup, move, restore, deletion and replacement on three silos.")
     {
         Options.Add(_work);
         Arguments.Add(_count);
@@ -150,6 +151,9 @@ internal sealed class DataCommand : Command
             steps.Add(await cluster.MeasureAsync("restore, with the start", count, () => cluster.StartAsync(cancellationToken)));
             await cluster.RunToolAsync(["export", output], null, cancellationToken);
             CompareExport("The export after the restore");
+            await MeasureAsync(cluster, "delete by type", ["state", "delete-all", "--type", GrainType, "--yes"]);
+            await cluster.RunToolAsync(["export", output], null, cancellationToken);
+            Require("The states after the deletion", DigestOf(File.ReadLines(output)).Count, 0);
         }
 
         steps.AddRange(await ReplaceAsync(work, count, cancellationToken));

@@ -37,6 +37,7 @@ public sealed class DataProcedureTests : IAsyncLifetime
     [Trait(Procedure.Trait, "operate/your-data.md#list")]
     [Trait(Procedure.Trait, "operate/your-data.md#get-and-put")]
     [Trait(Procedure.Trait, "operate/your-data.md#delete")]
+    [Trait(Procedure.Trait, "operate/your-data.md#delete-a-grain-type")]
     [Trait(Procedure.Trait, "operate/your-data.md#bring-back-one-grain")]
     [Trait(Procedure.Trait, "operate/your-data.md#export-and-import")]
     [Trait(Procedure.Trait, "operate/catalog.md#change-a-place-on-purpose")]
@@ -94,7 +95,13 @@ public sealed class DataProcedureTests : IAsyncLifetime
         await AssertCartAsync("rice");
         await Manual.RunAsync("put --etag", ("2210", await ReadEtagAsync()));
         await AssertCartAsync("tea");
-        await Manual.RunAsync("state delete", ("1041", await ReadEtagAsync()));
+        await Manual.RunAsync("state delete cart", ("1041", await ReadEtagAsync()));
+        await AssertCartAsync("");
+        await Manual.RunAsync("--overwrite");
+        await AssertCartAsync("tea");
+
+        // No terminal answers the question.
+        await Manual.RunAsync("delete-all", ("trial", "cart"), ("--prefix", "--prefix=eu-"), ("eu-", "--yes"));
         await AssertCartAsync("");
         await Manual.RunAsync("--overwrite");
         await AssertCartAsync("tea");

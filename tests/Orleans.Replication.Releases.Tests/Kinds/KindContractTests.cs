@@ -110,6 +110,60 @@ public sealed class KindContractTests(KindsSilo shared) : IClassFixture<KindsSil
         }
     }
 
+    [Theory]
+    [MemberData(nameof(Kinds))]
+    public async Task Entries_in_use_are_deleted_by_type_and_prefix(string kind)
+    {
+        var (sample, prefix) = (KindSample.Of(kind), $"bulk-{kind}-a");
+        string[] keys = [prefix, $"{prefix}1", $"bulk-{kind}-b"];
+        foreach (var key in keys)
+            await sample.AddAsync(_silo, key, "1");
+        var type = (await _silo.Get<IStateListing>().ListAsync(new StateFilter { KeyPrefix = prefix }).FirstAsync()).Grain.Type;
+
+        var printed = await _silo.SucceedAsync("state", "delete-all", "--type", $"{type}", "--prefix", prefix, "--yes");
+
+        Assert.Contains($"{sample.Provider}: 2", printed, StringComparison.Ordinal);
+        using (var pin = _silo.Get<IReplicationHost>().GetGroup(ReplicationGroups.Default).Pin())
+        {
+            Assert.DoesNotContain(
+                pin.Table(DataKinds.Of(kind)!.Table).Scan(default),
+                row => row.Key.Span.IndexOf(System.Text.Encoding.UTF8.GetBytes(prefix)) >= 0);
+        }
+
+        Assert.Equal(["", "", "1"], await Task.WhenAll(keys.Select(key => sample.ReadAsync(_silo, key))));
+    }
+
+    [Fact]
+    public async Task A_deletion_by_type_shows_its_counts_and_needs_a_yes()
+    {
+        // More than a batch, and several pages of a scan.
+        const int Count = 9000;
+        string[] command = ["state", "delete-all", "--type", "trial"];
+        var grains = Enumerable.Range(0, Count).Select(key => $"trial/{key}").Append("trials/1").Append("tria/l1");
+        await _silo.SucceedAsync("import", _silo.Save(grains
+            .Select(grain => $$"""{"provider":"storage/plain","grain":"{{grain}}","name":"x","value":{} }""")
+            .Append("""{"provider":"storage/plain","grain":"trial/cleared","name":"x","cleared":true}""")));
+
+        await _silo.FailAsync(2, "--prefix is empty", [.. command, "--prefix", "", "--yes"]);
+        await _silo.FailAsync(2, "not a grain type of the application", "state", "delete-all", "--type", "sys.stream", "--yes");
+        await _silo.FailAsync(0, "No entry", [.. command, "--name", "y"]);
+        await _silo.FailAsync(0, "No entry", [.. command, "--provider", "reminders"]);
+        using (var unconfirmed = DataSilo.StartTool([.. command, .. _silo.At]))
+        {
+            unconfirmed.StandardInput.Close();
+            Assert.Matches(
+                @"(?s)storage/plain: 9\D?000, and the records of 1 cleared.*Nothing was changed",
+                await unconfirmed.StandardError.ReadToEndAsync());
+        }
+
+        var result = JsonNode.Parse(await DataSilo.PipeAsync("y\n", [.. command, "--json", .. _silo.At]))!;
+
+        Assert.Equal((Count, false), ((int)result["deleted"]!, (bool)result["mayBeActive"]!));
+        await _silo.FailAsync(0, "No entry", command);
+        foreach (var type in (string[])["trials", "tria"])
+            Assert.Equal(1, await _silo.Get<IStateListing>().ListAsync(GrainType.Create(type)).CountAsync());
+    }
+
     [Fact]
     public async Task All_kinds_are_moved_fenced_backed_up_and_restored()
     {

@@ -29,6 +29,7 @@ internal static class Stores
         await terminal.RequireAsync($"backup {backup}");
         foreach (var command in (string[])["state list", $"export {terminal.NewFile()} --from {backup}", $"state get {kept} --from {backup}"])
             await RefuseAsync(command, "has not copied all data");
+        await RefuseAsync("state delete-all --type stored --yes", "has not copied all data");
         await File.WriteAllTextAsync(line, $$"""{"grain":"{{late}}","name":"stored","value":{"All":[1]} }""");
         await RefuseAsync($"import {line}", "exist already");
         await DeleteAsync(early);
