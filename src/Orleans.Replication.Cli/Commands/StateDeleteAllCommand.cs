@@ -33,7 +33,7 @@ internal sealed class StateDeleteAllCommand : DataCommand
         var request = RequestOf(arguments);
         var reply = await client.AskDataAsync(new() { DeleteAll = request }, destination: null, cancellationToken)
             .ConfigureAwait(false);
-        var total = reply.DeleteAll.Providers.Sum(count => count.Entries + count.Cleared);
+        var total = reply.DeleteAll.Providers.Sum(SizeOf);
         foreach (var line in Describe(request, reply.DeleteAll, total))
             Note(arguments, line);
         if (total > 0)
@@ -47,20 +47,41 @@ internal sealed class StateDeleteAllCommand : DataCommand
             reply = await DeleteAsync(client, new(request) { Deletes = true }, total, cancellationToken).ConfigureAwait(false);
         }
 
-        var (deleted, changed) = (reply.DeleteAll.Providers.Sum(count => count.Entries), reply.DeleteAll.Changed);
-        var providers = reply.DeleteAll.Providers.Select(count => new { count.Provider, Deleted = count.Entries, count.Cleared });
-        report.Write(
-            new { Deleted = deleted, Changed = changed, reply.MayBeActive, Providers = providers },
-            people => people.Line($"Deleted {deleted:N0} entries."
-                + (reply.MayBeActive
-                    ? " Some grains did not answer. If they are active, they keep their copies until a write fails."
-                    : "")));
-        if (changed == 0)
-            return ExitCodes.Done;
-        Note(arguments, $"Entries that stay, because they were written meanwhile: {changed:N0}. "
-            + "Stop the callers of these grains, and repeat the command.");
-        return ExitCodes.NotDone;
+        return Finish(reply, arguments, report);
     }
+
+    private static int Finish(DataReply reply, ParseResult arguments, Report report)
+    {
+        var (counts, changed) = (reply.DeleteAll.Providers, reply.DeleteAll.Changed);
+        var (deleted, waiting) = (counts.Sum(count => count.Entries), counts.Sum(count => count.Waiting));
+        report.Write(
+            new
+            {
+                Deleted = deleted,
+                Left = changed + waiting,
+                UncertainRows = counts.Sum(count => count.Uncertain),
+                reply.MayBeActive,
+                Providers = counts.Select(count => new { count.Provider, Deleted = count.Entries, count.Cleared }),
+            },
+            people => people.Line($"Deleted {deleted:N0} entries." + (reply.MayBeActive
+                ? " Some grains did not answer. If they are active, they keep their copies until a write fails."
+                : "")));
+        if (changed > 0)
+        {
+            Note(arguments, $"Entries that stay, because they were written meanwhile: {changed:N0}. "
+                + "Stop the callers of these grains, and repeat the command.");
+        }
+
+        if (waiting > 0)
+        {
+            Note(arguments, $"Entries that stay in rows of a former store: {waiting:N0}. "
+                + "Repeat the command when the disks have room, on a silo that has their provider.");
+        }
+
+        return changed + waiting == 0 ? ExitCodes.Done : ExitCodes.NotDone;
+    }
+
+    private static long SizeOf(ProviderCount count) => count.Entries + count.Cleared + count.Waiting;
 
     private static IEnumerable<string> Describe(DeleteAllRequest request, DeleteAllReply found, long total)
     {
@@ -69,15 +90,20 @@ internal sealed class StateDeleteAllCommand : DataCommand
         yield return total > 0
             ? $"These entries of {grains} will be deleted:"
             : $"No entry of {grains} matches. 'usage' shows the providers and grain types that have data.";
-        foreach (var count in found.Providers.Where(count => count.Entries + count.Cleared > 0))
+        foreach (var count in found.Providers.Where(count => SizeOf(count) > 0))
         {
-            yield return $"  {count.Provider}: {count.Entries:N0}"
+            yield return $"  {count.Provider}: {count.Entries + count.Waiting:N0}"
+                + (count.Waiting > 0 ? $", of which {count.Waiting:N0} wait in rows of a former store" : "")
                 + (count.Cleared > 0 ? $", and the records of {count.Cleared:N0} cleared states" : "")
                 + (count.KeepsRecords ? ". Each leaves a small record, because another store may still have the state" : "");
         }
 
-        foreach (var count in found.Providers.Where(count => count.HasMovedIn))
-            yield return $"Rows that still wait in 'move-in/{count.Provider}' are not deleted. 'stores' counts them.";
+        foreach (var count in found.Providers.Where(count => count.Uncertain > 0))
+        {
+            yield return $"{count.Uncertain:N0} rows of a former store in {count.Provider} may belong to these grains. They are not "
+                + "deleted, because their grain is not certain. A grain takes its row at its first call.";
+        }
+
         if (total > 0)
             yield return "Active grains are deactivated. A grain that is called again starts empty. Only a backup can undo this.";
     }
@@ -98,9 +124,13 @@ internal sealed class StateDeleteAllCommand : DataCommand
         }
         catch (Exception error) when (error is AdminException or OperationCanceledException)
         {
+            // That sentence is only about the last command of the silo.
+            var reason = error is AdminException
+                ? error.Message.Replace(" Nothing was written.", "", StringComparison.Ordinal)
+                : "Interrupted.";
             throw new AdminException(
                 (error as AdminException)?.ExitCode ?? ExitCodes.NotDone,
-                $"{(error is AdminException ? error.Message : "Interrupted.")} The deletion is incomplete: {done:N0} of "
+                $"{reason} The deletion is incomplete: {done:N0} of "
                 + $"{total:N0} are done, and some more may be. Repeat the command to delete the rest.",
                 error);
         }

@@ -37,7 +37,10 @@ internal sealed class TypeDeletion(
         var filter = FilterOf(request);
         await _moves.PrepareReadAsync(filter, grain: null, cancellationToken).ConfigureAwait(false);
         var (reply, done) = (new DataReply { DeleteAll = new() }, 0L);
-        var found = new EntryReader(map, ScanByPagesAsync).ReadAsync(filter, grain: null, withValues: false, cancellationToken)
+        var reader = new EntryReader(map, ScanByPagesAsync);
+        foreach (var (_, waiting) in request.Deletes ? OpenWaiting(reader, filter) : [])
+            await PlaceAsync(waiting, filter, cancellationToken).ConfigureAwait(false);
+        var found = reader.ReadAsync(filter, grain: null, withValues: false, cancellationToken)
             .Where(record => record.Part is null && !(IsCleared(record) && KeepsRecord(record)));
         await foreach (var batch in found.Chunk(MaxBatch).WithCancellation(cancellationToken).ConfigureAwait(false))
         {
@@ -54,10 +57,12 @@ internal sealed class TypeDeletion(
             await progressed(done += batch.Length).ConfigureAwait(false);
         }
 
-        foreach (var provider in map.Select(filter.Provider).Where(one => !one.Layout.Tombstone.IsEmpty))
+        foreach (var (provider, waiting) in OpenWaiting(reader, filter))
         {
-            if (map.Catalog.Find(DataNames.Of(DataNames.MoveIn, provider.Name)) is not null)
-                CountOf(provider.Name, reply.DeleteAll).HasMovedIn = true;
+            var rows = await waiting.ReadAsync(filter, grain: null, cancellationToken).LongCountAsync(cancellationToken)
+                .ConfigureAwait(false);
+            var count = CountOf(provider, reply.DeleteAll);
+            (count.Waiting, count.Uncertain, count.KeepsRecords) = (rows, waiting.Uncertain, true);
         }
 
         return reply;
@@ -90,6 +95,28 @@ internal sealed class TypeDeletion(
         Parallel.ForEachAsync(
             heads, new ParallelOptions { MaxDegreeOfParallelism = atOnce, CancellationToken = cancellationToken },
             (head, _) => new(use(head)));
+
+    /// <summary>Gives the rows of a former store their records, so that they are deleted like other entries.</summary>
+    private static async Task PlaceAsync(IWaitingEntries waiting, StateFilter filter, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await Parallel.ForEachAsync(
+                waiting.ReadAsync(filter, grain: null, cancellationToken),
+                new ParallelOptions { MaxDegreeOfParallelism = MaxCommands, CancellationToken = cancellationToken },
+                (row, stop) => new(waiting.PlaceAsync(row.Entry, stop))).ConfigureAwait(false);
+        }
+        catch (ReplicationDiskFullException)
+        {
+            // The other entries make room. The reply counts the rows that are left.
+        }
+    }
+
+    private IEnumerable<(string Provider, IWaitingEntries Entries)> OpenWaiting(EntryReader reader, StateFilter filter) =>
+        from provider in map.Select(filter.Provider)
+        let waiting = provider.Layout.OpenWaiting(reader, provider, services)
+        where waiting is not null
+        select (provider.Name, waiting);
 
     private bool KeepsRecord(EntryRecord head) => RunningMoves.NeedsTombstone(routes, head.Layout, head.Entry.Provider);
 
@@ -146,7 +173,8 @@ internal sealed class TypeDeletion(
         EntryRecord[] heads, string group, Action<EntryRecord> changed, CancellationToken cancellationToken)
     {
         var (layout, keepsRecords) = (heads[0].Layout, KeepsRecord(heads[0]));
-        if (!keepsRecords && services.GetKeyedService<IRemovalNotes>(heads[0].Entry.Provider) is { } notes)
+        var notes = services.GetKeyedService<IRemovalNotes>(heads[0].Entry.Provider);
+        if (!keepsRecords && notes is not null)
         {
             await ForEachAsync(
                 heads, MaxCommands, head => notes.NoteRemovalAsync(head.Entry.Grain, head.Entry.Name, cancellationToken),
@@ -178,6 +206,8 @@ internal sealed class TypeDeletion(
                 : writer.ReplaceAsync(PlaceOf(head), [], head: null, head.Record.Version, cancellationToken);
             if (!await deleting.ConfigureAwait(false))
                 changed(head);
+            else if (notes is not null)
+                await notes.DropCopiesAsync(head.Entry.Grain, head.Entry.Name, CancellationToken.None).ConfigureAwait(false);
         }
     }
 }

@@ -56,12 +56,17 @@ internal static class Deletions
         var settings = Settings.Default(sim) with { Silos = 1, Store = StorePhase.Before, DeletesOnClear = true };
         var world = new ApplicationWorld(sim, settings, [Kind.Named("stored"), Kind.Named("reminded"), Kind.Named("placed")]);
         await world.StartAsync();
+
+        // With a slash in its key, a row waits for its grain.
+        var waiting = new Row(world.Deployment, world.Findings, Kind.Named("stored"), "north/1");
+        await waiting.CheckAsync();
         await world.Deployment.RestartAsync(settings with { Store = StorePhase.MovingIn });
         await world.Terminal.RequireAsync("stores --check");
 
-        foreach (var same in world.Users.Rows.GroupBy(row => row.Kind.Type).Where(same => same.Key != "placed"))
+        foreach (var same in world.Users.Rows.Append(waiting).GroupBy(row => row.Kind.Type).Where(same => same.Key != "placed"))
         {
-            await world.Terminal.RequireAsync($"state delete-all --type {same.Key} --yes");
+            var reply = await world.Terminal.RunAsync($"state delete-all --type {same.Key} --yes");
+            sim.Require(reply.IsDone && reply.Says("wait in rows") == (same.Key == "stored"), $"{reply}");
             foreach (var row in same)
             {
                 row.BeginReplacing(Content.Empty);
@@ -73,6 +78,7 @@ internal static class Deletions
         await world.Terminal.RequireAsync("stores compare move-in/reminders");
         await world.Terminal.RequireAsync("stores --check");
         await world.Users.CheckAsync(wakesAll: true);
+        await waiting.CheckAsync();
     }
 
     /// <summary>Returns the grain of each entry whose type starts with a text.</summary>
