@@ -69,7 +69,7 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         if (request.HasEtag && entries is [var only]
             && (request.Writes ? only.Head is not null || reply.SkipsRest : only.PartsBefore == 0))
         {
-            reply.Etag = (await writer.FindAsync(only.Place, cancellationToken).ConfigureAwait(false))?.Version ?? 0;
+            reply.Etag = await ReadETagAsync(only, cancellationToken).ConfigureAwait(false);
             if (request.Writes ? !_existing.IsEmpty : reply.Etag != request.Etag)
                 throw Conflict(only.Id, reply.Etag, request.Etag);
         }
@@ -80,6 +80,19 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
     private static CountedEntries Count(IEnumerable<DecodedEntry> entries) => entries.MinBy(entry => entry.Line) is { } first
         ? new() { Count = entries.Count(), FirstLine = first.Line, First = first.Id.ToString() }
         : new();
+
+    private async Task<long> ReadETagAsync(DecodedEntry entry, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return (await writer.FindAsync(entry.Place, cancellationToken).ConfigureAwait(false))?.Version ?? 0;
+        }
+        catch (ReplicationException) when (request.Writes && _existing.IsEmpty)
+        {
+            // The error of the read says that nothing was written.
+            throw new RpcException(FailureKind.Rejected, $"{entry.Id} was stored, but its new etag could not be read.");
+        }
+    }
 
     private async Task FindExistingAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
     {

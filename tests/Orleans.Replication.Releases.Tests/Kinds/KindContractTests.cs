@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
@@ -162,6 +163,22 @@ public sealed class KindContractTests(KindsSilo shared) : IClassFixture<KindsSil
         await _silo.FailAsync(0, "No entry", command);
         foreach (var type in (string[])["trials", "tria"])
             Assert.Equal(1, await _silo.Get<IStateListing>().ListAsync(GrainType.Create(type)).CountAsync());
+    }
+
+    [Fact]
+    public async Task A_put_that_cannot_read_its_new_etag_reports_that_it_has_stored()
+    {
+        const string Line = """{"grain":"digits/unread","name":"text","value":{"Text":"1"}}""";
+        var request = new ImportRequest { Writes = true, Etag = 0, Lines = Google.Protobuf.ByteString.CopyFromUtf8(Line) };
+        var (services, map) = (_silo.Get<IServiceProvider>(), (await _silo.Get<StateListing>().OpenAsync(default)).Map);
+        var reader = new EntryReader(map, (_, _, _) => throw new ReplicationUnavailableException("Nothing was written."));
+        var writer = new EntryWriter(reader, _silo.Get<DataRoutes>(), 1 << 20, canStage: true, TimeProvider.System);
+        var entries = await new LineDecoder(map, request, writer.MaxBytes, services).DecodeAsync(default);
+
+        var error = await Record.ExceptionAsync(() => new EntryImport(request, reader, writer, services).RunAsync(entries, default));
+
+        Assert.Contains("was stored, but", error?.Message, StringComparison.Ordinal);
+        Assert.Equal("1", await KindSample.Of("storage").ReadAsync(_silo, "unread"));
     }
 
     [Fact]
