@@ -24,7 +24,7 @@ internal sealed class ChurnCommand : Command
 
     private readonly WorkOption _work = new();
     private readonly Option<int> _callers =
-        new("--callers") { Description = "Cycles that run at once.", DefaultValueFactory = _ => 128 };
+        new("--callers") { Description = "Cycles that run at once.", DefaultValueFactory = _ => 64 };
     private readonly Option<int[]> _cycles = new("--cycles")
     {
         Description = "The numbers of cycles after which the silo is measured.",

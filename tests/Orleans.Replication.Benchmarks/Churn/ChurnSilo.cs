@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Security.Cryptography;
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
@@ -11,6 +12,7 @@ using Orleans.Replication.Providers.Transactions;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Recipes;
+using Orleans.Transactions;
 
 namespace Orleans.Replication.Benchmarks.Churn;
 
@@ -25,6 +27,9 @@ internal sealed class ChurnSilo(IServiceProvider services)
 
     private static readonly TimeSpan Lease = TimeSpan.FromHours(1);
     private static readonly TimeSpan StreamInactivity = TimeSpan.FromSeconds(5);
+
+    /// <summary>With the default, the group would refuse the bursts on a slow machine, and a cycle would end half done.</summary>
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
 
     /// <summary>How long the records must not change. It covers the end of idle streams, and the expiry of events.</summary>
     private static readonly TimeSpan QuietTime = 3 * StreamInactivity;
@@ -52,10 +57,24 @@ internal sealed class ChurnSilo(IServiceProvider services)
         .UseJsonJournalFormat(new DefaultJsonTypeInfoResolver())
         .AddRaftStreams(Streams, options =>
             (options.Retention, options.CheckpointInterval) = (TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1)))
+        .Configure<RaftReplicationOptions>(options => options.ProposalTimeout = Patience)
+        .Configure<SiloMessagingOptions>(options => options.ResponseTimeout = 5 * Patience)
         .Configure<GrainDirectoryOptions>(options => options.CacheSize = 1000)
         .Services.Configure<StreamPullingAgentOptions>(Streams, options => options.StreamInactivityPeriod = StreamInactivity);
 
-    public Task FillAsync() => Task.WhenAll(Enumerable.Range(0, OpenItems).Select(_ => _open.SetAsync(NewKey(), 1).AsTask()));
+    /// <summary>
+    /// Writes the live data: the open items, and 2 MiB that cannot be compressed. Without these, a backup would be mostly
+    /// RocksDB's list of files, which grows to 256 KiB before it is rewritten.
+    /// </summary>
+    public async Task FillAsync()
+    {
+        var live = services.GetRequiredService<IReplicationGroup>()
+            .GetDictionary(new DictionaryReference<int, byte[]>(GrainId.Create("requests", "all"), "live"));
+        for (var i = 0; i < 8; i++)
+            await live.SetAsync(i, RandomNumberGenerator.GetBytes(256 << 10));
+        for (var i = 0; i < OpenItems; i++)
+            await _open.SetAsync(NewKey(), 1);
+    }
 
     /// <summary>Runs cycles with new keys, and then deactivates their grains.</summary>
     public async Task RunAsync(int cycles, int callers, CancellationToken cancellationToken)
@@ -135,6 +154,22 @@ internal sealed class ChurnSilo(IServiceProvider services)
 
     private static string NewKey() => $"{Guid.NewGuid():N}";
 
+    /// <summary>Orleans aborts a transaction after ten seconds, whatever the other time limits are.</summary>
+    private static async Task TransactAsync(IBriefAccountGrain account)
+    {
+        for (var attempt = 1; ; attempt++)
+        {
+            try
+            {
+                await account.Live();
+                return;
+            }
+            catch (OrleansTransactionException) when (attempt < 5)
+            {
+            }
+        }
+    }
+
     private Task DeactivateAsync() => _grains.GetGrain<IManagementGrain>(0).ForceActivationCollection(TimeSpan.Zero);
 
     private SortedDictionary<string, int> CountRecords() => new(
@@ -151,7 +186,7 @@ internal sealed class ChurnSilo(IServiceProvider services)
             Brief<BriefGrain>().Live,
             Brief<BriefLedgerGrain>().Live,
             Brief<BriefNotebookGrain>().Live,
-            Get<IBriefAccountGrain>().Live,
+            () => TransactAsync(Get<IBriefAccountGrain>()),
             async () => _ = (await _open.SetAsync(key, 1), await _open.RemoveAsync(key)),
             async () => await gate.Release(key, (await gate.TryAcquire(key, Lease))!.Token),
             async () => await election.Resign(key, (await election.Campaign(key, Lease)).Term),
