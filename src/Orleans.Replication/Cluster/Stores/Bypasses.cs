@@ -14,6 +14,7 @@ namespace Orleans.Replication.Cluster.Stores;
 internal static class Bypasses
 {
     private const int MaxAccepted = 16;
+    private const int MaxExamples = 10;
 
     private const string Remedy = "The last registration with a name wins. Remove the other one, or add the Raft provider after it.";
 
@@ -61,10 +62,16 @@ internal static class Bypasses
         progress.AcceptedBypasses.Add(all);
     }
 
+    /// <summary>Returns what a status lists, with the silos as examples.</summary>
+    public static IEnumerable<ListedRows> List(MoveMark mark, StoreProgress progress, IReadOnlyList<string> silos) =>
+        from bypass in progress.OpenBypasses(silos)
+        group bypass.Key by bypass.Value into same
+        select new ListedRows { Kind = Describe(mark, same.Key), Remedy = Remedy, Examples = { same.Take(MaxExamples) } };
+
     /// <returns>Null if no bypass waits for the operator.</returns>
     public static string? Question(MoveMark mark, StoreProgress progress, IReadOnlyList<string> silos) =>
-        progress.OpenBypasses(silos) is [var first, ..] open
-            ? $"{Describe(mark, first.Value)}, on {string.Join(", ", open.Take(10).Select(bypass => bypass.Key))}. {Remedy} "
+        List(mark, progress, silos).FirstOrDefault() is { } first
+            ? $"{first.Kind}, on {string.Join(", ", first.Examples)}. {Remedy} "
                 + "Keep both stores until then. If that class passes the calls of your grains on to the Raft provider: "
                 + $"orleans-replication stores accept {CatalogConflict.ForShell(mark.Name)} --at ADDRESS"
             : null;

@@ -11,7 +11,8 @@ internal static class MoveReport
     public static StoreMoveStatus Describe(MoveMark mark, StoreProgress progress, MoveSilos silos, string? obstacle, bool isLast = false)
     {
         var (phase, summary) = Judge(mark, progress, silos, obstacle, isLast);
-        var unplaced = progress.Listed.Select(rows => new UnplacedRows(new(rows) { IsAccepted = progress.HasAccepted(rows) })).ToList();
+        var unplaced = progress.Listed.Select(rows => new ListedRows(rows) { IsAccepted = progress.HasAccepted(rows) })
+            .Concat(Bypasses.List(mark, progress, silos.All)).Select(rows => new UnplacedRows(rows)).ToList();
         return new()
         {
             Name = mark.Name,
