@@ -20,6 +20,7 @@ internal interface IRegistryRemoval : IGrainExtension
 }
 
 /// <inheritdoc cref="IRegistryRemoval"/>
+[Alias("Orleans.Replication.RegistryRemoval")]
 internal sealed class RegistryRemoval(IGrainContext grain, RegistryStates states, IServiceProvider services)
     : IRegistryRemoval
 {
