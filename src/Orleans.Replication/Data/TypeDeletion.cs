@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Stores;
@@ -37,7 +36,9 @@ internal sealed class TypeDeletion(
         var filter = FilterOf(request);
         await _moves.PrepareReadAsync(filter, grain: null, cancellationToken).ConfigureAwait(false);
         var (reply, done) = (new DataReply { DeleteAll = new() }, 0L);
-        var reader = new EntryReader(map, ScanByPagesAsync);
+
+        // A nearly full disk needs the space of deleted records back before it accepts further deletions.
+        var reader = new EntryReader(map, (group, scan, stop) => scan.RunByPagesAsync(routes.ClientOf(group), stop));
         foreach (var (_, waiting) in request.Deletes ? OpenWaiting(reader, filter) : [])
             await PlaceAsync(waiting, filter, cancellationToken).ConfigureAwait(false);
         var found = reader.ReadAsync(filter, grain: null, withValues: false, cancellationToken)
@@ -122,24 +123,6 @@ internal sealed class TypeDeletion(
 
     private EntryPlace PlaceOf(EntryRecord head) =>
         new(head.Layout, map.Find(head.Entry.Provider)!.GroupOf(head.Entry.Grain), head.Record.Key.ToArray());
-
-    /// <summary>
-    /// Reads each page from a new state of its group. One long scan would keep the deleted records in the files, and a
-    /// nearly full disk needs their space back before it accepts further deletions.
-    /// </summary>
-    private async IAsyncEnumerable<RecordPage> ScanByPagesAsync(
-        string group, RecordScan scan, [EnumeratorCancellation] CancellationToken cancellationToken)
-    {
-        while (true)
-        {
-            var page = await routes.ClientOf(group).ScanAsync(scan, cancellationToken).FirstAsync(cancellationToken)
-                .ConfigureAwait(false);
-            yield return page;
-            if (page.IsLast)
-                yield break;
-            scan = page.Records is [.., var last] ? scan.After(last.Key.Span) : scan;
-        }
-    }
 
     /// <returns>The entries that stay, because they have changed.</returns>
     private async Task<HashSet<EntryId>> DeleteAsync(EntryRecord[] heads, DataReply reply, CancellationToken cancellationToken)

@@ -43,6 +43,24 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
         return this with { Ranges = [.. rest.Select(range => range.First.Span.SequenceCompareTo(next) < 0 ? range with { First = next } : range)] };
     }
 
+    /// <summary>
+    /// Reads each page from a new state of a group. So the caller may take any time, and no old state keeps deleted records
+    /// in the files.
+    /// </summary>
+    /// <exception cref="ReplicationException">The group is unavailable, or the data has left it.</exception>
+    public async IAsyncEnumerable<RecordPage> RunByPagesAsync(
+        IGroupClient group, [EnumeratorCancellation] CancellationToken cancellationToken)
+    {
+        for (var rest = this; ;)
+        {
+            var page = await group.ScanAsync(rest, cancellationToken).FirstAsync(cancellationToken).ConfigureAwait(false);
+            yield return page;
+            if (page.IsLast)
+                yield break;
+            rest = page.Records is [.., var last] ? rest.After(last.Key.Span) : rest;
+        }
+    }
+
     /// <summary>Scans a replica of this silo. The state includes all writes that were acknowledged before.</summary>
     /// <exception cref="ReplicationException">The group is unavailable, or the data has left it.</exception>
     public async IAsyncEnumerable<RecordPage> RunAsync(RaftGroup group, [EnumeratorCancellation] CancellationToken cancellationToken)

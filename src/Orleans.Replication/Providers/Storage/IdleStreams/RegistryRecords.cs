@@ -29,21 +29,17 @@ internal sealed class RegistryRecords(
 
     public string Provider => provider;
 
-    /// <summary>
-    /// Each page is a scan of its own. So the caller may take any time, and pins no old state of a group.
-    /// </summary>
+    /// <summary>Returns the records page by page. The caller may take any time for each.</summary>
     /// <exception cref="ReplicationException">A group has not answered, or the data has moved.</exception>
     public async IAsyncEnumerable<List<RegistryRecord>> ReadAsync(
         [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         var range = RecordRange.Prefix(FieldWriter.Key().Text(provider).Bytes(registry.AsSpan()).ToKey());
+        var scan = new RecordScan(GrainStorageTable.TableName, [range]);
         foreach (var group in route.All())
         {
-            for (var scan = new RecordScan(GrainStorageTable.TableName, [range]); scan is not null;)
+            await foreach (var page in scan.RunByPagesAsync(group, cancellationToken).ConfigureAwait(false))
             {
-                var page = await group.ScanAsync(scan, cancellationToken).FirstAsync(cancellationToken)
-                    .ConfigureAwait(false);
-                scan = page.IsLast ? null : scan.After(page.Records[^1].Key.Span);
                 var records = new List<RegistryRecord>();
                 foreach (var record in page.Records)
                     records.Add(await DecodeAsync(record).ConfigureAwait(false));
