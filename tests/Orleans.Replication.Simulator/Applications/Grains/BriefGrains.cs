@@ -19,7 +19,7 @@ internal interface IBrief : IGrainWithStringKey
 
 [GrainDirectory(Settings.Directory)]
 internal sealed class BriefDataGrain(
-    [PersistentState("stored")] IPersistentState<Numbers> stored,
+    [PersistentState("brief")] IPersistentState<Numbers> stored,
     [ReplicatedState("state")] IReplicatedState<Numbers> state,
     [ReplicatedState("streamed", Settings.Group)] IReplicatedState<Numbers> streamed,
     [ReplicatedState("items")] IReplicatedDictionary<int, int> items,
