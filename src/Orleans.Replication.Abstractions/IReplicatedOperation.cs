@@ -48,14 +48,22 @@ public readonly partial struct OperationContext
     /// Deletes the state when the operation returns, as <c>ClearAsync</c> does. The caller still gets the result, and the
     /// state that the operation returns or has changed is ignored. If the operation throws, nothing is deleted.
     /// </summary>
-    /// <remarks>Does nothing if the context is not from a group, as when a unit test calls an operation directly.</remarks>
+    /// <remarks>Does nothing outside a group, as when a unit test calls an operation directly.</remarks>
     /// <exception cref="InvalidOperationException">
-    /// This is an operation of a dictionary. Remove its items instead: an empty dictionary has no record.
+    /// An operation has called another one without passing its context on. Or this is an operation of a dictionary.
+    /// Remove its items instead: an empty dictionary has no record.
     /// </exception>
     public void DeleteState()
     {
         if (Scope == OperationScope.OfDictionary)
             throw new InvalidOperationException("An operation of a dictionary has no state to delete. Remove its items instead.");
+        if (Scope is null && OperationScope.IsRunning)
+        {
+            throw new InvalidOperationException(
+                "DeleteState was called on an empty context. An operation that calls another one must take an "
+                + "OperationContext, and pass it on.");
+        }
+
         Scope?.DeletesState = true;
     }
 }
@@ -64,6 +72,10 @@ public readonly partial struct OperationContext
 internal sealed class OperationScope
 {
     public static readonly OperationScope OfDictionary = new();
+
+    /// <summary>True while this thread runs the operation of a state for a group.</summary>
+    [field: ThreadStatic]
+    public static bool IsRunning { get; set; }
 
     /// <summary>False if the operation gets the initial state because no record exists.</summary>
     public bool StateExists { get; init; }

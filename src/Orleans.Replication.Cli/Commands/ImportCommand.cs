@@ -74,6 +74,7 @@ internal sealed class ImportCommand : WritingCommand
         var write = new ImportRun(client, Input, new(request) { Writes = true, Deactivates = true }, fromLine);
         await WriteAsync(client, write, check, TimeOf(Input.Summary), request.Overwrites ? _overwrite : _keep, cancellationToken)
             .ConfigureAwait(false);
+        NoteDifferences(arguments, write);
         var skipped = write.Existing.Count;
         var mayBeActive = write.Entries > skipped && write.MayBeActive;
         report.Write(

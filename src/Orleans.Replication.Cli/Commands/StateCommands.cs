@@ -156,6 +156,7 @@ internal sealed class StatePutCommand : WritingCommand
             var raise = new RaiseRequest { Groups = { check.Groups }, Counter = Input.Summary.Counter };
             await client.AskDataAsync(new() { Raise = raise }, destination: null, cancellationToken).ConfigureAwait(false);
             await write.RunAsync(_ => { }, cancellationToken).ConfigureAwait(false);
+            NoteDifferences(arguments, write);
         }
         catch (AdminException error)
         {

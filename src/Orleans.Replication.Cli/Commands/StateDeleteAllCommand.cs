@@ -54,6 +54,9 @@ internal sealed class StateDeleteAllCommand : DataCommand
     {
         var (counts, changed) = (reply.DeleteAll.Providers, reply.DeleteAll.Changed);
         var (deleted, waiting) = (counts.Sum(count => count.Entries), counts.Sum(count => count.Waiting));
+        var ofCleared = counts.Sum(count => count.Cleared) is > 0 and var cleared
+            ? $", and the records of {cleared:N0} cleared states"
+            : "";
         report.Write(
             new
             {
@@ -63,7 +66,7 @@ internal sealed class StateDeleteAllCommand : DataCommand
                 reply.MayBeActive,
                 Providers = counts.Select(count => new { count.Provider, Deleted = count.Entries, count.Cleared }),
             },
-            people => people.Line($"Deleted {deleted:N0} entries." + (reply.MayBeActive
+            people => people.Line($"Deleted {deleted:N0} entries{ofCleared}." + (reply.MayBeActive
                 ? " Some grains did not answer. If they are active, they keep their copies until a write fails."
                 : "")));
         if (changed > 0)
@@ -89,7 +92,8 @@ internal sealed class StateDeleteAllCommand : DataCommand
             + (request.KeyPrefix.Length > 0 ? $" with the key prefix '{request.KeyPrefix}'" : "");
         yield return total > 0
             ? $"These entries of {grains} will be deleted:"
-            : $"No entry of {grains} matches. 'usage' shows the providers and grain types that have data.";
+            : $"No entry of {grains} matches. 'usage' shows the providers and grain types that have data. "
+                + "A generic type ends with its number of arguments, as in register`1.";
         foreach (var count in found.Providers.Where(count => SizeOf(count) > 0))
         {
             yield return $"  {count.Provider}: {count.Entries + count.Waiting:N0}"
@@ -105,7 +109,10 @@ internal sealed class StateDeleteAllCommand : DataCommand
         }
 
         if (total > 0)
-            yield return "Active grains are deactivated. A grain that is called again starts empty. Only a backup can undo this.";
+        {
+            yield return "Active grains are deactivated. A grain that is called again starts empty, also by a reminder that "
+                + "Orleans has not dropped yet. Only a backup can undo this.";
+        }
     }
 
     private static async Task<DataReply> DeleteAsync(
@@ -130,8 +137,8 @@ internal sealed class StateDeleteAllCommand : DataCommand
                 : "Interrupted.";
             throw new AdminException(
                 (error as AdminException)?.ExitCode ?? ExitCodes.NotDone,
-                $"{reason} The deletion is incomplete: {done:N0} of "
-                + $"{total:N0} are done, and some more may be. Repeat the command to delete the rest.",
+                $"{reason} The deletion is incomplete. Of {total:N0} entries, {done:N0} are certainly deleted, and "
+                + "thousands more may be. Repeat the command to see what is left, and to delete it.",
                 error);
         }
     }

@@ -27,6 +27,8 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
 
     public CountedEntries Ambiguous { get; } = new();
 
+    public CountedEntries WithoutHolders { get; } = new();
+
     /// <summary>True if a grain could not be deactivated.</summary>
     public bool MayBeActive { get; private set; }
 
@@ -120,6 +122,7 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
         Add(Untyped, Last.Import.Untyped);
         Add(Doubtful, Last.Import.Doubtful);
         Add(Ambiguous, Last.Import.Ambiguous);
+        Add(WithoutHolders, Last.Import.WithoutHolders);
         MayBeActive |= Last.MayBeActive;
         Groups.UnionWith(Last.Import.Groups);
     }

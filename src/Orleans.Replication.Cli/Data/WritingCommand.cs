@@ -73,6 +73,16 @@ internal abstract class WritingCommand : DataCommand
         }
     }
 
+    /// <summary>Prints what was stored differently from the file.</summary>
+    protected static void NoteDifferences(ParseResult arguments, ImportRun write)
+    {
+        if (write.WithoutHolders is { Count: > 0 } locks)
+        {
+            Note(arguments, $"Locks, elections and semaphores that have lost holders: {locks.Count:N0}. The first is in line "
+                + $"{locks.FirstLine}: {locks.First}. This cluster may have ended those tokens, so others can take them now.");
+        }
+    }
+
     /// <summary>Prints what the check has found, before anything is written.</summary>
     /// <param name="arguments">The command line.</param>
     /// <param name="check">The finished check.</param>

@@ -14,6 +14,7 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
     private const int MaxParallel = 16;
 
     private readonly ConcurrentBag<DecodedEntry> _existing = [];
+    private readonly ConcurrentBag<DecodedEntry> _withoutHolders = [];
     private readonly Dictionary<(string Provider, Runtime.GrainType Type, string Name), TokenMerge?> _merges = [];
 
     /// <summary>The staged copy of the entry that continues in the next batch.</summary>
@@ -56,6 +57,7 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
             Existing = Count(_existing.Where(entry => entry.Head is not null)),
             Untyped = Count(entries.Where(
                 entry => entry is { Head: not null, Format.KnowsType: false, Place.Layout.IsContiguous: true })),
+            WithoutHolders = Count(_withoutHolders),
             Groups = { entries.Select(entry => entry.Place.Group).Distinct() },
             Copy = _openCopy,
             SkipsRest = _existing.Any(entry => entry.Head is null),
@@ -138,7 +140,7 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
 
     private async ValueTask WriteAloneAsync(DecodedEntry entry, TokenMerge? merge, CancellationToken cancellationToken)
     {
-        var writing = merge is not null ? writer.MergeAsync(entry, merge, Expected, cancellationToken)
+        var writing = merge is not null ? writer.MergeAsync(entry, merge, Expected, _withoutHolders.Add, cancellationToken)
             : entry is { PartsBefore: 0, Head: not null } ? writer.ReplaceAsync(entry.Place, entry.Parts, entry.Head, Expected, cancellationToken)
             : WriteShareAsync(entry, cancellationToken);
         if (!await writing.ConfigureAwait(false))

@@ -99,7 +99,9 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
     }
 
     /// <summary>Like <see cref="ReplaceAsync"/>, for an entry of one record with tokens in its value.</summary>
-    public async Task<bool> MergeAsync(DecodedEntry entry, TokenMerge merge, long? expected, CancellationToken cancellationToken)
+    /// <param name="leftOut">Receives a new entry that was written without some of its holders.</param>
+    public async Task<bool> MergeAsync(
+        DecodedEntry entry, TokenMerge merge, long? expected, Action<DecodedEntry> leftOut, CancellationToken cancellationToken)
     {
         var (place, head) = (entry.Place, entry.Head!.Value);
         for (var attempt = 0; attempt < MaxAttempts; attempt++)
@@ -114,9 +116,12 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
                 : (head, null);
             var record = new LoadedRecord(place.Head, merged, 0, former.Version);
             var load = new BulkLoad(routes.ClientOf(place.Group), maxCommandBytes, time) { Guard = guard };
-            if (await TryAsync(load, one => one.AddAsync(place.Layout.Table, record, 0, cancellationToken), cancellationToken)
+            if (!await TryAsync(load, one => one.AddAsync(place.Layout.Table, record, 0, cancellationToken), cancellationToken)
                 .ConfigureAwait(false))
-                return true;
+                continue;
+            if (former.Version == 0 && !merged.Equals(head))
+                leftOut(entry);
+            return true;
         }
 
         return false;

@@ -80,6 +80,16 @@ public abstract class MethodContract(IReplicationGroup group)
     }
 
     [Fact]
+    public async Task A_deletion_through_an_empty_context_is_an_error_only_in_a_group()
+    {
+        var error = await Assert.ThrowsAsync<OperationRejectedException>(
+            async () => await Apples.ApplyAsync(s => s.CloseWithoutContext()));
+
+        Assert.Contains("pass it on", error.Message, StringComparison.Ordinal);
+        Assert.Equal(0, new Stock().CloseWithoutContext());
+    }
+
+    [Fact]
     public async Task A_step_after_a_deletion_gets_the_initial_state()
     {
         await Apples.ApplyAsync(s => s.Restock(3));

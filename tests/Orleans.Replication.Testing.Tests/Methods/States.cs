@@ -80,6 +80,9 @@ public sealed class Stock : Shelf
         return fails ? throw new InvalidOperationException("It stays open.") : Available;
     }
 
+    [Operation]
+    public int CloseWithoutContext() => Close(fails: false);
+
     public int Unmarked() => Available;
 }
 

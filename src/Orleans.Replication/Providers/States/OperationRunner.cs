@@ -81,6 +81,7 @@ internal sealed class OperationRunner(IServiceProvider services)
             var (read, length) = Read(operation, key);
             var type = _types.GetOrAdd(read.GetType(), CreateType);
             var losses = CheckBuild(operation, length, read, type.Types);
+            OperationScope.IsRunning = true;
             outcome = type.Run(read, key, before, large?.Take(key, version), context with { Scope = scope });
             if (!before.IsEmpty)
                 losses?.Read(before);
@@ -90,6 +91,10 @@ internal sealed class OperationRunner(IServiceProvider services)
         {
             LogFault(operation, key, error);
             return CommandOutcome.Rejected(Rejection.Encode(error));
+        }
+        finally
+        {
+            OperationScope.IsRunning = false;
         }
 
         if (scope.DeletesState || empty.TryGiveUp(outcome.State, key, scope.StateExists))

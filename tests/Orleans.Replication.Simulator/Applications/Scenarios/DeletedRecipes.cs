@@ -78,9 +78,10 @@ internal sealed class DeletedRecipes
         await app.CycleAsync();
         var file = await app.ExportHeldAsync();
         await app._cluster.ReplaceAllAsync(app._cluster.Settings);
-        await app._terminal.RequireAsync($"import {file} --keep-existing");
+        var first = await app._terminal.RequireAsync($"import {file} --keep-existing");
         await app.ReleaseAsync();
-        await app._terminal.RequireAsync($"import {file} --keep-existing");
+        var second = await app._terminal.RequireAsync($"import {file} --keep-existing");
+        sim.Require(!first.Says("lost holders") && second.Says("lost holders"), $"First {first}. Then {second}");
         await app.CycleAsync();
     }
 
