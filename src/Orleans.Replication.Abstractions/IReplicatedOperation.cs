@@ -56,7 +56,8 @@ public readonly partial struct OperationContext
     public void DeleteState()
     {
         if (Scope == OperationScope.OfDictionary)
-            throw new InvalidOperationException("An operation of a dictionary has no state to delete. Remove its items instead.");
+            throw new InvalidOperationException(
+                "An operation of a dictionary has no state to delete. Remove its items instead.");
         if (Scope is null && OperationScope.IsRunning)
         {
             throw new InvalidOperationException(

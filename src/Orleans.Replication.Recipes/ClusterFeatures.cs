@@ -3,7 +3,9 @@ using Orleans.Replication.Providers.States;
 
 namespace Orleans.Replication.Recipes;
 
-/// <summary>What the cluster version allows, as far as this silo knows. An answer only changes from false to true.</summary>
+/// <summary>
+/// What the cluster version allows, as far as this silo knows. An answer only changes from false to true.
+/// </summary>
 internal static class ClusterFeatures
 {
     private const int CollectionsVersion = 3;

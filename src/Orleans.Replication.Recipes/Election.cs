@@ -88,15 +88,17 @@ internal sealed class ElectionGrain([ReplicatedState("election")] IReplicatedSta
     }
 
     /// <summary>
-    /// Reads the state, and the version after which to watch it. A deleted state has version 0, and a watch from there would
-    /// repeat the former leaders. The group's version takes its place then, which a page of a missing dictionary has.
+    /// Reads the state, and the version after which to watch it. A deleted state has version 0, and a watch from there
+    /// would repeat the former leaders. The group's version takes its place then, which a page of a missing dictionary
+    /// has.
     /// </summary>
     private async ValueTask<VersionedState<LockState>> ReadStartAsync(CancellationToken cancellationToken)
     {
         var now = await state.ReadVersionedAsync(cancellationToken: cancellationToken);
         if (now.Exists || !ServiceProvider.HasCollections())
             return now;
-        var page = await group.GetDictionary(new DictionaryReference<int, int>(state.Reference.Grain, state.Reference.StateName))
+        var page = await group.GetDictionary(
+            new DictionaryReference<int, int>(state.Reference.Grain, state.Reference.StateName))
             .GetRangeAsync(cancellationToken: cancellationToken);
         now = await state.ReadVersionedAsync(cancellationToken: cancellationToken);
         return now.Exists ? now : now with { Version = page.Version };

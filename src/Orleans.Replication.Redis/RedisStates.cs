@@ -101,7 +101,8 @@ internal sealed class RedisStates : IOldStates, IDisposable
         }
 
         if (await AnyExpiresAsync([Encoding.UTF8.GetBytes($"{ServiceId}/reminders")]).ConfigureAwait(false))
-            yield return "Reminders expire in Redis (EntryExpiry). That ends with their move: a reminder then ticks until it is removed.";
+            yield return "Reminders expire in Redis (EntryExpiry). That ends with their move: a "
+                + "reminder then ticks until it is removed.";
 
         async Task<bool> AnyExpiresAsync(List<byte[]> keys) => Array.Exists(
             await Task.WhenAll(keys.Select(key => database.KeyTimeToLiveAsync(key, CommandFlags.DemandMaster)))

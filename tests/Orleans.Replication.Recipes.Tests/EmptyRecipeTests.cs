@@ -29,10 +29,12 @@ public sealed class EmptyRecipeTests(StrictSilos silos) : IAsyncLifetime
         await semaphore.SetPermits(1);
         var (grant, permit) = ((await gate.TryAcquire("a", Long))!, (await semaphore.TryAcquire("a", Long))!);
         var term = (await election.Campaign("a", Long)).Term;
-        _ = (await counter.Add(), await map.TryAdd("a", 1), await scheduler.Schedule("a", ""), await scheduler.Claim("a", Long));
+        _ = (await counter.Add(), await map.TryAdd("a", 1), await scheduler.Schedule("a", ""),
+            await scheduler.Claim("a", Long));
         Assert.Equal(8, await CountEntriesAsync(Key));
 
-        _ = (await gate.Release("a", grant.Token), await semaphore.Release("a", permit.Token), await election.Resign("a", term));
+        _ = (await gate.Release("a", grant.Token), await semaphore.Release("a", permit.Token),
+            await election.Resign("a", term));
         _ = (await counter.Reset(), await map.Remove("a"), await scheduler.Remove("a"));
         Assert.Equal((1, 1), (await CountEntriesAsync(Key), (await semaphore.Get()).Permits));
         await semaphore.SetPermits(0);

@@ -68,10 +68,12 @@ internal sealed class BackupCommand : RemoteCommand
     /// <summary>Fetches a backup. The file gets its name only after it is verified.</summary>
     /// <exception cref="AdminException">The silo did not send an intact backup.</exception>
     public static async Task<RaftVerification> FetchAsync(
-        AdminClient client, AdminRequest request, string group, string path, CancellationToken cancellationToken, BackupNeeds? needs = null)
+        AdminClient client, AdminRequest request, string group, string path, CancellationToken cancellationToken,
+            BackupNeeds? needs = null)
     {
         var verified = await BackupFile.WriteVerifiedAsync(
-            path, file => client.AskAsync(request, group, file, cancellationToken), cancellationToken, needs is null ? null : needs.Inspect)
+            path, file => client.AskAsync(request, group, file, cancellationToken), cancellationToken,
+                needs is null ? null : needs.Inspect)
             .ConfigureAwait(false);
         return verified.IsWhole
             ? verified

@@ -104,8 +104,8 @@ internal sealed class StateDeleteAllCommand : DataCommand
 
         foreach (var count in found.Providers.Where(count => count.Uncertain > 0))
         {
-            yield return $"{count.Uncertain:N0} rows of a former store in {count.Provider} may belong to these grains. They are not "
-                + "deleted, because their grain is not certain. A grain takes its row at its first call.";
+            yield return $"{count.Uncertain:N0} rows of a former store in {count.Provider} may belong to these grains. "
+                + "They are not deleted, because their grain is not certain. A grain takes its row at its first call.";
         }
 
         if (total > 0)
@@ -123,7 +123,8 @@ internal sealed class StateDeleteAllCommand : DataCommand
         {
             await DataFiles.WithProgressAsync("Deleting", total, async progressed =>
             {
-                using var progress = new LineSink(line => progressed(done = long.Parse(line.Span, CultureInfo.InvariantCulture)));
+                using var progress =
+                    new LineSink(line => progressed(done = long.Parse(line.Span, CultureInfo.InvariantCulture)));
                 reply = await client.AskDataAsync(new() { DeleteAll = request }, progress, cancellationToken)
                     .ConfigureAwait(false);
             }).ConfigureAwait(false);

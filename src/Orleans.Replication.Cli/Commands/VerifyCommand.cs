@@ -26,7 +26,8 @@ internal sealed class VerifyCommand : OperatorCommand
         var path = arguments.GetRequiredValue(_path);
         var scratch = arguments.GetValue(_scratch)?.FullName;
         Dictionary<string, BackupNeeds> needs = [];
-        var found = SetBackup.IsIn(path) ? await VerifyBackupsAsync(path, scratch, needs, cancellationToken).ConfigureAwait(false)
+        var found = SetBackup.IsIn(path)
+            ? await VerifyBackupsAsync(path, scratch, needs, cancellationToken).ConfigureAwait(false)
             : Directory.Exists(path) ? GroupsIn(path, arguments.GetValue(_group)).Select(group => (What: $"group '{group}'", Result: RaftGroupFolder.Verify(path, group, cancellationToken))).ToList()
             : [("backup", await (needs["backup"] = new()).VerifyAsync(path, scratch, cancellationToken).ConfigureAwait(false))];
         report.Write(

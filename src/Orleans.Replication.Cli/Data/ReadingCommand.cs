@@ -92,7 +92,8 @@ internal abstract class ReadingCommand : DataCommand
     {
         if (rows == 0 || request.Form == DataForm.Count || (request.Form == DataForm.Get && entries > 0))
             return;
-        Note(arguments, $"{rows:N0} rows of a former store may belong to the selected grains, but their grain is not certain. A grain "
+        Note(arguments,
+            $"{rows:N0} rows of a former store may belong to the selected grains, but their grain is not certain. A grain "
             + "takes its row at its first call. Until then, the row is only shown as the grain type sys.moved-row.");
     }
 }

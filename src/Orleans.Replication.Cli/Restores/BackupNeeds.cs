@@ -16,8 +16,10 @@ internal sealed class BackupNeeds
     {
         if (moves.Count == 0)
             return;
-        people.Line($"{indent}NEEDS THE OLD STORE: it is from before the end of {string.Join(", ", moves)}. Start the restored silos "
-            + "with the setting of that move, and keep the old store until 'stores' shows it as complete. Or use a later backup.");
+        people.Line(
+            $"{indent}NEEDS THE OLD STORE: it is from before the end of {string.Join(", ", moves)}. "
+            + "Start the restored silos with the setting of that move, and keep the old store until 'stores' shows it as "
+            + "complete. Or use a later backup.");
     }
 
     /// <summary>Verifies the backup, and sets <see cref="Moves"/>.</summary>
@@ -27,7 +29,8 @@ internal sealed class BackupNeeds
     /// <summary>Looks at an unpacked group. Only <c>default</c> knows of moves.</summary>
     public void Inspect(RaftVerification group, string folder)
     {
-        if (group is not { IsWhole: true, Backup.Group: ReplicationGroups.Default } || !group.Records.ContainsKey(CatalogTable.TableName))
+        if (group is not { IsWhole: true, Backup.Group: ReplicationGroups.Default }
+            || !group.Records.ContainsKey(CatalogTable.TableName))
             return;
         using var state = PinnedState.Open(folder);
         Moves = OldStoreNeed.Find(

@@ -57,7 +57,8 @@ internal sealed class VotersRestore(BackupArchive backup, RaftRestoreOptions opt
             GroupRestore.RequireRoom(GroupFolder.PathOf(_data, group), plan.Incarnation, options.ReplaceExisting);
         PrivateFile.CreateFolder(_data);
         GroupRestore.DeleteWorkFolders(_data);
-        if (await needs.VerifyAsync(backup.FilePath, _data, cancellationToken).ConfigureAwait(false) is { IsWhole: false } found)
+        if (await needs.VerifyAsync(backup.FilePath, _data, cancellationToken)
+            .ConfigureAwait(false) is { IsWhole: false } found)
         {
             throw new RaftStorageException(
                 $"The backup '{backup.FilePath}' is damaged, and nothing was restored from it: {string.Join(' ', found.Problems)}");

@@ -73,7 +73,8 @@ internal sealed class BackupArchive
         var single = await reader.ReadHeaderAsync(cancellationToken).ConfigureAwait(false);
         if (reader.Manifest is not { } manifest)
         {
-            return await InScratchAsync(scratch, inspect, folder => BackupFile.UnpackAsync(reader, single, folder, cancellationToken))
+            return await InScratchAsync(
+                scratch, inspect, folder => BackupFile.UnpackAsync(reader, single, folder, cancellationToken))
                 .ConfigureAwait(false);
         }
 
@@ -82,7 +83,8 @@ internal sealed class BackupArchive
         {
             var part = new StreamPart(source, group.Bytes, ownsSource: false);
             await using var closing = part.ConfigureAwait(false);
-            var found = await InScratchAsync(scratch, inspect, folder => UnpackPartAsync(part, group, folder, cancellationToken))
+            var found = await InScratchAsync(
+                scratch, inspect, folder => UnpackPartAsync(part, group, folder, cancellationToken))
                 .ConfigureAwait(false);
             groups.Add(found);
             problems.AddRange(found.Problems.Select(problem => $"Group '{group.Name}': {problem}"));

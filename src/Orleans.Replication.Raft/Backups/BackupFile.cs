@@ -57,7 +57,8 @@ internal static class BackupFile
 
     /// <summary>Writes a backup to a new file, and verifies it. The file gets its name only if it is intact and on disk.</summary>
     public static async Task<RaftVerification> WriteVerifiedAsync(
-        string path, Func<Stream, Task> write, CancellationToken cancellationToken, Action<RaftVerification, string>? inspect = null)
+        string path, Func<Stream, Task> write, CancellationToken cancellationToken,
+            Action<RaftVerification, string>? inspect = null)
     {
         var unfinished = Path.GetFullPath(path) + ".unfinished";
         try
@@ -69,7 +70,8 @@ internal static class BackupFile
                 DiskFlush.File(file);
             }
 
-            var verified = await VerifyAsync(unfinished, Path.GetDirectoryName(unfinished), inspect, cancellationToken).ConfigureAwait(false);
+            var verified = await VerifyAsync(
+                unfinished, Path.GetDirectoryName(unfinished), inspect, cancellationToken).ConfigureAwait(false);
             if (verified.IsWhole)
                 DurableFile.Publish(unfinished, path);
             return verified;

@@ -26,7 +26,8 @@ public static class RaftBackup
     /// </param>
     /// <param name="cancellationToken">Cancels the verification.</param>
     /// <exception cref="RaftStorageException">The file does not exist, cannot be opened, or is from a newer release.</exception>
-    public static Task<RaftVerification> VerifyAsync(string path, string? scratch = null, CancellationToken cancellationToken = default) =>
+    public static Task<RaftVerification> VerifyAsync(
+        string path, string? scratch = null, CancellationToken cancellationToken = default) =>
         BackupFile.VerifyAsync(path, scratch, inspect: null, cancellationToken);
 
     /// <summary>

@@ -150,7 +150,8 @@ internal sealed class LeaderMembership(
 
     /// <summary>
     /// Requires that writes which work now still work without a voter. For example, one of three disks is nearly full.
-    /// Without one of the other two, the voters with room are not a majority. A shard is exempt: its map replaces the voter.
+    /// Without one of the other two, the voters with room are not a majority. A shard is exempt: its map replaces the
+    /// voter.
     /// </summary>
     private async ValueTask RequireRoomAsync(
         string leaving, GroupConfiguration next, GroupConfiguration now, CancellationToken cancellationToken)

@@ -34,7 +34,9 @@ internal sealed class Database
     /// <summary>The files that one database keeps open. They hold about 16 GiB; others are opened when they are read.</summary>
     private const int MaxOpenFiles = 256;
 
-    /// <summary>A new file is merged at once if it has this many deletions, which slow down scans, among twice as many entries.</summary>
+    /// <summary>
+    /// A new file is merged at once if it has this many deletions, which slow down scans, among twice as many entries.
+    /// </summary>
     public const uint DeletionsBeforeMerge = 4096;
 
     /// <summary>
@@ -69,7 +71,9 @@ internal sealed class Database
 
     private Database(RocksDb rocks, string folder, Action<Exception>? failed) => (_rocks, _folder, _failed) = (rocks, folder, failed);
 
-    /// <summary>Called with the number of deletions that a scan has stepped over, if it has returned fewer records.</summary>
+    /// <summary>
+    /// Called with the number of deletions that a scan has stepped over, if it has returned fewer records.
+    /// </summary>
     public Action<long>? Skipped { get; set; }
 
     /// <exception cref="RaftStorageException">RocksDB cannot open the folder.</exception>

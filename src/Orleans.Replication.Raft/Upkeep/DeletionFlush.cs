@@ -12,12 +12,14 @@ namespace Orleans.Replication.Raft.Upkeep;
 internal sealed class DeletionFlush(StateStore state, TimeProvider time)
 {
     /// <summary>
-    /// The deletions that scans must have skipped together before the state is checked. It is low, because the short scans
-    /// of writes should cause the flush before a read of the whole range is slow.
+    /// The deletions that scans must have skipped together before the state is checked. It is low, because the short
+    /// scans of writes should cause the flush before a read of the whole range is slow.
     /// </summary>
     private const int MinSkipped = 64;
 
-    /// <summary>A new file spans all keys, so its merge may rewrite the next level. This is the size of that level.</summary>
+    /// <summary>
+    /// A new file spans all keys, so its merge may rewrite the next level. This is the size of that level.
+    /// </summary>
     private const long MaxMergedBytes = 256 << 20;
 
     /// <summary>Each share of this size in a merge prolongs the pause after it by <see cref="MinPause"/>.</summary>
@@ -30,8 +32,11 @@ internal sealed class DeletionFlush(StateStore state, TimeProvider time)
     private long _skipped;
     private volatile bool _hadSlowScan;
 
-    /// <summary>The time until the next flush: from a quarter of a second for a small state to 32 s for a large one.</summary>
-    public static TimeSpan PauseFor(long fileBytes) => MinPause * Math.Max(1, Math.Min(fileBytes, MaxMergedBytes) / BytesOfPause);
+    /// <summary>
+    /// The time until the next flush: from a quarter of a second for a small state to 32 s for a large one.
+    /// </summary>
+    public static TimeSpan PauseFor(long fileBytes) =>
+        MinPause * Math.Max(1, Math.Min(fileBytes, MaxMergedBytes) / BytesOfPause);
 
     /// <summary>Runs until the token is cancelled.</summary>
     public async Task RunAsync(CancellationToken cancellationToken)
@@ -49,7 +54,8 @@ internal sealed class DeletionFlush(StateStore state, TimeProvider time)
                 _hadSlowScan = false;
             }
 
-            await Task.Delay(drops ? PauseFor(state.LiveFileBytes) : CheckInterval, time, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(drops ? PauseFor(state.LiveFileBytes) : CheckInterval, time, cancellationToken)
+                .ConfigureAwait(false);
         }
     }
 

@@ -15,7 +15,8 @@ namespace Orleans.Replication.Recipes;
 /// use of the dictionary checks the mark.
 /// <para>From cluster version 5 on, the transaction that adds the first item writes the mark, and the one that removes
 /// the last
-/// item deletes it. Its version then changes often, so a change checks it with an operation, which never conflicts.</para>
+/// item deletes it. Its version then changes often, so a change checks it with an operation, which never
+/// conflicts.</para>
 /// </remarks>
 /// <param name="whole">The state.</param>
 /// <param name="group">The group of the state.</param>
@@ -32,7 +33,9 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
     /// <summary>The version of the mark; 0 while this activation knows of none.</summary>
     private long _mark;
 
-    /// <summary>True if the last read found no state. The dictionary may still have items that were loaded alone.</summary>
+    /// <summary>
+    /// True if the last read found no state. The dictionary may still have items that were loaded alone.
+    /// </summary>
     private bool _isMissing;
 
     /// <summary>True if the group has refused the items. The next activation tries again.</summary>
@@ -76,7 +79,8 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
     {
         for (var isFrozen = false; ; isFrozen = true)
         {
-            // The first attempt assumes that no whole state exists. That saves a read and a commit for each new dictionary.
+            // The first attempt assumes that no whole state exists. That saves a read and a commit for each new
+            // dictionary.
             var deletesMarks = DeletesMarks();
             var mayBeWhole = !deletesMarks || isFrozen || _staysWhole;
             if (_mark == 0 && mayBeWhole && (isFrozen || (!_staysWhole && hasCollections())))
@@ -192,7 +196,8 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
 
         public async ValueTask<bool> TryAddAsync(TKey key, TValue value) => mark is { } version
             ? (await owner.TransactAsync(
-                owner.At(version).Require(owner.Items.Reference, key, 0).Set(owner.Items.Reference, key, value), version)).Committed
+                owner.At(version).Require(owner.Items.Reference, key, 0).Set(owner.Items.Reference, key, value), version))
+                    .Committed
             : await owner.ApplyAndMarkAsync(new AddItem<TKey, TValue>(key, value));
     }
 }
@@ -262,7 +267,9 @@ internal sealed record RequireMark<TState> : IReplicatedOperation<TState, bool>
             ? (state, true) : throw new MarkReplacedException();
 }
 
-/// <summary>The last step of a change of the dictionary. The leader stores the mark only if the dictionary exists.</summary>
+/// <summary>
+/// The last step of a change of the dictionary. The leader stores the mark only if the dictionary exists.
+/// </summary>
 [GenerateSerializer, Immutable, Alias("Orleans.Replication.Recipes.KeepMark`1")]
 [FreesSpace]
 internal sealed record KeepMark<TState> : IReplicatedOperation<TState, bool>

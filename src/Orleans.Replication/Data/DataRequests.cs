@@ -91,7 +91,8 @@ internal sealed partial class DataRequests(
         await moves.PrepareChangeAsync(entries.Select(entry => entry.Id), cancellationToken).ConfigureAwait(false);
         if (request.HasEtag && entries is [{ Id: var one }])
         {
-            await new ShownEntries(reader, services).PlaceAsync(new() { Provider = one.Provider, Name = one.Name }, one.Grain, cancellationToken)
+            await new ShownEntries(reader, services)
+                .PlaceAsync(new() { Provider = one.Provider, Name = one.Name }, one.Grain, cancellationToken)
                 .ConfigureAwait(false);
         }
 

@@ -107,7 +107,8 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
             var all = new RecordRange(heads[0].Place.Head, RecordRange.Key(heads[^1].Place.Head).End);
             if (await reader.SeekAsync(group, table, all, cancellationToken).ConfigureAwait(false) is null)
                 continue;
-            var found = await reader.FindAsync(group, table, heads.Select(entry => entry.Place.Head), withValues: false, cancellationToken)
+            var found = await reader.FindAsync(
+                group, table, heads.Select(entry => entry.Place.Head), withValues: false, cancellationToken)
                 .Select(record => record.Key).ToListAsync(cancellationToken).ConfigureAwait(false);
             foreach (var entry in heads.Where(entry => found.BinarySearch(entry.Place.Head, EntryReader.ByBytes) >= 0))
                 _existing.Add(entry);

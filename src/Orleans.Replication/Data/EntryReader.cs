@@ -28,7 +28,9 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
 
     private const int MaxKeysAtOnce = 512;
 
-    /// <summary>A scan request has at most this many bytes of keys, also with the smallest <c>MaxCommandBytes</c>.</summary>
+    /// <summary>
+    /// A scan request has at most this many bytes of keys, also with the smallest <c>MaxCommandBytes</c>.
+    /// </summary>
     private const int MaxKeyBytesAtOnce = 16 << 10;
 
     /// <summary>The order of keys in a table.</summary>
@@ -46,7 +48,10 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
     public static RecordScan WithoutValues(string table, IReadOnlyList<RecordRange> ranges) =>
         new(table, ranges) { ValuesAfter = RecordScan.NoValues, SmallBytes = SmallBytes };
 
-    /// <summary>Returns the test that <see cref="ReadAsync(StateFilter, GrainId?, bool, CancellationToken)"/> applies to an entry.</summary>
+    /// <summary>
+    /// Returns the test that <see cref="ReadAsync(StateFilter, GrainId?, bool, CancellationToken)"/> applies to an
+    /// entry.
+    /// </summary>
     public static Func<EntryId, bool> MatcherOf(StateFilter filter, GrainId? grain) => new Match(filter, grain).Has;
 
     /// <summary>
@@ -163,7 +168,8 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
         var sorted = keys.Select(key => (ReadOnlyMemory<byte>)key).Order(ByBytes).ToList();
         var atOnce = Math.Clamp(MaxKeyBytesAtOnce / sorted.Max(key => key.Length), 1, MaxKeysAtOnce);
         return sorted.Select(RecordRange.Key).Chunk(atOnce).ToAsyncEnumerable()
-            .SelectMany(some => ScanAsync(group, withValues ? new(table, some) : WithoutValues(table, some), cancellationToken));
+            .SelectMany(
+                some => ScanAsync(group, withValues ? new(table, some) : WithoutValues(table, some), cancellationToken));
     }
 
     private async IAsyncEnumerable<EntryRecord> ReadAsync(

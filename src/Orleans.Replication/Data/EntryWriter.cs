@@ -219,7 +219,9 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
         }
     }
 
-    /// <summary>Merges with a record that may have been deleted: in this group, or in another one before a move.</summary>
+    /// <summary>
+    /// Merges with a record that may have been deleted: in this group, or in another one before a move.
+    /// </summary>
     /// <returns>The record. If it keeps its holders, also the condition that no deletion has followed.</returns>
     private async Task<(ReadOnlyMemory<byte> Merged, LoadGuard? Guard)> MergeDeletedAsync(
         DecodedEntry entry, TokenMerge merge, CancellationToken cancellationToken)

@@ -213,7 +213,8 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
     private WholeNumbers NumbersOf(ValueFormat format) => _numbers.TryGetValue(format, out var known) ? known
         : _numbers[format] = new((json, cancellationToken) => CanReadAsync(format, json, cancellationToken));
 
-    private async ValueTask<bool> CanReadAsync(ValueFormat format, ReadOnlyMemory<byte> json, CancellationToken cancellationToken)
+    private async ValueTask<bool> CanReadAsync(
+        ValueFormat format, ReadOnlyMemory<byte> json, CancellationToken cancellationToken)
     {
         try
         {

@@ -50,7 +50,9 @@ internal sealed partial class LoadNotice(IServiceProvider services, TimeProvider
     /// <summary>Orleans cannot look up one grain of a generic class.</summary>
     private static bool IsGeneric(GrainType type) => GenericGrainType.TryParse(type, out _);
 
-    /// <summary>False if no silo has the class, for example after it was removed. Then none of its grains is active.</summary>
+    /// <summary>
+    /// False if no silo has the class, for example after it was removed. Then none of its grains is active.
+    /// </summary>
     private bool MayExist(GrainType type) => IsGeneric(type) || services.GetRequiredService<IClusterManifestProvider>().Current
         .AllGrainManifests.Any(manifest => manifest.Grains.ContainsKey(type));
 

@@ -27,7 +27,9 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
     /// <summary>Each probe reads the whole value again.</summary>
     private const int MaxProbes = 64;
 
-    /// <summary>The defaults of value types. Dates come before times, because a date reads a time as one of today.</summary>
+    /// <summary>
+    /// The defaults of value types. Dates come before times, because a date reads a time as one of today.
+    /// </summary>
     private static readonly byte[][] Defaults =
     [
         [.. "0"u8], [.. "{}"u8], [.. "\"0001-01-01T00:00:00Z\""u8], [.. "\"0001-01-01\""u8], [.. "\"00:00:00\""u8],
@@ -144,8 +146,9 @@ internal sealed class Misreadings(Func<ReadOnlyMemory<byte>, CancellationToken, 
     }
 
     /// <summary>
-    /// A serializer that skips nulls and defaults leaves out both <c>null</c> and the <c>0</c> of an <c>int</c>, but writes the
-    /// <c>0</c> of an <c>int?</c>. So a member cannot hold null if a default in its place gives the same result.
+    /// A serializer that skips nulls and defaults leaves out both <c>null</c> and the <c>0</c> of an <c>int</c>, but
+    /// writes the <c>0</c> of an <c>int?</c>. So a member cannot hold null if a default in its place gives the same
+    /// result.
     /// </summary>
     private async Task<bool> LosesNullAsync(
         ReadOnlyMemory<byte> given, ReadOnlyMemory<byte> kept, JsonElement member, CancellationToken cancellationToken)

@@ -149,7 +149,9 @@ internal abstract class RecordLayout(string kind, string table, params Type[] fa
     /// <summary>Returns how to keep the tokens in the value of an entry from falling; null if it has none.</summary>
     public virtual TokenMerge? FindTokens(EntryId entry, IServiceProvider services) => null;
 
-    /// <summary>Returns the entries of a provider that still wait in rows of a former store; null if there can be none.</summary>
+    /// <summary>
+    /// Returns the entries of a provider that still wait in rows of a former store; null if there can be none.
+    /// </summary>
     /// <param name="services">Those of a silo or a client; null for a backup.</param>
     public virtual IWaitingEntries? OpenWaiting(EntryReader reader, DataProvider provider, IServiceProvider? services) => null;
 

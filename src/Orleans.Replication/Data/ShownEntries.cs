@@ -6,20 +6,26 @@ namespace Orleans.Replication.Data;
 /// <summary>The entries of a provider that have no record yet, because they wait in rows of a former store.</summary>
 internal interface IWaitingEntries
 {
-    /// <summary>The number of rows that <see cref="ReadAsync"/> has left out, because their grain is not certain.</summary>
+    /// <summary>
+    /// The number of rows that <see cref="ReadAsync"/> has left out, because their grain is not certain.
+    /// </summary>
     long Uncertain { get; }
 
     /// <summary>Returns the entries as their grains would read them. Each has the version of its row.</summary>
     IAsyncEnumerable<EntryRecord> ReadAsync(StateFilter filter, GrainId? grain, CancellationToken cancellationToken);
 
-    /// <summary>Returns how to show a stored record afterwards; null if <see cref="ReadAsync"/> has returned its entry.</summary>
+    /// <summary>
+    /// Returns how to show a stored record afterwards; null if <see cref="ReadAsync"/> has returned its entry.
+    /// </summary>
     EntryRecord? Reconcile(EntryRecord stored);
 
     /// <summary>Gives an entry its record, as a read of its grain would. Does nothing without the provider.</summary>
     Task PlaceAsync(EntryId entry, CancellationToken cancellationToken);
 }
 
-/// <summary>The entries as grains see them: the stored ones, and the <see cref="IWaitingEntries"/>. Lives for one request.</summary>
+/// <summary>
+/// The entries as grains see them: the stored ones, and the <see cref="IWaitingEntries"/>. Lives for one request.
+/// </summary>
 /// <param name="services">Those of a silo or a client; null for a backup.</param>
 internal sealed class ShownEntries(EntryReader reader, IServiceProvider? services)
 {
@@ -55,7 +61,8 @@ internal sealed class ShownEntries(EntryReader reader, IServiceProvider? service
     }
 
     /// <inheritdoc cref="EntryReader.ReadAsync(StateFilter, GrainId?, bool, CancellationToken)"/>
-    public IAsyncEnumerable<EntryRecord> ReadAsync(StateFilter filter, GrainId? grain, bool withValues, CancellationToken cancellationToken)
+    public IAsyncEnumerable<EntryRecord> ReadAsync(
+        StateFilter filter, GrainId? grain, bool withValues, CancellationToken cancellationToken)
     {
         var (all, stored) = (_waiting = Open(filter), reader.ReadAsync(filter, grain, withValues, cancellationToken));
 
@@ -64,7 +71,8 @@ internal sealed class ShownEntries(EntryReader reader, IServiceProvider? service
             .SelectMany(waiting => waiting.ReadAsync(filter, grain, cancellationToken))
             .Concat(stored.Select(Reconcile).Where(found => found is not null).Select(found => found!.Value));
 
-        EntryRecord? Reconcile(EntryRecord found) => all.TryGetValue(found.Entry.Provider, out var waiting) ? waiting.Reconcile(found) : found;
+        EntryRecord? Reconcile(EntryRecord found) =>
+            all.TryGetValue(found.Entry.Provider, out var waiting) ? waiting.Reconcile(found) : found;
     }
 
     /// <summary>Gives the waiting entries of a grain their records, so that they have etags for a change.</summary>

@@ -9,8 +9,9 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Data;
 
 /// <summary>
-/// Counts or deletes the entries of one grain type, for <c>state delete-all</c>, in batches of limited size. Each entry is
-/// deleted whole, and only if it is unchanged since it was found. The silo keeps no progress: another request finds the rest.
+/// Counts or deletes the entries of one grain type, for <c>state delete-all</c>, in batches of limited size. Each entry
+/// is deleted whole, and only if it is unchanged since it was found. The silo keeps no progress: another request finds
+/// the rest.
 /// </summary>
 internal sealed class TypeDeletion(
     DataMap map, DataRoutes routes, EntryWriter writer, LoadNotice notice, IServiceProvider services)
@@ -29,7 +30,9 @@ internal sealed class TypeDeletion(
     /// <param name="request">The entries, and whether to delete them.</param>
     /// <param name="progressed">Receives the number of records that are done, after each batch.</param>
     /// <param name="cancellationToken">Stops the work. The running batch may be deleted in part.</param>
-    /// <exception cref="ArgumentException">The grain type is not one of the application, or the provider is unknown.</exception>
+    /// <exception cref="ArgumentException">
+    /// The grain type is not one of the application, or the provider is unknown.
+    /// </exception>
     public async Task<DataReply> RunAsync(
         DeleteAllRequest request, Func<long, ValueTask> progressed, CancellationToken cancellationToken)
     {

@@ -7,8 +7,8 @@ namespace Orleans.Replication.Data;
 
 /// <summary>
 /// Writes <c>1500.0</c> and <c>1.5e3</c> as <c>1500</c> where the serializer reads only that, as for an <c>int</c>. Other
-/// members keep their text, because a <c>decimal</c> stores its digits. It finds the members by trying to read the value, so
-/// any serializer works. Lives for one request.
+/// members keep their text, because a <c>decimal</c> stores its digits. It finds the members by trying to read the
+/// value, so any serializer works. Lives for one request.
 /// </summary>
 /// <param name="canRead">Returns true if the grain can read a value.</param>
 internal sealed class WholeNumbers(Func<ReadOnlyMemory<byte>, CancellationToken, ValueTask<bool>> canRead)
@@ -49,7 +49,8 @@ internal sealed class WholeNumbers(Func<ReadOnlyMemory<byte>, CancellationToken,
         ValueTask<bool> CanReadAsync(string? except) => canRead(Rewrite(except), cancellationToken);
 
         byte[] Rewrite(string? except) => Replace(
-            json.Span, numbers.Where(number => number.Member != except && _needsInteger.GetValueOrDefault(number.Member, true)));
+            json.Span, numbers.Where(
+                number => number.Member != except && _needsInteger.GetValueOrDefault(number.Member, true)));
     }
 
     private static bool HasAny(ReadOnlySpan<byte> json)

@@ -44,8 +44,8 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     }
 
     /// <summary>
-    /// Reads each page from a new state of a group. So the caller may take any time, and no old state keeps deleted records
-    /// in the files.
+    /// Reads each page from a new state of a group. So the caller may take any time, and no old state keeps deleted
+    /// records in the files.
     /// </summary>
     /// <exception cref="ReplicationException">The group is unavailable, or the data has left it.</exception>
     public async IAsyncEnumerable<RecordPage> RunByPagesAsync(

@@ -38,19 +38,23 @@ public static class OrdinaryGrains
         }
     }
 
-    /// <summary>The program wraps the default provider. Later, a test of it replaces that provider, which has data then.</summary>
+    /// <summary>
+    /// The program wraps the default provider. Later, a test of it replaces that provider, which has data then.
+    /// </summary>
     [Behaviour]
     public static async Task WrappedAndReplacedStorage(Facts facts)
     {
         var replaces = false;
         await using var cluster = await Cluster.StartAsync(silo =>
         {
-            var create = silo.Services.Last(service => service.ServiceType == typeof(IGrainStorage) && "Default".Equals(service.ServiceKey))
+            var create = silo.Services.Last(
+                service => service.ServiceType == typeof(IGrainStorage) && "Default".Equals(service.ServiceKey))
                 .KeyedImplementationFactory!;
             if (replaces)
                 silo.AddMemoryGrainStorageAsDefault();
             else
-                silo.Services.AddKeyedSingleton<IGrainStorage>("Default", (services, key) => new Wrapper((IGrainStorage)create(services, key)));
+                silo.Services.AddKeyedSingleton<IGrainStorage>(
+                    "Default", (services, key) => new Wrapper((IGrainStorage)create(services, key)));
         });
         await cluster.Grain<ICartGrain>("1").Add("tea");
         await cluster.RestartAsync();

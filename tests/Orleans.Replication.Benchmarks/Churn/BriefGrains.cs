@@ -118,7 +118,8 @@ public sealed class BriefNotebookGrain([FromKeyedServices("numbers")] IDurableLi
 
 /// <inheritdoc cref="IBriefAccountGrain"/>
 [Reentrant]
-public sealed class BriefAccountGrain([TransactionalState("tally")] ITransactionalState<Tally> tally) : Grain, IBriefAccountGrain
+public sealed class BriefAccountGrain([TransactionalState("tally")] ITransactionalState<Tally> tally)
+    : Grain, IBriefAccountGrain
 {
     /// <inheritdoc/>
     public Task Live() => tally.PerformUpdate(state => state.Sum++);

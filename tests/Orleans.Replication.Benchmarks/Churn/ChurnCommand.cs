@@ -12,8 +12,8 @@ namespace Orleans.Replication.Benchmarks.Churn;
 /// The silo is measured at each size, and then runs on to the next one. The last line is one JSON object.
 /// </summary>
 /// <remarks>
-/// Files always have some deletions that wait for a merge. So the sizes are compared after the records that stay by design
-/// were deleted, and the files were merged. The values from before that are reported too.
+/// Files always have some deletions that wait for a merge. So the sizes are compared after the records that stay by
+/// design were deleted, and the files were merged. The values from before that are reported too.
 /// </remarks>
 internal sealed class ChurnCommand : Command
 {
@@ -113,6 +113,7 @@ internal sealed class ChurnCommand : Command
     /// <param name="Records">Without those that stay by design.</param>
     /// <param name="Tables">The records of each table, with them.</param>
     private sealed record Size(
-        int Cycles, long Records, long BackupBytes, long HeapBytes, double ReadMicroseconds, long ListedRecords, long ListedBytes,
+        int Cycles, long Records, long BackupBytes, long HeapBytes, double ReadMicroseconds,
+        long ListedRecords, long ListedBytes,
         long RawBackupBytes, double RawReadMicroseconds, SortedDictionary<string, int> Tables);
 }

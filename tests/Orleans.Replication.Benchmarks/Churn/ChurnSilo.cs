@@ -28,10 +28,14 @@ internal sealed class ChurnSilo(IServiceProvider services)
     private static readonly TimeSpan Lease = TimeSpan.FromHours(1);
     private static readonly TimeSpan StreamInactivity = TimeSpan.FromSeconds(5);
 
-    /// <summary>With the default, the group would refuse the bursts on a slow machine, and a cycle would end half done.</summary>
+    /// <summary>
+    /// With the default, the group would refuse the bursts on a slow machine, and a cycle would end half done.
+    /// </summary>
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(1);
 
-    /// <summary>How long the records must not change. It covers the end of idle streams, and the expiry of events.</summary>
+    /// <summary>
+    /// How long the records must not change. It covers the end of idle streams, and the expiry of events.
+    /// </summary>
     private static readonly TimeSpan QuietTime = 3 * StreamInactivity;
 
     private readonly IGrainFactory _grains = services.GetRequiredService<IGrainFactory>();
@@ -111,7 +115,8 @@ internal sealed class ChurnSilo(IServiceProvider services)
             .Where(row => row.Value.Value.Span.SequenceEqual(GrainRecord.Tombstone.Span));
         var transactional = _group.GetReader(TransactionStateTable.TableName).Scan(default);
         var bytes = 0L;
-        foreach (var (table, rows) in new[] { (GrainStorageTable.TableName, cleared), (TransactionStateTable.TableName, transactional) })
+        foreach (var (table, rows) in new[] { (GrainStorageTable.TableName, cleared),
+            (TransactionStateTable.TableName, transactional) })
         {
             foreach (var (key, record) in rows)
             {

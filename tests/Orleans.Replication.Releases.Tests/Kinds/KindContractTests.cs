@@ -175,7 +175,8 @@ public sealed class KindContractTests(KindsSilo shared) : IClassFixture<KindsSil
         var writer = new EntryWriter(reader, _silo.Get<DataRoutes>(), 1 << 20, canStage: true, TimeProvider.System);
         var entries = await new LineDecoder(map, request, writer.MaxBytes, services).DecodeAsync(default);
 
-        var error = await Record.ExceptionAsync(() => new EntryImport(request, reader, writer, services).RunAsync(entries, default));
+        var error = await Record.ExceptionAsync(
+            () => new EntryImport(request, reader, writer, services).RunAsync(entries, default));
 
         Assert.Contains("was stored, but", error?.Message, StringComparison.Ordinal);
         Assert.Equal("1", await KindSample.Of("storage").ReadAsync(_silo, "unread"));

@@ -110,8 +110,8 @@ internal sealed class StopRule(
         replica.DiskAlarm.StartsWith(start, StringComparison.Ordinal);
 
     /// <summary>
-    /// Anticipates the leader's rule: while a disk is nearly full, a voter that does not answer counts as one without room.
-    /// If the group refuses writes already, there is no obstacle, because a restart may be the remedy.
+    /// Anticipates the leader's rule: while a disk is nearly full, a voter that does not answer counts as one without
+    /// room. If the group refuses writes already, there is no obstacle, because a restart may be the remedy.
     /// </summary>
     private string? FindLackOfRoom(GroupStatus leader, List<string> voters, List<string> missing)
     {

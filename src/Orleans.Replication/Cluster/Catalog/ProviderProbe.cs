@@ -31,7 +31,9 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
     /// <summary>True if grains get an object of another class. It may be a wrapper.</summary>
     public bool HasOther => All.Any(provider => !provider.IsOwn);
 
-    /// <summary>True if real calls have come through such an object. A wrapper may pass on only those of some grains.</summary>
+    /// <summary>
+    /// True if real calls have come through such an object. A wrapper may pass on only those of some grains.
+    /// </summary>
     public bool IsUsedThroughOther => _isUsed && !All.Any(provider => provider.IsOwn);
 
     private IReadOnlyList<Resolved> All
@@ -52,7 +54,9 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
 
     /// <param name="provider">The provider's name in the catalog.</param>
     /// <param name="isOwn">True for the Raft provider itself.</param>
-    /// <param name="read">Reads <see cref="Grain"/>. Null if only a grain can call the provider: then its use decides.</param>
+    /// <param name="read">
+    /// Reads <see cref="Grain"/>. Null if only a grain can call the provider: then its use decides.
+    /// </param>
     public static void Add<TService>(
         IServiceCollection services, string provider, Func<TService, bool> isOwn, Func<TService, Task>? read = null)
         where TService : class

@@ -16,15 +16,19 @@ internal static class Bypasses
     private const int MaxAccepted = 16;
     private const int MaxExamples = 10;
 
-    private const string Remedy = "The last registration with a name wins. Remove the other one, or add the Raft provider after it.";
+    private const string Remedy =
+        "The last registration with a name wins. Remove the other one, or add the Raft provider after it.";
 
     /// <summary>Returns what a rehearsal lists; null if this silo's grains get the provider of the move.</summary>
-    public static async Task<RowKind?> RehearseAsync(IServiceProvider services, MoveMark mark, CancellationToken cancellationToken) =>
+    public static async Task<RowKind?> RehearseAsync(
+        IServiceProvider services, MoveMark mark, CancellationToken cancellationToken) =>
         await FindOwnAsync(services, mark, cancellationToken).ConfigureAwait(false) is { } other
             ? new(Describe(mark, other), Remedy)
             : null;
 
-    /// <summary>Brings the note of this silo up to date. Sends no request if its grains get the Raft provider itself.</summary>
+    /// <summary>
+    /// Brings the note of this silo up to date. Sends no request if its grains get the Raft provider itself.
+    /// </summary>
     public static async Task ReportAsync(IServiceProvider services, MoveMark mark, CancellationToken cancellationToken)
     {
         if (!ProbeOf(services, mark).HasOther)
@@ -57,7 +61,8 @@ internal static class Bypasses
 
     public static void AcceptBypasses(this StoreProgress progress, IReadOnlyList<string> silos)
     {
-        var all = progress.OpenBypasses(silos).Select(bypass => bypass.Value).Union(progress.AcceptedBypasses).Take(MaxAccepted).ToList();
+        var all = progress.OpenBypasses(silos).Select(bypass => bypass.Value)
+            .Union(progress.AcceptedBypasses).Take(MaxAccepted).ToList();
         progress.AcceptedBypasses.Clear();
         progress.AcceptedBypasses.Add(all);
     }

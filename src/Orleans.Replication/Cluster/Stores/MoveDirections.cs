@@ -31,7 +31,9 @@ internal interface IRemovalNotes
     /// <summary>Runs before the record of an entry is deleted.</summary>
     Task NoteRemovalAsync(GrainId grain, string name, CancellationToken cancellationToken);
 
-    /// <summary>Runs after an entry was cleared or deleted. Removes the copies of its value that a move in has left.</summary>
+    /// <summary>
+    /// Runs after an entry was cleared or deleted. Removes the copies of its value that a move in has left.
+    /// </summary>
     Task DropCopiesAsync(GrainId grain, string name, CancellationToken cancellationToken) => Task.CompletedTask;
 }
 

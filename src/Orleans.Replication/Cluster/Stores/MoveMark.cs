@@ -65,7 +65,9 @@ internal sealed class MoveMark(DataRoutes routes, string name)
     public static IEnumerable<string> UnfinishedIn(CatalogContent catalog) => catalog.Entries
         .Where(entry => DataNames.KindOf(entry.Name) == DataNames.MoveIn && IsCopying(entry)).Select(entry => entry.Name);
 
-    /// <summary>Returns a text that changes when a move in begins, no longer needs its old store, or gets another one.</summary>
+    /// <summary>
+    /// Returns a text that changes when a move in begins, no longer needs its old store, or gets another one.
+    /// </summary>
     /// <param name="needing">The result of <see cref="OldStoreNeed.Find"/>.</param>
     /// <returns>Empty without a move in.</returns>
     public static string StampOf(CatalogContent catalog, IReadOnlyList<string> needing)

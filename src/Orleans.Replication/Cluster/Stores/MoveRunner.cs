@@ -72,7 +72,8 @@ internal sealed partial class MoveRunner(StoreMove move, SiloAddress self, ILogg
         await move.ReportBypassAsync(stopping).ConfigureAwait(false);
         var silos = move.Silos.Known;
         var stored = await StoreMoveTable.ReadAsync(move.Routes, Name, stopping).ConfigureAwait(false);
-        if (stored.OpenBypasses(move.Silos.All).Count > 0 || !IsDue(stored, silos, move.Options.CompareInterval, move.Time.GetUtcNow()))
+        if (stored.OpenBypasses(move.Silos.All).Count > 0
+            || !IsDue(stored, silos, move.Options.CompareInterval, move.Time.GetUtcNow()))
             return;
         var start = await ChangeAsync(progress => progress.Missed = false, stopping).ConfigureAwait(false);
         var isFirst = start.Passes == 0;

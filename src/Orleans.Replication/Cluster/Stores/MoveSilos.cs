@@ -36,7 +36,8 @@ internal sealed record MoveSilos(IReadOnlyList<string> All, IReadOnlyList<string
             [.. silos.Where(silo => silo.Value is null).Select(silo => silo.Address.ToParsableString())],
             silos.Find(silo => silo.Value == WithReplica).Address)
         {
-            Known = [.. silos.Where(silo => ManifestOf(silo.Address) is not null).Select(silo => silo.Address.ToParsableString())],
+            Known = [.. silos.Where(silo => ManifestOf(silo.Address) is not null)
+                .Select(silo => silo.Address.ToParsableString())],
         };
 
         GrainManifest? ManifestOf(SiloAddress silo) =>

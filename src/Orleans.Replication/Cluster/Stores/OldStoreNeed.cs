@@ -4,8 +4,9 @@ using Orleans.Replication.Groups.Catalog;
 namespace Orleans.Replication.Cluster.Stores;
 
 /// <summary>
-/// Decides whether a state of the cluster can do without the old store of a move in. <c>stores</c>, the schedule of backups
-/// and <c>verify</c> all ask this class, so that a backup that is called good restores to a complete move. Has no I/O.
+/// Decides whether a state of the cluster can do without the old store of a move in. <c>stores</c>, the schedule of
+/// backups and <c>verify</c> all ask this class, so that a backup that is called good restores to a complete move. Has
+/// no I/O.
 /// </summary>
 internal static class OldStoreNeed
 {

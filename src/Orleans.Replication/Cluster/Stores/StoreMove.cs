@@ -86,7 +86,8 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
     }
 
     /// <inheritdoc cref="Bypasses.ReportAsync"/>
-    public Task ReportBypassAsync(CancellationToken cancellationToken) => Bypasses.ReportAsync(services, mark, cancellationToken);
+    public Task ReportBypassAsync(CancellationToken cancellationToken) =>
+        Bypasses.ReportAsync(services, mark, cancellationToken);
 
     /// <summary>Copies or compares all rows.</summary>
     public abstract Task RunAsync(MovePass pass, CancellationToken cancellationToken);

@@ -23,7 +23,8 @@ internal sealed class StoreMoveTable() : ProviderTable<StoreProgress>(TableName)
         (await FindAsync(routes, name, cancellationToken).ConfigureAwait(false)).Progress;
 
     /// <summary>Reads the progress of a move from a replica or a backup.</summary>
-    public static StoreProgress Read(IStateReader table, string name) => table.TryGet(KeyOf(name), out var record) ? Parse(record) : new();
+    public static StoreProgress Read(IStateReader table, string name) =>
+        table.TryGet(KeyOf(name), out var record) ? Parse(record) : new();
 
     /// <summary>Changes the progress of a move atomically, and returns it. <paramref name="change"/> may run several times.</summary>
     public static async Task<StoreProgress> ChangeAsync(
@@ -58,7 +59,8 @@ internal sealed class StoreMoveTable() : ProviderTable<StoreProgress>(TableName)
 
     private static byte[] KeyOf(string name) => FieldWriter.Key().Text(name).ToKey();
 
-    private static StoreProgress Parse(StateRecord record) => StoreProgress.Parser.ParseFrom(FieldReader.Record(record.Value).Rest().Span);
+    private static StoreProgress Parse(StateRecord record) =>
+        StoreProgress.Parser.ParseFrom(FieldReader.Record(record.Value).Rest().Span);
 
     private static async Task<(StoreProgress Progress, long Version)> FindAsync(
         DataRoutes routes, string name, CancellationToken cancellationToken) =>

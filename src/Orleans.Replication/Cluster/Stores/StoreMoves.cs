@@ -125,8 +125,12 @@ internal sealed class StoreMoves(IServiceProvider services, DataRoutes routes) :
         }
     }
 
-    /// <summary>Notes for each move of a provider whether the grains of this silo get it (<see cref="Bypasses"/>).</summary>
-    /// <remarks>Without the setting of a move out, the application may have switched to the target, as it should.</remarks>
+    /// <summary>
+    /// Notes for each move of a provider whether the grains of this silo get it (<see cref="Bypasses"/>).
+    /// </summary>
+    /// <remarks>
+    /// Without the setting of a move out, the application may have switched to the target, as it should.
+    /// </remarks>
     public async Task ReportBypassAsync(string provider, CancellationToken cancellationToken)
     {
         foreach (var mark in Marks.Where(mark => mark.Provider == provider && (mark.IsMoveIn || Find(mark.Name) is not null)))

@@ -23,7 +23,9 @@ public sealed class StoreRehearsal
     /// <summary>The rows that cannot be copied, placed or deserialized.</summary>
     public IReadOnlyList<UnplacedRows> Unplaced { get; }
 
-    /// <summary>What the old store does and the cluster does not, such as letting states expire. It does not stop the move.</summary>
+    /// <summary>
+    /// What the old store does and the cluster does not, such as letting states expire. It does not stop the move.
+    /// </summary>
     public IReadOnlyList<string> Notes { get; }
 
     /// <summary>

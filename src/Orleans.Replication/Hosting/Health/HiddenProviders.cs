@@ -12,8 +12,8 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Hosting.Health;
 
 /// <summary>
-/// Raises an alarm while a Raft provider has data, and the grains of this silo get another provider with its name. The silo
-/// still starts, because tests replace providers on purpose. A provider without data or a move gets no probe.
+/// Raises an alarm while a Raft provider has data, and the grains of this silo get another provider with its name. The
+/// silo still starts, because tests replace providers on purpose. A provider without data or a move gets no probe.
 /// </summary>
 internal sealed partial class HiddenProviders(
     IServiceProvider services, IEnumerable<ProviderClaim> claims, TimeProvider time, ILoggerFactory loggers)
@@ -60,14 +60,16 @@ internal sealed partial class HiddenProviders(
     {
         var listing = services.GetRequiredService<IStateListing>();
         if (probe.IsUsedThroughOther
-            || !await listing.ListAsync(new StateFilter { Provider = provider }, stopping).AnyAsync(stopping).ConfigureAwait(false)
+            || !await listing.ListAsync(new StateFilter { Provider = provider }, stopping)
+                .AnyAsync(stopping).ConfigureAwait(false)
             || await probe.FindOtherAsync(stopping).ConfigureAwait(false) is not { } other)
         {
             _problems.TryRemove(provider, out _);
             return;
         }
 
-        var problem = $"'{provider}' has data, but the grains of this silo get {other} in its place, and do not find that data. "
+        var problem =
+            $"'{provider}' has data, but the grains of this silo get {other} in its place, and do not find that data. "
             + "The last registration with a name wins. Remove the other one, or add the Raft provider after it.";
         if (_problems.TryAdd(provider, problem))
             LogHidden(problem);

@@ -16,7 +16,8 @@ namespace Orleans.Replication.Providers.States;
 
 /// <summary>
 /// Deletes each <see cref="IDeletedWhenEmpty"/> that was stored before cluster version 5, or imported. A silo searches a
-/// group once after its start, when it first leads it. It reads one record of each grain type, and all only of the recipes.
+/// group once after its start, when it first leads it. It reads one record of each grain type, and all only of the
+/// recipes.
 /// </summary>
 internal sealed partial class EmptyStateSweeper(
     IReplicationHost host, IServiceProvider services, LifecycleLoops loops, TimeProvider time, ILoggerFactory loggers)

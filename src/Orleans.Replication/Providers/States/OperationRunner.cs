@@ -85,7 +85,8 @@ internal sealed class OperationRunner(IServiceProvider services)
             outcome = type.Run(read, key, before, large?.Take(key, version), context with { Scope = scope });
             if (!before.IsEmpty)
                 losses?.Read(before);
-            outcome.Result = losses?.End(outcome.Result, writes: !outcome.After.IsEmpty || scope.DeletesState) ?? outcome.Result;
+            outcome.Result = losses?.End(outcome.Result, writes: !outcome.After.IsEmpty || scope.DeletesState)
+                ?? outcome.Result;
         }
         catch (Exception error)
         {

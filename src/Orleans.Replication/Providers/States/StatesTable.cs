@@ -125,7 +125,8 @@ internal sealed class StatesTable(OperationRunner operations)
         $"{(step.Kind == StateCommandKind.Apply ? $"operation {operations.TypeOf(step.Body)}" : step.Kind)} on {StateKey.Describe(step.Key.Span)}";
 
     private CommandOutcome Run(
-        in TransactionBody.Step step, ReadOnlySpan<byte> key, in CommandContext context, IStateTransaction states, LargeStates? large,
+        in TransactionBody.Step step, ReadOnlySpan<byte> key, in CommandContext context,
+        IStateTransaction states, LargeStates? large,
         in EmptyStates empty, int number = 0)
     {
         switch (step.Kind)

@@ -32,7 +32,9 @@ internal sealed class MachineActs(ApplicationWorld world)
         await _deployment.WaitForAsync(_deployment.Silos, "ready", "shards");
     }
 
-    /// <summary>If the tool says that a silo can stop, the grains must work without it. Often a disk is nearly full.</summary>
+    /// <summary>
+    /// If the tool says that a silo can stop, the grains must work without it. Often a disk is nearly full.
+    /// </summary>
     private async Task StopOneAsync()
     {
         await world.Healed;

@@ -21,7 +21,9 @@ internal sealed class StoreActs(ApplicationWorld world, DataActs data)
 
     private Settings With(StorePhase phase) => world.Settings with { Store = phase };
 
-    /// <summary>Follows the manual. The earliest backup that <c>verify</c> calls complete must then work without the old store.</summary>
+    /// <summary>
+    /// Follows the manual. The earliest backup that <c>verify</c> calls complete must then work without the old store.
+    /// </summary>
     private async Task FinishMoveInAsync()
     {
         var restores = world.Sim.Chance(0.6);
@@ -47,7 +49,8 @@ internal sealed class StoreActs(ApplicationWorld world, DataActs data)
                 return backup;
         }
 
-        throw new FindingException(new(ApplicationRules.Complete, "verify", "The backup after the move still needs the old store."));
+        throw new FindingException(
+            new(ApplicationRules.Complete, "verify", "The backup after the move still needs the old store."));
     }
 
     private async Task GiveUpAsync()

@@ -113,7 +113,8 @@ internal sealed class DeletedRecipes
         await app._terminal.RequireAsync("raise-version");
 
         var left = await Patience.RetryAsync(sim, async () =>
-            await app.StoredKeysAsync() is var keys && keys is ["used", "used", "used", "used"] ? null : string.Join(", ", keys));
+            await app.StoredKeysAsync() is var keys
+                && keys is ["used", "used", "used", "used"] ? null : string.Join(", ", keys));
         sim.Require(left is null, $"These states are left: {left}");
         await app.AcquireAsync();
     }
@@ -139,7 +140,8 @@ internal sealed class DeletedRecipes
                 (await grains.GetGrain<ISemaphoreGrain>(Key).TryAcquire("owner", Lease))!.Token,
                 (await grains.GetGrain<IElectionGrain>(Key).Campaign("owner", Lease)).Term);
         });
-        _sim.Require(next.Lock > _last.Lock && next.Permit > _last.Permit && next.Term > _last.Term, $"{next} follows {_last}.");
+        _sim.Require(
+            next.Lock > _last.Lock && next.Permit > _last.Permit && next.Term > _last.Term, $"{next} follows {_last}.");
         _last = next;
     }
 

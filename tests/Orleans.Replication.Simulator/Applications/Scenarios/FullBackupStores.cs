@@ -38,7 +38,8 @@ internal static class FullBackupStores
         async Task WaitAsync(TimeSpan limit, Func<bool> holds)
         {
             for (var end = sim.Now + limit; !holds(); await sim.Delay(Ms(500)))
-                sim.Require(sim.Now < end, $"After {store.Refusals} refusals, the store has [{string.Join(' ', store.Names)}].");
+                sim.Require(
+                    sim.Now < end, $"After {store.Refusals} refusals, the store has [{string.Join(' ', store.Names)}].");
         }
     }
 

@@ -7,7 +7,9 @@ using Orleans.Storage;
 
 namespace Orleans.Replication.Simulator.Applications;
 
-/// <summary>What the tool says about providers, migrated data and backups is true, and a migration leaves little behind.</summary>
+/// <summary>
+/// What the tool says about providers, migrated data and backups is true, and a migration leaves little behind.
+/// </summary>
 internal static class StoreAnswers
 {
     private const string Need = "needs the old store";
@@ -17,7 +19,8 @@ internal static class StoreAnswers
     {
         var world = await StartAsync(sim, Settings.Default(sim) with { Silos = 1 });
         var (settings, other) = (world.Settings, world.Settings.NextStore);
-        Row[] rows = [await CreateAsync(world, "stored", "x"), await CreateAsync(world, "reminded", "x"), await CreateAsync(world, "ledger", "x")];
+        Row[] rows = [await CreateAsync(world, "stored", "x"), await CreateAsync(world, "reminded", "x"),
+            await CreateAsync(world, "ledger", "x")];
 
         // The provider for subscriptions has no data.
         await world.Deployment.RestartAsync(settings with
@@ -46,7 +49,8 @@ internal static class StoreAnswers
     public static async Task A_migration_waits_while_grains_still_get_the_old_provider(Simulation sim)
     {
         var world = await StartAsync(sim, Before(sim) with { HasWorker = true, StreamPlace = ReplicationGroups.Default });
-        var (terminal, deployment, moving) = (world.Terminal, world.Deployment, world.Settings with { Store = StorePhase.MovingIn });
+        var (terminal, deployment, moving) =
+            (world.Terminal, world.Deployment, world.Settings with { Store = StorePhase.MovingIn });
         var (row, _) = (await CreateAsync(world, "stored", "x"), await CreateAsync(world, "reminded", "x"));
         var mistaken = moving with { More = silo => moving.OldStore.AddStorage(silo, "Default") };
 
@@ -126,10 +130,12 @@ internal static class StoreAnswers
         var (number, text) = (await CreateAsync(world, "stored", "42"), await CreateAsync(world, "stored", "tea"));
         await MigrateAsync(world);
 
-        foreach (var command in (string[])["state list --type stored", "export - --type stored --prefix 4", $"state get {number}"])
+        foreach (var command in (string[])["state list --type stored", "export - --type stored --prefix 4",
+            $"state get {number}"])
         {
             var reply = await world.Terminal.RunAsync(command);
-            sim.Require(reply.Says("1 rows of a former store") && !reply.Output.Contains($"{number}", StringComparison.Ordinal), $"{reply}");
+            sim.Require(reply.Says("1 rows of a former store")
+                && !reply.Output.Contains($"{number}", StringComparison.Ordinal), $"{reply}");
         }
 
         await number.CheckAsync();
@@ -141,7 +147,8 @@ internal static class StoreAnswers
     public static async Task A_backup_that_is_called_good_needs_no_old_store(Simulation sim)
     {
         var world = await StartAsync(sim, Before(sim));
-        var (terminal, folder, between) = (world.Terminal, Directory.CreateDirectory(sim.PathOf("backups")).FullName, world.Terminal.NewFile());
+        var (terminal, folder, between) =
+            (world.Terminal, Directory.CreateDirectory(sim.PathOf("backups")).FullName, world.Terminal.NewFile());
         var (stored, reminded) = (await CreateAsync(world, "stored", "x"), await CreateAsync(world, "reminded", "x"));
         world.Settings.OldStore.RangeTime = Ms(500);
         await world.Deployment.RestartAsync(world.Settings with
@@ -171,7 +178,8 @@ internal static class StoreAnswers
         var (status, verified) = (await terminal.RequireAsync("status"), await terminal.RequireAsync($"verify {newest}"));
         sim.Require(!status.Says(Need) && !verified.Says(Need), $"{status} {verified}");
         world.Settings.OldStore.Erase();
-        await world.Deployment.ReplaceAllAsync(world.Settings with { Store = StorePhase.Here, RestoreFrom = newest, More = null });
+        await world.Deployment.ReplaceAllAsync(
+            world.Settings with { Store = StorePhase.Here, RestoreFrom = newest, More = null });
         await terminal.RequireAsync("stores --check");
         await stored.CheckAsync();
         await reminded.CheckAsync();
@@ -200,13 +208,15 @@ internal static class StoreAnswers
         await moving.OldStore.UpsertRow(Reminder(0));
         await world.Deployment.RestartAsync(moving);
         var held = await terminal.RequireAsync("stores --check", "may have been cleared");
-        var found = await world.Deployment.CallAsync(services => services.GetRequiredService<IReminderTable>().ReadRow(Reminder(0).GrainId, "r"));
+        var found = await world.Deployment.CallAsync(
+            services => services.GetRequiredService<IReminderTable>().ReadRow(Reminder(0).GrainId, "r"));
         sim.Require(!held.IsDone && found is null, $"The reminder is back: {held}");
 
         await world.Deployment.RestartAsync(here);
         await terminal.RequireAsync("catalog forget move-in/reminders");
         await RequireReceiptsAsync(0);
-        sim.Require((await terminal.RequireAsync("state list --provider reminders")).Says("reminded/-1"), "The reminder is gone.");
+        sim.Require(
+            (await terminal.RequireAsync("state list --provider reminders")).Says("reminded/-1"), "The reminder is gone.");
 
         static ReminderEntry Reminder(int key) => new()
         {
@@ -220,13 +230,15 @@ internal static class StoreAnswers
         {
             var table = services.GetRequiredService<IReminderTable>();
             return Task.WhenAll(Enumerable.Range(0, count).Select(Reminder)
-                .Select(async entry => await table.RemoveRow(entry.GrainId, entry.ReminderName, (await table.UpsertRow(entry))!)));
+                .Select(async entry =>
+                    await table.RemoveRow(entry.GrainId, entry.ReminderName, (await table.UpsertRow(entry))!)));
         });
 
         async Task RequireReceiptsAsync(int count)
         {
             await sim.Delay(Seconds(40));
-            var usage = await world.Deployment.CallAsync(services => services.GetRequiredService<Data.DataUsage>().MeasureAsync(default));
+            var usage = await world.Deployment.CallAsync(
+                services => services.GetRequiredService<Data.DataUsage>().MeasureAsync(default));
             var receipts = usage.Rows.Where(row => row.Provider == "move-in/reminders").Sum(row => row.Entries);
             sim.Require(receipts == count, $"There are {receipts} receipts instead of {count}.");
         }
@@ -264,9 +276,11 @@ internal static class StoreAnswers
     {
         public static void AddTo(ISiloBuilder silo)
         {
-            var create = silo.Services.Last(service => service.ServiceType == typeof(IGrainStorage) && "Default".Equals(service.ServiceKey))
+            var create = silo.Services.Last(
+                service => service.ServiceType == typeof(IGrainStorage) && "Default".Equals(service.ServiceKey))
                 .KeyedImplementationFactory!;
-            silo.Services.AddKeyedSingleton<IGrainStorage>("Default", (services, key) => new Wrapper((IGrainStorage)create(services, key)));
+            silo.Services.AddKeyedSingleton<IGrainStorage>(
+                "Default", (services, key) => new Wrapper((IGrainStorage)create(services, key)));
         }
 
         public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>

@@ -6,7 +6,9 @@ using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Cluster.Stores;
 
-/// <summary>Two providers move in from one store, so both get its rows. A clear removes only the copies that no grain needs.</summary>
+/// <summary>
+/// Two providers move in from one store, so both get its rows. A clear removes only the copies that no grain needs.
+/// </summary>
 [Trait("Takes", "long")]
 public sealed class ClearedRowTests : StoreMoveSteps
 {
@@ -25,7 +27,8 @@ public sealed class ClearedRowTests : StoreMoveSteps
         // The second provider has another value for one row.
         var (old, changed, other) = (new FakeStates(format), new FakeStates(format), Id("o/1"));
         await using var silos = await StartAsync(
-            MoveIn(old, [X, Y, Z, other]) + MoveIn(changed, [X, Y, Z, other], Second) + (silo => silo.AddRaftGrainStorage(Second)));
+            MoveIn(old, [X, Y, Z, other]) + MoveIn(changed, [X, Y, Z, other], Second)
+                + (silo => silo.AddRaftGrainStorage(Second)));
         await AcceptAsync(silos, SecondIn);
         await WaitAsync(silos, In, StoreMovePhase.Complete);
         changed.Put(Y, "another value");
@@ -44,7 +47,8 @@ public sealed class ClearedRowTests : StoreMoveSteps
     public async Task A_copy_that_arrives_after_the_clear_goes_with_the_next_comparison()
     {
         var (old, late) = (new FakeStates(OldKeys.Redis), new FakeStates(OldKeys.Redis) { Hold = Scans.Task });
-        await using var silos = await StartAsync(MoveIn(old, [X, Y]) + MoveIn(late, [X, Y], Second) + (silo => silo.AddRaftGrainStorage(Second)));
+        await using var silos =
+            await StartAsync(MoveIn(old, [X, Y]) + MoveIn(late, [X, Y], Second) + (silo => silo.AddRaftGrainStorage(Second)));
         await silos.Services(0).Storage().WriteNoteAsync(X, null);
         await silos.Services(0).Storage().WriteNoteAsync(Y, "newer");
 
@@ -58,7 +62,8 @@ public sealed class ClearedRowTests : StoreMoveSteps
     public async Task A_clear_also_removes_the_state_that_another_provider_has_made_of_its_row()
     {
         var (old, state) = (new FakeStates(OldKeys.Redis), Id("x", "absent"));
-        await using var silos = await StartAsync(MoveIn(old, [state]) + MoveIn(old, [state], Second) + (silo => silo.AddRaftGrainStorage(Second)));
+        await using var silos = await StartAsync(
+            MoveIn(old, [state]) + MoveIn(old, [state], Second) + (silo => silo.AddRaftGrainStorage(Second)));
         await AcceptAsync(silos, SecondIn);
         await AcceptAsync(silos, In);
         Assert.Equal("old x", await silos.Services(0).Storage(Second).ReadNoteAsync(state));
@@ -73,7 +78,8 @@ public sealed class ClearedRowTests : StoreMoveSteps
     {
         var moves = silos.Services(0).GetRequiredService<IStoreMoves>();
         await moves.CompareAsync(SecondIn);
-        await Wait.UntilAsync("the changed row is copied", async () => (await silos.Services(0).StatusAsync(SecondIn)).LateRows > 0);
+        await Wait.UntilAsync(
+            "the changed row is copied", async () => (await silos.Services(0).StatusAsync(SecondIn)).LateRows > 0);
     }
 
     /// <summary>Such a class is only in the catalog.</summary>
@@ -83,7 +89,8 @@ public sealed class ClearedRowTests : StoreMoveSteps
         var (name, catalog) = ($"grain/{type}/note", await routes.ReadCatalogAsync(Token));
         var entry = catalog.Find(name)?.Clone() ?? new() { Name = name, Generation = 1, GrainType = type, StateName = "note" };
         entry.Places.Add($"storage/{provider}");
-        await routes.ClientOf(ReplicationGroups.Default).ProposeAsync(CatalogTable.Change(catalog, new() { Put = { entry } }), Token);
+        await routes.ClientOf(ReplicationGroups.Default)
+            .ProposeAsync(CatalogTable.Change(catalog, new() { Put = { entry } }), Token);
         await routes.RefreshAsync(Token);
         Assert.Equal(entry.Places, routes.View.Catalog.Find(name)?.Places);
     }
@@ -91,6 +98,7 @@ public sealed class ClearedRowTests : StoreMoveSteps
     private static async Task<List<bool>> HavePayloadsAsync(TestSilos silos, string provider, params StateId[] states)
     {
         var rows = StateMoves.Of(silos.Services(0), provider).Rows;
-        return [.. (await Task.WhenAll(states.Select(state => rows.FindAsync(state, Token)))).Select(row => row!.Payload is not null)];
+        return [.. (await Task.WhenAll(states.Select(state => rows.FindAsync(state, Token))))
+            .Select(row => row!.Payload is not null)];
     }
 }

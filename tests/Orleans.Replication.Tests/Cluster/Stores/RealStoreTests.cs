@@ -76,14 +76,16 @@ public sealed class RealStoreTests : IDisposable
         var found = await RehearseAsync(expiry: null, keepsOldLine: true);
 
         Assert.Equal((0, 0, 0), (plain.Notes.Count, plain.Unplaced.Count, configured.Unplaced.Count));
-        Assert.All([configured, found], move => Assert.Contains("States expire in Redis (EntryExpiry)", $"{move}", StringComparison.Ordinal));
+        Assert.All([configured, found], move =>
+            Assert.Contains("States expire in Redis (EntryExpiry)", $"{move}", StringComparison.Ordinal));
         Assert.Contains(nameof(RedisGrainStorage), Assert.Single(found.Unplaced).Kind, StringComparison.Ordinal);
 
         async Task<StoreRehearsal> RehearseAsync(TimeSpan? expiry, bool keepsOldLine)
         {
             await using var silo = TestSilo.CreateAlone(silo =>
             {
-                silo.AddRaftReplication(options => options.DataDirectory = Path.Combine(_folder, "data")).AddRaftGrainStorage(Notes.Provider)
+                silo.AddRaftReplication(options => options.DataDirectory = Path.Combine(_folder, "data"))
+                    .AddRaftGrainStorage(Notes.Provider)
                     .MoveStatesFromRedis(
                         Notes.Provider, options => (options.ConfigurationOptions, options.EntryExpiry) = (address, expiry),
                         move => move.ServiceId = "shop");

@@ -22,9 +22,10 @@ namespace Orleans.Replication.Providers.Clustering.Gateways;
 internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
 {
     private const string HowToAdmit =
-        $"Give the silos and this client the same {nameof(RaftReplicationOptions.GatewayToken)}, which allows only grain calls. "
-        + $"Set {nameof(RaftClusteringOptions)}.{nameof(RaftClusteringOptions.ServeGateways)} on the silos only if everyone may "
-        + "read the addresses of the gateways.";
+        $"Give the silos and this client the same {nameof(RaftReplicationOptions.GatewayToken)}, "
+        + "which allows only grain calls. "
+        + $"Set {nameof(RaftClusteringOptions)}.{nameof(RaftClusteringOptions.ServeGateways)} on the silos only if "
+        + "everyone may read the addresses of the gateways.";
 
     private const int MaxParallelRequests = 3;
 

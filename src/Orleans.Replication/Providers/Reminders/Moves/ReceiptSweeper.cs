@@ -9,8 +9,8 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.Reminders.Moves;
 
 /// <summary>
-/// Makes the leader of <c>default</c> sweep the <see cref="ReminderReceipts"/>: once after the setting of a complete move is
-/// gone, and once after the move is forgotten. Sends no request in a cluster that has never moved reminders in.
+/// Makes the leader of <c>default</c> sweep the <see cref="ReminderReceipts"/>: once after the setting of a complete
+/// move is gone, and once after the move is forgotten. Sends no request in a cluster that has never moved reminders in.
 /// </summary>
 internal sealed class ReceiptSweeper(IServiceProvider services) : ILifecycleParticipant<ISiloLifecycle>
 {
@@ -21,7 +21,8 @@ internal sealed class ReceiptSweeper(IServiceProvider services) : ILifecyclePart
         if (services.GetService<IReplicationHost>() is { } host)
         {
             services.GetRequiredService<LifecycleLoops>()
-                .Subscribe(lifecycle, "sweep of reminder receipts", ServiceLifecycleStage.Active, stopping => RunAsync(host, stopping));
+                .Subscribe(lifecycle, "sweep of reminder receipts", ServiceLifecycleStage.Active, stopping =>
+                    RunAsync(host, stopping));
         }
     }
 
@@ -38,7 +39,8 @@ internal sealed class ReceiptSweeper(IServiceProvider services) : ILifecyclePart
                 var hasMark = mark.Exists;
                 if (!IsOver(host.GetGroup(ReplicationGroups.Default), routes.View.Catalog, mark))
                     sweptWithMark = null;
-                else if (sweptWithMark != hasMark && await new ReminderReceipts(services).SweepAsync(stopping).ConfigureAwait(false))
+                else if (sweptWithMark != hasMark && await new ReminderReceipts(services)
+                    .SweepAsync(stopping).ConfigureAwait(false))
                     sweptWithMark = hasMark;
             }
             catch (Exception error) when (error is ReplicationException or RaftException or ObjectDisposedException)
@@ -48,7 +50,9 @@ internal sealed class ReceiptSweeper(IServiceProvider services) : ILifecyclePart
         }
     }
 
-    /// <summary>True on the leader, if reminders have moved in, and the move neither runs nor needs its old store.</summary>
+    /// <summary>
+    /// True on the leader, if reminders have moved in, and the move neither runs nor needs its old store.
+    /// </summary>
     private bool IsOver(RaftGroup group, CatalogContent catalog, MoveMark mark)
     {
         if (group.Role != RaftRole.Leader || catalog.Version == 0)

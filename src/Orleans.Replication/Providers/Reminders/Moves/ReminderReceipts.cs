@@ -9,12 +9,15 @@ using Orleans.Replication.Raft.Model;
 namespace Orleans.Replication.Providers.Reminders.Moves;
 
 /// <summary>
-/// Deletes receipts of <see cref="RemindersMoveIn"/>. That never lets a removed reminder return by itself: the move first notes
-/// that it has forgotten removals (<see cref="ForgottenClears"/>), and then holds new rows back for the operator.
+/// Deletes receipts of <see cref="RemindersMoveIn"/>. That never lets a removed reminder return by itself: the move
+/// first notes that it has forgotten removals (<see cref="ForgottenClears"/>), and then holds new rows back for the
+/// operator.
 /// </summary>
 internal sealed class ReminderReceipts(IServiceProvider services)
 {
-    /// <summary>The period in the receipt of a reminder that was removed here, but never copied. No reminder has it.</summary>
+    /// <summary>
+    /// The period in the receipt of a reminder that was removed here, but never copied. No reminder has it.
+    /// </summary>
     public static readonly TimeSpan NeverCopied = TimeSpan.MinValue;
 
     /// <summary>Silos of release 0.2.0, which can run before this cluster version, hold no rows back.</summary>
@@ -27,8 +30,8 @@ internal sealed class ReminderReceipts(IServiceProvider services)
         $"{services.GetRequiredService<IOptions<ClusterOptions>>().Value.ServiceId}\0moved";
 
     /// <summary>
-    /// Deletes the receipts of reminders that were never copied. If an operator has forgotten the move, deletes all. Only for
-    /// a silo with a replica.
+    /// Deletes the receipts of reminders that were never copied. If an operator has forgotten the move, deletes all.
+    /// Only for a silo with a replica.
     /// </summary>
     /// <returns>False if the cluster version is too low.</returns>
     /// <exception cref="ReplicationException">A group has not answered. Some receipts may be left.</exception>
@@ -37,19 +40,22 @@ internal sealed class ReminderReceipts(IServiceProvider services)
         if (services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default).ClusterVersion < SinceVersion)
             return false;
         var (routes, move) = (_records.Route.Routes, DataNames.Of(DataNames.MoveIn, DataNames.Reminders));
-        var scan = new RecordScan(ReminderStateTable.TableName, [RecordRange.Prefix(ReminderStateTable.Service(ServiceOf(services)))]);
+        var scan = new RecordScan(
+            ReminderStateTable.TableName, [RecordRange.Prefix(ReminderStateTable.Service(ServiceOf(services)))]);
         foreach (var group in _records.Route.All())
         {
             await foreach (var page in group.ScanAsync(scan, cancellationToken).ConfigureAwait(false))
             {
                 // The page is older than this catalog, so it has no receipt of a move that begins later.
                 var isForgotten = (await routes.ReadCatalogAsync(cancellationToken).ConfigureAwait(false)).Find(move) is null;
-                var spare = page.Records.Where(record => isForgotten || ReminderRecord.Decode(record.Value).Period == NeverCopied).ToList();
+                var spare = page.Records.Where(
+                    record => isForgotten || ReminderRecord.Decode(record.Value).Period == NeverCopied).ToList();
                 if (spare.Count == 0)
                     continue;
                 await StoreMoveTable.ChangeAsync(routes, move, Acceptance.HoldAgain, cancellationToken).ConfigureAwait(false);
                 var deletions = spare.Select(record =>
-                    (ReminderStateTable.ReadKey(record.Key.Span).Grain, new[] { LoadedRecord.Delete(record.Key, record.Version) }));
+                    (ReminderStateTable.ReadKey(record.Key.Span).Grain,
+                        new[] { LoadedRecord.Delete(record.Key, record.Version) }));
                 await _records.LoadAsync(deletions, LoadFlags.SkipConflicts, cancellationToken).ConfigureAwait(false);
             }
         }

@@ -21,7 +21,9 @@ namespace Orleans.Replication.Providers.Reminders.Moves;
 internal sealed class RemindersMoveIn(IServiceProvider services, OtherReminderTable old, MoveInOptions options)
     : StoreMove(services, MoveMark.In(services.GetRequiredService<DataRoutes>(), DataNames.Reminders), options), IMoveIn, IDisposable
 {
-    /// <summary>A setting that stays after the move collects at most this many receipts of reminders that were never copied.</summary>
+    /// <summary>
+    /// A setting that stays after the move collects at most this many receipts of reminders that were never copied.
+    /// </summary>
     public const int MaxRemovals = 1000;
 
     private const int BatchRows = 500;

@@ -3,9 +3,9 @@ using Orleans.Replication.Raft;
 namespace Orleans.Replication.Providers.Storage.Moves;
 
 /// <summary>
-/// Removes the value of a cleared state from the rows of a move in, as a clear in the old store would have. Providers that
-/// shared that store each have a copy of the row. Another provider's copy goes only if it has the same key and hash, and no
-/// class of that provider fits it. The rows keep their hashes, so no comparison copies them again.
+/// Removes the value of a cleared state from the rows of a move in, as a clear in the old store would have. Providers
+/// that shared that store each have a copy of the row. Another provider's copy goes only if it has the same key and
+/// hash, and no class of that provider fits it. The rows keep their hashes, so no comparison copies them again.
 /// </summary>
 /// <param name="providers">All storage providers of this silo.</param>
 internal sealed class ClearedCopies(StateMoves own, IReadOnlyList<StateMoves> providers)
@@ -23,7 +23,8 @@ internal sealed class ClearedCopies(StateMoves own, IReadOnlyList<StateMoves> pr
                 return;
             if (row.Payload is not null)
             {
-                await own.Rows.PutAsync([row with { Owner = state, Payload = null, IsShared = false, Expected = null }], cancellationToken)
+                await own.Rows.PutAsync(
+                    [row with { Owner = state, Payload = null, IsShared = false, Expected = null }], cancellationToken)
                     .ConfigureAwait(false);
             }
 
@@ -37,8 +38,8 @@ internal sealed class ClearedCopies(StateMoves own, IReadOnlyList<StateMoves> pr
     }
 
     /// <summary>
-    /// Drops this provider's copies of states that were cleared in another one: before the copy arrived, or under an earlier
-    /// release.
+    /// Drops this provider's copies of states that were cleared in another one: before the copy arrived, or under an
+    /// earlier release.
     /// </summary>
     public async Task CatchUpAsync(IReadOnlyList<MovedRow> page, CancellationToken cancellationToken)
     {
@@ -46,17 +47,22 @@ internal sealed class ClearedCopies(StateMoves own, IReadOnlyList<StateMoves> pr
         {
             var spare = page.Where(row => row.IsWaiting && !own.Known.Fits(own.Provider, row.Key)).ToList();
             var theirs = await other.Rows.FindAsync([.. spare.Select(row => row.Key)], cancellationToken).ConfigureAwait(false);
-            var taken = spare.Zip(theirs).Where(pair => pair.Second is { Owner: not null, Payload: null } row && row.Hash == pair.First.Hash)
+            var taken = spare.Zip(theirs)
+                .Where(pair => pair.Second is { Owner: not null, Payload: null } row && row.Hash == pair.First.Hash)
                 .Select(pair => (Row: pair.First, Owner: pair.Second!.Owner!.Value)).ToList();
-            var states = await other.Rows.FindStatesAsync(taken.Select(one => one.Owner), cancellationToken).ConfigureAwait(false);
-            var cleared = taken.Where(one => MovedRow.HashOf(states[one.Owner]) == 0 && !other.Rows.IsBlank(one.Owner, states[one.Owner]));
-            await own.Rows.PutAsync([.. cleared.Select(one => one.Row with { Payload = null })], cancellationToken).ConfigureAwait(false);
+            var states =
+                await other.Rows.FindStatesAsync(taken.Select(one => one.Owner), cancellationToken).ConfigureAwait(false);
+            var cleared = taken.Where(
+                one => MovedRow.HashOf(states[one.Owner]) == 0 && !other.Rows.IsBlank(one.Owner, states[one.Owner]));
+            await own.Rows.PutAsync([.. cleared.Select(one => one.Row with { Payload = null })], cancellationToken)
+                .ConfigureAwait(false);
         }
     }
 
     private async Task DropFromAsync(StateMoves other, StateId state, MovedRow row, CancellationToken cancellationToken)
     {
-        if (await other.Rows.FindAsync(row.Key, cancellationToken).ConfigureAwait(false) is not { } copy || copy.Hash != row.Hash)
+        if (await other.Rows.FindAsync(row.Key, cancellationToken).ConfigureAwait(false) is not { } copy
+            || copy.Hash != row.Hash)
             return;
         if (copy.IsWaiting)
         {
@@ -66,9 +72,11 @@ internal sealed class ClearedCopies(StateMoves own, IReadOnlyList<StateMoves> pr
 
         // While no silo had the class, each provider has made a state of the row. A move out would pass a tombstone on.
         var key = other.Rows.KeyOf(state);
-        if (copy is { IsShared: false, Expected: null } && copy.Owner == state && !other.HasMoveOut && own.Known.Fits(own.Provider, row.Key)
+        if (copy is { IsShared: false, Expected: null } && copy.Owner == state && !other.HasMoveOut
+            && own.Known.Fits(own.Provider, row.Key)
             && await other.Rows.Records.FindAsync(key, cancellationToken).ConfigureAwait(false) is StateRecord record
             && MovedRow.HashOf(record) == row.Hash)
-            await other.Rows.Records.PutAsync([(key, GrainRecord.Tombstone, record.Version)], cancellationToken).ConfigureAwait(false);
+            await other.Rows.Records.PutAsync([(key, GrainRecord.Tombstone, record.Version)], cancellationToken)
+                .ConfigureAwait(false);
     }
 }

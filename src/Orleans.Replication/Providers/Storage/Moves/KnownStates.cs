@@ -6,8 +6,8 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.Storage.Moves;
 
 /// <summary>
-/// Tells from the key of a row which states may read it. It knows the classes of the running silos, and those in the catalog,
-/// whose silos may be stopped. Unlike <see cref="RowPlacement"/>, it also works on a client and in a backup.
+/// Tells from the key of a row which states may read it. It knows the classes of the running silos, and those in the
+/// catalog, whose silos may be stopped. Unlike <see cref="RowPlacement"/>, it also works on a client and in a backup.
 /// </summary>
 internal sealed class KnownStates
 {
@@ -21,7 +21,9 @@ internal sealed class KnownStates
     {
         (_format, _declarations) = (format, services?.GetService<IStateDeclarations>());
         var running = _declarations?.All
-            ?? (services?.GetService<IClusterManifestProvider>()?.Current is { } manifest ? [.. StateMapping.In(manifest)] : []);
+            ?? (services?.GetService<IClusterManifestProvider>()?.Current is { } manifest
+                ? [.. StateMapping.In(manifest)]
+                : []);
 
         // The catalog does not have the kinds of keys, so any key fits.
         var stored =
@@ -53,7 +55,9 @@ internal sealed class KnownStates
     /// <summary>True if a class may read a row from a provider.</summary>
     public bool Fits(string provider, byte[] key) => ReadersOf(key).Exists(reader => IsIn(provider, reader));
 
-    /// <summary>Returns the state of a row if no other one fits its key, and it is in this provider; otherwise null.</summary>
+    /// <summary>
+    /// Returns the state of a row if no other one fits its key, and it is in this provider; otherwise null.
+    /// </summary>
     public RowReader? FindCertain(string provider, byte[] key) =>
         ReadersOf(key) is var all && all.TrueForAll(reader => reader.State == all[0].State)
         && all.FindAll(reader => reader.IsExact && IsIn(provider, reader)) is [var only, ..]

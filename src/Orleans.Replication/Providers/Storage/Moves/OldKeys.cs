@@ -73,14 +73,16 @@ internal static class OldKeys
     /// <summary>Returns how the keys of the rows of some grains start. No text is the start of another one.</summary>
     /// <param name="keyPrefix">The start of the grain keys.</param>
     /// <param name="stateNames">The states of the grain type.</param>
-    public static IEnumerable<string> StartsOf(string format, GrainType type, string keyPrefix, IReadOnlyList<string> stateNames)
+    public static IEnumerable<string> StartsOf(
+        string format, GrainType type, string keyPrefix, IReadOnlyList<string> stateNames)
     {
         if (format != AdoNet)
             return [IsOpen($"{type}") ? $"{type}[" : $"{type}/{keyPrefix}"];
 
         // A key that reads as a number has another spelling in its row.
         var start = keyPrefix.Split('+')[0].All(char.IsAsciiHexDigit) ? "" : keyPrefix;
-        return stateNames.Any(IsOpen) ? [""] : stateNames.Select(name => Encoding.UTF8.GetString(OfRow(name, start))).Distinct();
+        return stateNames.Any(IsOpen)
+            ? [""] : stateNames.Select(name => Encoding.UTF8.GetString(OfRow(name, start))).Distinct();
     }
 
     /// <summary>Returns the other format of Redis.</summary>

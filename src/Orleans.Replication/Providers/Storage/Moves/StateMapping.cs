@@ -23,7 +23,8 @@ internal sealed record StateMapping(string Type, string Class, KeyKinds Keys, st
     public string? OnlyKey { get; init; }
 
     /// <summary>Returns the states that the silos have published.</summary>
-    public static IEnumerable<StateMapping> In(ClusterManifest manifest) => manifest.Silos.Values.SelectMany(silo => silo.Grains.Values)
+    public static IEnumerable<StateMapping> In(ClusterManifest manifest) =>
+        manifest.Silos.Values.SelectMany(silo => silo.Grains.Values)
         .Select(grain => grain.Properties.GetValueOrDefault(Property)).OfType<string>().Distinct()
         .SelectMany(json => JsonSerializer.Deserialize<StateMapping[]>(json)!);
 

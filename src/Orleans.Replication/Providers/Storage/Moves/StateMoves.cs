@@ -123,7 +123,8 @@ internal sealed class StateMoves : IRemovalNotes
     public async Task FetchAsync(StateId state, CancellationToken cancellationToken)
     {
         if (Rows.IsBlank(state, await Rows.Records.FindAsync(Rows.KeyOf(state), cancellationToken).ConfigureAwait(false))
-            && await AdoptAsync(state, Declarations.TypeOf(Provider, state), cancellationToken).ConfigureAwait(false) is not null
+            && await AdoptAsync(state, Declarations.TypeOf(Provider, state), cancellationToken)
+                .ConfigureAwait(false) is not null
             && Out is { } target)
             await target.FollowAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false);
     }

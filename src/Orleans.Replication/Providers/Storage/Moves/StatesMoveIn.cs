@@ -141,7 +141,8 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         }
 
         await JudgeStoreAsync(census, cancellationToken).ConfigureAwait(false);
-        census.Notes.AddRange(await _old.FindNotesAsync(cancellationToken).ToListAsync(cancellationToken).ConfigureAwait(false));
+        census.Notes.AddRange(
+            await _old.FindNotesAsync(cancellationToken).ToListAsync(cancellationToken).ConfigureAwait(false));
         return census;
     }
 

@@ -15,7 +15,8 @@ namespace Orleans.Replication.Providers.Storage.Moves;
 /// </summary>
 /// <param name="format">The format of the rows' keys.</param>
 /// <param name="services">Those of a silo or a client; null for a backup.</param>
-internal sealed class WaitingRows(EntryReader reader, DataProvider provider, string format, IServiceProvider? services) : IWaitingEntries
+internal sealed class WaitingRows(EntryReader reader, DataProvider provider, string format, IServiceProvider? services)
+    : IWaitingEntries
 {
     /// <summary>The rows of a page are read at once, and each may be large.</summary>
     private const int PageRows = 64;
@@ -41,7 +42,8 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
         {
             var records = await FindAsync(page.Select(StateOf), withValues: true, cancellationToken).ConfigureAwait(false);
             List<(MovedRow Row, RowReader Reader)> certain = [];
-            foreach (var row in records.Select(pair => Decode(pair.Key.Grain, pair.Value)).Where(row => row.Payload is not null))
+            foreach (var row in records.Select(pair => Decode(pair.Key.Grain, pair.Value))
+                .Where(row => row.Payload is not null))
             {
                 // Each grain with the key of a shared row starts with a copy of it.
                 var isOpen = row.Owner is null || row.Expected is not null;
@@ -51,11 +53,13 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
                     Uncertain++;
             }
 
-            var states = await FindAsync(certain.Select(one => one.Reader.State), withValues: false, cancellationToken).ConfigureAwait(false);
+            var states = await FindAsync(
+                certain.Select(one => one.Reader.State), withValues: false, cancellationToken).ConfigureAwait(false);
             foreach (var (row, (mapping, state, _)) in certain)
             {
                 // A grain looks for its row only while it has no record, or only the fence of a transactional state.
-                if (states.TryGetValue(state, out var record) && !(mapping.IsTransactional && provider.Layout.IsCleared(record.Value)))
+                if (states.TryGetValue(state, out var record)
+                    && !(mapping.IsTransactional && provider.Layout.IsCleared(record.Value)))
                     continue;
                 var (key, value) = (KeyOf(state), GrainRecord.Encode(row.Payload));
                 if (_returned.Count < MaxRemembered)
@@ -65,20 +69,26 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
         }
 
         // A row that no class fits may be of a state that the grain opens without an attribute.
-        bool MayMatch(byte[] key) => _known.ReadersOf(key) is not [_, ..] all || all.Exists(one => _known.IsIn(provider.Name, one)
+        bool MayMatch(byte[] key) =>
+            _known.ReadersOf(key) is not [_, ..] all || all.Exists(one => _known.IsIn(provider.Name, one)
             && (one.IsExact ? matches(EntryOf(one.State))
-                : (filter.Name ?? one.State.Name) == one.State.Name && (filter.GrainType is not { } type || KnownStates.IsOf(one.Mapping, type))));
+                : (filter.Name ?? one.State.Name) == one.State.Name
+                    && (filter.GrainType is not { } type || KnownStates.IsOf(one.Mapping, type))));
     }
 
-    /// <remarks>A returned row is shown as its grain would leave it. So an import gives what a read of the grain gives.</remarks>
+    /// <remarks>
+    /// A returned row is shown as its grain would leave it. So an import gives what a read of the grain gives.
+    /// </remarks>
     public EntryRecord? Reconcile(EntryRecord stored)
     {
         if (_returned.Count == 0)
             return stored;
         if (stored.Entry.Grain.Type != MovedRow.Type)
             return _returned.Contains(XxHash3.HashToUInt64(stored.Record.Key.Span)) ? null : stored;
-        if (stored.Entry.Name != format || stored.Record.Value.IsEmpty || Decode(stored.Entry.Grain, stored.Record) is not { IsWaiting: true } row
-            || _known.FindCertain(provider.Name, row.Key) is not { State: var owner } || !_returned.Contains(XxHash3.HashToUInt64(KeyOf(owner))))
+        if (stored.Entry.Name != format || stored.Record.Value.IsEmpty
+            || Decode(stored.Entry.Grain, stored.Record) is not { IsWaiting: true } row
+            || _known.FindCertain(provider.Name, row.Key) is not { State: var owner }
+                || !_returned.Contains(XxHash3.HashToUInt64(KeyOf(owner))))
             return stored;
         var taken = (row with { Owner = owner, IsShared = true }).Encode();
         return stored with { Record = stored.Record with { Value = taken, Length = taken.Length } };
@@ -91,7 +101,9 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
     private static MovedRow Decode(GrainId row, ScannedRecord record) =>
         MovedRow.Decode(row.Key.AsSpan().ToArray(), new StateRecord(record.Value, record.Version))!;
 
-    /// <summary>Returns the keys of the rows that may match. Reads no values, so the caller may pause for any time.</summary>
+    /// <summary>
+    /// Returns the keys of the rows that may match. Reads no values, so the caller may pause for any time.
+    /// </summary>
     private IAsyncEnumerable<byte[]> FindKeysAsync(StateFilter filter, GrainId? grain, CancellationToken cancellationToken)
     {
         var type = grain?.Type ?? filter.GrainType;
@@ -101,16 +113,19 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
         if (grain is { } one)
         {
             // Such a row cannot have been stored (MovedRows.Refuse), and its key could not be built.
-            return names.Select(state => OldKeys.Of(format, new(one, state))).Where(key => key.Length <= MovedRows.MaxKeyBytesOf(ProviderName))
+            return names.Select(state => OldKeys.Of(format, new(one, state)))
+                .Where(key => key.Length <= MovedRows.MaxKeyBytesOf(ProviderName))
                 .DistinctBy(key => new IdSpan(key)).ToAsyncEnumerable();
         }
 
         var starts = type is null ? [""] : OldKeys.StartsOf(format, type.Value, filter.KeyPrefix ?? "", names);
-        return starts.ToAsyncEnumerable().SelectMany(start => reader.ReadAsync(RowsFrom(start), null, withValues: false, cancellationToken))
+        return starts.ToAsyncEnumerable()
+            .SelectMany(start => reader.ReadAsync(RowsFrom(start), null, withValues: false, cancellationToken))
             .Where(row => row.Record.Value.IsEmpty || Decode(row.Entry.Grain, row.Record).Payload is not null)
             .Select(row => row.Entry.Grain.Key.AsSpan().ToArray());
 
-        StateFilter RowsFrom(string start) => new() { Provider = provider.Name, GrainType = MovedRow.Type, KeyPrefix = start, Name = format };
+        StateFilter RowsFrom(string start) =>
+            new() { Provider = provider.Name, GrainType = MovedRow.Type, KeyPrefix = start, Name = format };
     }
 
     private async Task<Dictionary<StateId, ScannedRecord>> FindAsync(
@@ -119,7 +134,8 @@ internal sealed class WaitingRows(EntryReader reader, DataProvider provider, str
         Dictionary<StateId, ScannedRecord> found = [];
         foreach (var same in states.Distinct().GroupBy(state => provider.GroupOf(state.Grain), KeyOf))
         {
-            await foreach (var record in reader.FindAsync(same.Key, provider.Layout.Table, same, withValues, cancellationToken).ConfigureAwait(false))
+            await foreach (var record in reader.FindAsync(
+                same.Key, provider.Layout.Table, same, withValues, cancellationToken).ConfigureAwait(false))
                 found[MovedRows.ReadKey(record.Key.Span)] = record;
         }
 
