@@ -60,6 +60,20 @@ public interface IReplicatedState<TState>
     /// <exception cref="ArgumentOutOfRangeException"><paramref name="maxStaleness"/> is negative.</exception>
     ValueTask<VersionedState<TState>> ReadStaleAsync(TimeSpan maxStaleness, CancellationToken cancellationToken = default);
 
+    /// <summary>
+    /// Reads a state that has every write which was acknowledged more than <paramref name="maxAge"/> ago. If this silo's
+    /// replica is not known to be that recent, the read asks the leader. All such reads of a group share that request.
+    /// </summary>
+    /// <param name="maxAge">The limit. It counts from the start of the last request to the leader.</param>
+    /// <param name="cancellationToken">Cancels the waiting.</param>
+    /// <exception cref="ReplicationUnavailableException">The replica is older, and no leader answered in time.</exception>
+    /// <exception cref="ArgumentOutOfRangeException"><paramref name="maxAge"/> is negative.</exception>
+    ValueTask<VersionedState<TState>> ReadRecentAsync(TimeSpan maxAge, CancellationToken cancellationToken = default)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(maxAge, TimeSpan.Zero);
+        return ReadVersionedAsync(ReadConsistency.Linearizable, cancellationToken);
+    }
+
     /// <summary>Reads the state together with its version.</summary>
     /// <exception cref="ReplicationUnavailableException">No leader confirmed its leadership in time. Not thrown for <see cref="ReadConsistency.Stale"/>.</exception>
     ValueTask<VersionedState<TState>> ReadVersionedAsync(

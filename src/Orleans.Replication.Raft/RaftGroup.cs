@@ -192,10 +192,10 @@ public sealed partial class RaftGroup
         if (command.Key.Length > CommandFormat.MaxKeyBytes)
             throw new ArgumentException($"The key has {command.Key.Length} bytes; {CommandFormat.MaxKeyBytes} are allowed.", nameof(command));
         var replica = Serving;
-        if (command.Key.Length + command.Payload.Length > replica.Options.MaxCommandBytes)
+        if (PendingCommand.BytesOf(command) is var bytes && bytes > replica.Options.MaxCommandBytes)
         {
             throw new ArgumentException(
-                $"The command has {command.Key.Length + command.Payload.Length} bytes; {replica.Options.MaxCommandBytes} are allowed ({nameof(RaftGroupSettings.MaxCommandBytes)}).",
+                $"The command has {bytes} bytes; {replica.Options.MaxCommandBytes} are allowed ({nameof(RaftGroupSettings.MaxCommandBytes)}).",
                 nameof(command));
         }
 
@@ -251,6 +251,10 @@ public sealed partial class RaftGroup
     /// </summary>
     /// <exception cref="GroupUnavailableException">No leader was confirmed by a majority within <see cref="RaftOptions.ReadTimeout"/>.</exception>
     public ValueTask ReadBarrierAsync(CancellationToken cancellationToken = default) => Serving.Reads.WaitAsync(cancellationToken);
+
+    /// <inheritdoc cref="Reads.RecentReads.WaitAsync"/>
+    internal ValueTask WaitUntilRecentAsync(TimeSpan maxAge, CancellationToken cancellationToken) =>
+        Serving.RecentReads.WaitAsync(maxAge, cancellationToken);
 
     /// <summary>
     /// Reads this replica's state linearizably, like a read after <see cref="ReadBarrierAsync"/>, but faster. The guarantee needs clocks that differ by <see

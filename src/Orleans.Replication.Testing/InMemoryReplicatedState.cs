@@ -78,6 +78,10 @@ public sealed class InMemoryReplicatedState<TState> : IReplicatedState<TState>
         _state.ReadStaleAsync(maxStaleness, cancellationToken);
 
     /// <inheritdoc/>
+    public ValueTask<VersionedState<TState>> ReadRecentAsync(TimeSpan maxAge, CancellationToken cancellationToken = default) =>
+        _state.ReadRecentAsync(maxAge, cancellationToken);
+
+    /// <inheritdoc/>
     public ValueTask<VersionedState<TState>> ReadVersionedAsync(
         ReadConsistency? consistency = null, CancellationToken cancellationToken = default) =>
         _state.ReadVersionedAsync(consistency, cancellationToken);

@@ -101,6 +101,7 @@ internal static class LogDump
             CommandStatus.Ok => "applied",
             CommandStatus.VersionMismatch => "version-mismatch",
             CommandStatus.Rejected => "rejected",
+            Postponed.Status => "postponed",
             _ => "failed",
         },
     };

@@ -87,6 +87,7 @@ internal static class ProposalOutcome
     {
         CommandStatus.Ok => "ok",
         CommandStatus.VersionMismatch => "version_mismatch",
+        Model.Postponed.Status => "postponed",
         _ => "rejected",
     };
 }

@@ -7,7 +7,8 @@ namespace Orleans.Replication.Raft.Model;
 /// A command in the format of the log. The member that proposes the command encodes it once, and the leader copies the bytes.
 /// <code>
 /// kind u8, session u64, sequence u64, floor varint, table (varint length + UTF-8), key (varint length + bytes),
-/// expected version varint (0: no condition, else version + 1), payload (varint length + bytes)
+/// expected version varint (0: no condition, else version + 1), payload (varint length + bytes),
+/// and the ticket (varint length + bytes), if there is one
 /// </code>
 /// </summary>
 internal readonly struct CommandFormat
@@ -34,6 +35,9 @@ internal readonly struct CommandFormat
 
     public ReadOnlyMemory<byte> Payload { get; init; }
 
+    /// <inheritdoc cref="Command.Ticket"/>
+    public ReadOnlyMemory<byte> Ticket { get; init; }
+
     /// <summary>Encodes a command that opens a session.</summary>
     public static byte[] EncodeOpenSession(ulong nonce) =>
         Encode(CommandKind.OpenSession, session: 0, nonce, floor: 0, new Command(string.Empty, default, default));
@@ -56,7 +60,8 @@ internal readonly struct CommandFormat
         var key = cursor.ReadBytes();
         var expected = cursor.ReadVarint();
         var payload = cursor.ReadBytes();
-        if (!cursor.AtEnd)
+        var ticket = cursor.AtEnd ? default(ReadOnlyMemory<byte>?) : cursor.ReadBytes();
+        if (!cursor.AtEnd || ticket is { IsEmpty: true })
             throw new LogFormatException("A command is followed by unexpected bytes.");
         if (key.Length > MaxKeyBytes || expected > 1UL + long.MaxValue)
             throw new LogFormatException("A command's key or expected version is out of range.");
@@ -70,6 +75,7 @@ internal readonly struct CommandFormat
             Key = key,
             ExpectedVersion = expected == 0 ? null : (long)(expected - 1),
             Payload = payload,
+            Ticket = ticket.GetValueOrDefault(),
         };
     }
 
@@ -77,7 +83,8 @@ internal readonly struct CommandFormat
     {
         var tableLength = Encoding.UTF8.GetByteCount(command.Table);
         var expected = command.ExpectedVersion is { } version ? (ulong)version + 1 : 0;
-        var buffer = GC.AllocateUninitializedArray<byte>(FixedBytes + Varint.BytesOf(floor)
+        var ticketBytes = command.Ticket.IsEmpty ? 0 : Varint.BytesOf((ulong)command.Ticket.Length) + command.Ticket.Length;
+        var buffer = GC.AllocateUninitializedArray<byte>(FixedBytes + Varint.BytesOf(floor) + ticketBytes
             + Varint.BytesOf((ulong)tableLength) + tableLength + Varint.BytesOf((ulong)command.Key.Length) + command.Key.Length
             + Varint.BytesOf(expected) + Varint.BytesOf((ulong)command.Payload.Length) + command.Payload.Length);
         buffer[0] = (byte)kind;
@@ -93,6 +100,12 @@ internal readonly struct CommandFormat
         position += Varint.Write(buffer.AsSpan(position), expected);
         position += Varint.Write(buffer.AsSpan(position), (ulong)command.Payload.Length);
         command.Payload.Span.CopyTo(buffer.AsSpan(position));
+        if (ticketBytes > 0)
+        {
+            var ticket = buffer.AsSpan(buffer.Length - ticketBytes);
+            command.Ticket.Span.CopyTo(ticket[Varint.Write(ticket, (ulong)command.Ticket.Length)..]);
+        }
+
         return buffer;
     }
 }

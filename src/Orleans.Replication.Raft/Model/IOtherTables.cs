@@ -5,7 +5,7 @@ internal interface IOtherTables
 {
     /// <summary>
     /// Returns the records of a table that keeps no cache. Only from cluster version 3 on. Their changes are kept or
-    /// dropped with the others of the command. A command may open one table.
+    /// dropped with the others of the command.
     /// </summary>
     /// <exception cref="InvalidOperationException">The group does not have the table yet.</exception>
     IStateTransaction Open(string table);

@@ -185,7 +185,7 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
     }
 
     /// <summary>The size of a command that counts against the limits, in bytes.</summary>
-    public static int BytesOf(in Command command) => command.Key.Length + command.Payload.Length;
+    public static int BytesOf(in Command command) => command.Key.Length + command.Payload.Length + command.Ticket.Length;
 
     private bool TryMove(int from, int to) => Interlocked.CompareExchange(ref _place, to, from) == from;
 }

@@ -108,6 +108,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
         Versions = new VersionKeeper(options, versions, Engine, Peers, Proposer, IsNew, MarkFolder, logger, checks);
         Reads = new ReadIndexSource(options, node.Local.Id, Engine, _tenure, Peers, time, byLease: false);
         LeaseReads = new ReadIndexSource(options, node.Local.Id, Engine, _tenure, Peers, time, byLease: true);
+        RecentReads = new RecentReads(Reads, leaseClock);
         Epochs = new EpochExchange(options, folder, Engine, Peers, Health, checks);
         _roster = new Roster(options, node.Local.Id, Engine, Peers, ConfigurationFormat, checks);
         _divergence = new DivergenceWatch(options, node.Local.Id, Engine, State, Peers, Health, Metrics, logger, checks)
@@ -224,6 +225,8 @@ internal sealed partial class GroupReplica : IAsyncDisposable
     public ReadIndexSource Reads { get; }
 
     public ReadIndexSource LeaseReads { get; }
+
+    public RecentReads RecentReads { get; }
 
     public GroupPeers Peers { get; }
 

@@ -29,8 +29,9 @@ internal sealed class CommandEvaluator : IOtherTables
     private readonly StateBatch _sessionRecords = new();
     private readonly UnappliedChanges _unapplied = new();
     private readonly SessionTable _sessions;
-    private readonly Dictionary<byte[], (IReplicatedTable Table, TableTransaction State, Dictionary<string, object> Cache)> _tables = new(ByteKeyComparer.Instance);
-    private readonly Dictionary<byte[], (IReplicatedTable Table, TableTransaction State, Dictionary<string, object> Cache)>.AlternateLookup<ReadOnlySpan<byte>> _tablesByName;
+    private readonly Dictionary<byte[], EvaluatedTable> _tables = new(ByteKeyComparer.Instance);
+    private readonly Dictionary<byte[], EvaluatedTable>.AlternateLookup<ReadOnlySpan<byte>> _tablesByName;
+    private readonly OpenedTables _opened;
     private readonly HeapBudget.Share _buffers = HeapBudget.Buffers.Join();
     private ArrayBufferWriter<byte> _entry = new();
     private long _builtBytes;
@@ -40,9 +41,6 @@ internal sealed class CommandEvaluator : IOtherTables
 
     /// <summary>The last entry, if the next commands run on its kept changes. Null if they run on the store alone.</summary>
     private EntryId? _kept;
-
-    /// <summary>The second table that the current command has opened.</summary>
-    private (byte[] Name, TableTransaction State)? _other;
 
     public CommandEvaluator(RaftGroupOptions options, SettingsTable settings, VersionTable versions, StateStore store)
     {
@@ -56,9 +54,17 @@ internal sealed class CommandEvaluator : IOtherTables
         _tablesByName = _tables.GetAlternateLookup<ReadOnlySpan<byte>>();
         foreach (var table in options.Tables.Append(settings).Append(versions).Append(new LoadTable()))
         {
-            var state = new TableTransaction(store, _batch, StateKeys.Table(table.Name), _unapplied);
-            _tables.Add(Encoding.UTF8.GetBytes(table.Name), (table, state, []));
+            var evaluated = new EvaluatedTable(table, new(store, _batch, StateKeys.Table(table.Name), _unapplied));
+            _tables.Add(evaluated.Name, evaluated);
         }
+
+        foreach (var table in _tables.Values)
+        {
+            table.Companions =
+                [.. _tables.Values.Where(other => (other.Table as ICompanionTable)?.Accompanies(table.Table.Name) == true)];
+        }
+
+        _opened = new(_batch);
     }
 
     /// <summary>
@@ -119,6 +125,7 @@ internal sealed class CommandEvaluator : IOtherTables
         _batch.Clear();
         _sessionRecords.Clear();
         _sessions.EndEntry();
+        _opened.Begin(_commands);
         foreach (var table in _tables.Values)
             table.State.Begin(_commands);
         if (_entry.Capacity > _buffers.Limit)
@@ -137,15 +144,12 @@ internal sealed class CommandEvaluator : IOtherTables
 
     IStateTransaction IOtherTables.Open(string table)
     {
-        var name = Encoding.UTF8.GetBytes(table);
-        if (_other is not null || !_tables.TryGetValue(name, out var other))
+        if (!_tables.TryGetValue(Encoding.UTF8.GetBytes(table), out var other))
             throw new InvalidOperationException($"The command cannot open table '{table}'.");
         if (RefuseVersion(other.Table) is { } refusal)
             throw new InvalidOperationException(refusal);
         MayBeFollowed &= other.Table is IPipelinedTable;
-        other.State.Begin(_commands);
-        _other = (name, other.State);
-        return other.State;
+        return _opened.Open(other);
     }
 
     /// <returns>The last entry with commands.</returns>
@@ -166,7 +170,7 @@ internal sealed class CommandEvaluator : IOtherTables
 
     private void Add(in CommandFormat command, string? refusal)
     {
-        (_commands, _other) = (_commands + 1, null);
+        _opened.Begin(++_commands, command.Ticket);
         MayBeFollowed = MayBeFollowed && IsPipelined(command);
         if (command.Kind == CommandKind.OpenSession)
         {
@@ -197,10 +201,11 @@ internal sealed class CommandEvaluator : IOtherTables
             // This keeps the bytes of the earlier commands.
             _entry.ResetWrittenCount();
             _entry.Advance(start);
-            _batch.Undo();
+            _opened.Undo();
 
-            // The table has accepted the command, so its cache may contain the changes that were just dropped.
-            _tablesByName[ChangedBy(command)].Cache.Clear();
+            // The tables have accepted the command, so their caches may contain the changes that were just dropped.
+            foreach (var table in _opened.All)
+                table.Cache.Clear();
             (result, note) = Failed($"It changes {bytes} bytes, but only {_options.MaxCommandBytes} are allowed "
                 + $"({nameof(RaftGroupOptions.MaxCommandBytes)}).");
             WriteEffect(command, result, note);
@@ -232,44 +237,47 @@ internal sealed class CommandEvaluator : IOtherTables
         var isLoad = LoadTable.IsLoad(command);
         if (isLoad && !_tablesByName.TryGetValue(command.Key.Span, out table))
             return Failed($"The leader has no table '{Encoding.UTF8.GetString(command.Key.Span)}'. Register the same tables on every member.");
-        var state = table.State;
-        state.Begin(_commands, table.Table is IBorrowingTable ? command.Payload : default);
+        var state = _opened.Open(table, table.Table is IBorrowingTable ? command.Payload : default);
         try
         {
+            // The table does not see the changes of a load, so what it has cached may be wrong.
             if (isLoad)
-            {
-                // The table has not seen these changes, so what it has cached may be wrong.
                 table.Cache.Clear();
-                return Load(table.Table, state, command.Payload);
-            }
-
-            if (_guard?.Refuse(table.Table, command.Key.Span, command.Payload) is { } refusal)
-                return Failed(refusal.Reason, refusal.Code);
-            if (command.ExpectedVersion is { } expected && state.VersionOf(command.Key.Span) is var current && current != expected)
-                return (new CommandResult(CommandStatus.VersionMismatch, current, default), default);
-            var outcome = table.Table.Apply(
-                new CommandContext(table.Cache)
-                {
-                    Index = _commands,
-                    Timestamp = _time,
-                    Seed = Seed.Of(_commands),
-                    ConfigurationIndex = _store.ConfigurationIndex,
-                    ClusterVersion = _versions.Current,
-                    MaxCommandBytes = _options.MaxCommandBytes,
-                    Key = command.Key.Span,
-                    Payload = command.Payload,
-                    OtherTables = this,
-                },
-                state);
-            if (!outcome.Accepted)
-                Undo(state);
-            return (new CommandResult(outcome.Accepted ? CommandStatus.Ok : CommandStatus.Rejected, state.VersionOf(command.Key.Span), outcome.Payload), outcome.Note);
+            var (result, note) = isLoad ? Load(table.Table, state, command.Payload) : Apply(table, command);
+            return (result.Status == CommandStatus.Failed ? result : _opened.Accompany(result), note);
         }
         catch (Exception e) when (!_store.HasFailed)
         {
-            Undo(state);
+            _opened.Undo();
             return Failed($"{e.GetType().Name}: {e.Message}");
         }
+    }
+
+    private (CommandResult Result, ReadOnlyMemory<byte> Note) Apply(EvaluatedTable table, in CommandFormat command)
+    {
+        var state = table.State;
+        if (_guard?.Refuse(table.Table, command.Key.Span, command.Payload) is { } refusal)
+            return Failed(refusal.Reason, refusal.Code);
+        if (command.ExpectedVersion is { } expected && state.VersionOf(command.Key.Span) is var current && current != expected)
+            return (new CommandResult(CommandStatus.VersionMismatch, current, default), default);
+        var outcome = table.Table.Apply(
+            new CommandContext(table.Cache)
+            {
+                Index = _commands,
+                Timestamp = _time,
+                Seed = Seed.Of(_commands),
+                ConfigurationIndex = _store.ConfigurationIndex,
+                ClusterVersion = _versions.Current,
+                MaxCommandBytes = _options.MaxCommandBytes,
+                Key = command.Key.Span,
+                Payload = command.Payload,
+                OtherTables = this,
+            },
+            state);
+        if (!outcome.Accepted)
+            _opened.Undo();
+        var status = outcome.Accepted ? CommandStatus.Ok : CommandStatus.Rejected;
+        return (new CommandResult(status, state.VersionOf(command.Key.Span), outcome.Payload), outcome.Note);
     }
 
     private (CommandResult Result, ReadOnlyMemory<byte> Note) Load(IReplicatedTable table, TableTransaction state, ReadOnlyMemory<byte> payload)
@@ -279,7 +287,8 @@ internal sealed class CommandEvaluator : IOtherTables
         var (flags, guard, records) = LoadTable.Decode(payload);
         if (guard is not null && _tables[Encoding.UTF8.GetBytes(guard.Table)].State.VersionOf(guard.Key.Span) != guard.Version)
             return (new CommandResult(CommandStatus.Rejected, 0, default), default);
-        foreach (var record in flags.HasFlag(LoadFlags.PastFences) ? [] : records)
+        _opened.IsOfMove = flags.HasFlag(LoadFlags.PastFences);
+        foreach (var record in _opened.IsOfMove ? [] : records)
         {
             if (_guard?.RefuseRecord(table.Name, record.Key.Span) is { } refusal)
                 return Failed(refusal.Reason, refusal.Code);
@@ -287,16 +296,10 @@ internal sealed class CommandEvaluator : IOtherTables
 
         var outcome = RecordLoad.Run(records, flags.HasFlag(LoadFlags.SkipConflicts), _commands, state);
         if (!outcome.Accepted)
-            Undo(state);
+            _opened.Undo();
         return (
             new CommandResult(outcome.Accepted ? CommandStatus.Ok : CommandStatus.Rejected, outcome.Accepted ? _commands : 0, outcome.Payload),
             default);
-    }
-
-    private void Undo(TableTransaction state)
-    {
-        _batch.Undo();
-        state.Begin(_commands);
     }
 
     /// <remarks>A failure has no version, so that field carries the code.</remarks>
@@ -308,26 +311,23 @@ internal sealed class CommandEvaluator : IOtherTables
 
     private void WriteEffect(in CommandFormat command, in CommandResult result, ReadOnlyMemory<byte> note)
     {
-        var name = ChangedBy(command);
-        var changes = result.Status == CommandStatus.Ok && _tablesByName.TryGetValue(name, out var table) ? table.State.Changes : [];
-        var others = result.Status == CommandStatus.Ok && _other is { } other ? other.State.Changes : [];
+        // A command that is not accepted has no changes left, apart from those of its companions.
+        var (tables, count) = (_opened.All, 0);
+        for (var i = 0; i < tables.Count; i++)
+            count += tables[i].State.Changes.Count;
         EffectFormat.WriteResult(
-            _entry, command.Session, command.Sequence, StoredResult.Encode(result), name, note.Span, changes.Count + others.Count);
-        foreach (var (key, before) in others)
+            _entry, command.Session, command.Sequence, StoredResult.Encode(result), ChangedBy(command), note.Span, count);
+        for (var i = tables.Count - 1; i >= 0; i--)
         {
-            _batch.TryGet(key, out var after);
-            _builtBytes += after?.Length ?? 0;
-            var elsewhere = _other!.Value.Name;
-            EffectFormat.WriteChange(
-                _entry, key.AsSpan(StateKeys.TablePrefixBytes(elsewhere.Length)), before, after, KeptVersionOf(after), elsewhere);
-        }
-
-        foreach (var (key, before) in changes)
-        {
-            _batch.TryGet(key, out var after);
-            _builtBytes += after?.Length ?? 0;
-            EffectFormat.WriteChange(
-                _entry, key.AsSpan(StateKeys.TablePrefixBytes(name.Length)), before, after, KeptVersionOf(after));
+            var name = tables[i].Name;
+            foreach (var (key, before) in tables[i].State.Changes)
+            {
+                _batch.TryGet(key, out var after);
+                _builtBytes += after?.Length ?? 0;
+                EffectFormat.WriteChange(
+                    _entry, key.AsSpan(StateKeys.TablePrefixBytes(name.Length)), before, after, KeptVersionOf(after),
+                    i == 0 ? default : name);
+            }
         }
     }
 }

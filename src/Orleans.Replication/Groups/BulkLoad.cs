@@ -1,3 +1,4 @@
+using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
@@ -162,7 +163,7 @@ internal sealed class BulkLoad(IGroupClient group, int maxCommandBytes, TimeProv
         {
             try
             {
-                return await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
+                return await group.ProposeChangeAsync(command, time, cancellationToken).ConfigureAwait(false);
             }
             catch (ReplicationException error) when (WillPass(error) && time.GetElapsedTime(began) < Patience)
             {

@@ -1,3 +1,4 @@
+using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Raft;
 
@@ -104,10 +105,20 @@ internal interface IGroupClient
     /// <summary>Reads a record of <see cref="IStatesTable"/>.</summary>
     /// <param name="state">The state (<see cref="StateKey"/>).</param>
     /// <param name="consistency">How up to date the record must be.</param>
-    /// <param name="maxStaleness">For <see cref="ReadConsistency.Stale"/>: maximum age of the replica's data; null for no limit.</param>
+    /// <param name="maxStaleness">
+    /// Maximum age of the replica's data, or null. A replica that is older fails a <see cref="ReadConsistency.Stale"/>
+    /// read. A <see cref="ReadConsistency.Linearizable"/> one then asks the leader, and otherwise does not.
+    /// </param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
     /// <returns>The record; version 0 when it does not exist.</returns>
     ValueTask<StateRecord> ReadStateAsync(byte[] state, ReadConsistency consistency, TimeSpan? maxStaleness, CancellationToken cancellationToken);
+
+    /// <summary>Reads a state linearizably, together with its <see cref="ReadLease"/>.</summary>
+    /// <param name="state">The state (<see cref="StateKey"/>).</param>
+    /// <param name="known">The record of an earlier read. If the state is unchanged, the result has this one.</param>
+    /// <param name="cancellationToken">Cancels the waiting.</param>
+    ValueTask<LeasedRecord> ReadLeasedAsync(byte[] state, StateRecord known, CancellationToken cancellationToken) =>
+        throw new NotSupportedException();
 
     /// <summary>Reads the last change of a state up to a version.</summary>
     /// <exception cref="VersionNotKeptException">The change is no longer kept.</exception>

@@ -1,4 +1,5 @@
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
@@ -109,6 +110,12 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
             static at => at.client.Get(IStatesTable.TableName, at.state), cancellationToken);
 
     /// <inheritdoc/>
+    public ValueTask<LeasedRecord> ReadLeasedAsync(byte[] state, StateRecord known, CancellationToken cancellationToken) =>
+        ReadAsync(
+            group, ReadConsistency.Linearizable, maxStaleness: null, (group, state, known),
+            static at => LeasedRecord.Read(at.group, at.state, at.known), cancellationToken);
+
+    /// <inheritdoc/>
     public async ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken)
     {
         try
@@ -137,7 +144,7 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
     /// <summary>Waits until the replica is as up to date as the consistency requires, then reads it.</summary>
     /// <param name="group">The group.</param>
     /// <param name="consistency">How up to date the replica must be.</param>
-    /// <param name="maxStaleness">For <see cref="ReadConsistency.Stale"/>: maximum age of the replica's data; null for no limit.</param>
+    /// <param name="maxStaleness">See <see cref="IGroupClient.ReadStateAsync"/>.</param>
     /// <param name="argument">The argument of <paramref name="read"/>.</param>
     /// <param name="read">Reads the replica. May be called twice; the result of the last call is returned.</param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
@@ -152,6 +159,9 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
                 case ReadConsistency.Stale when !group.IsBehindFailedReplica:
                     if (maxStaleness is { } limit)
                         RequireNotOlderThan(group, limit);
+                    return read(argument);
+                case ReadConsistency.Linearizable when maxStaleness is { } maxAge:
+                    await group.WaitUntilRecentAsync(maxAge, cancellationToken).ConfigureAwait(false);
                     return read(argument);
                 case ReadConsistency.Linearizable or ReadConsistency.Stale:
                     await group.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
@@ -225,7 +235,8 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
             return;
         throw new ReplicationUnavailableException(
             $"This silo's replica of group '{group.Name}' {(staleness is { } age ? $"was last up to date {age} ago" : "has not been up to date since its start")}; "
-            + $"the requested limit is {maxStaleness}. Read with a higher limit, or linearizably.");
+            + $"the requested limit is {maxStaleness}. "
+            + "Read with a higher limit, or with ReadRecentAsync, which asks the leader instead.");
     }
 }
 

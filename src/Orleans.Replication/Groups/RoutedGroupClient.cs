@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Runtime.ExceptionServices;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
@@ -103,6 +104,10 @@ internal sealed class RoutedGroupClient : IGroupClient
         static (group, what, stop) => group.ReadStateAsync(what.state, what.consistency, what.maxStaleness, stop),
         cancellationToken,
         needsLeader: consistency != ReadConsistency.Stale);
+
+    public ValueTask<LeasedRecord> ReadLeasedAsync(byte[] state, StateRecord known, CancellationToken cancellationToken) =>
+        UseAsync(
+            (state, known), static (group, what, stop) => group.ReadLeasedAsync(what.state, what.known, stop), cancellationToken);
 
     public ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken) =>
         UseAsync((state, version), static (group, what, stop) => group.ReadStateAtAsync(what.state, what.version, stop), cancellationToken);

@@ -24,6 +24,7 @@ using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.States.Collections;
+using Orleans.Replication.Providers.States.Leased;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
@@ -212,6 +213,7 @@ public static partial class RaftReplicationExtensions
         services.TryAddSingleton<LifecycleLoops>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, CollectionSweeper>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, EmptyStateSweeper>();
+        services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, ReadLeaseSweeper>();
         services.AddSingleton<GroupActivations>();
         services.AddSingleton<IConfigureGrainContextProvider>(provider => provider.GetRequiredService<GroupActivations>());
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<GroupActivations>());

@@ -15,6 +15,7 @@ using Orleans.Replication.Placement;
 using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.States.Checks;
+using Orleans.Replication.Providers.States.Leased;
 using Orleans.Runtime.Hosting;
 using Orleans.Serialization.Serializers;
 
@@ -29,6 +30,7 @@ internal static class StatesServiceCollectionExtensions
         services.TryAddSingleton(TimeProvider.System);
         services.TryAddSingleton<OperationRunner>();
         services.TryAddSingleton<ClusterDeclarations>();
+        services.TryAddSingleton<LeasedStates>();
         services.TryAddSingleton(provider => new Strictness(
             provider.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.StrictGrains,
             GrainsLog(provider)));

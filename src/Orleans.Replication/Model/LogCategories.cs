@@ -33,6 +33,7 @@ internal static class LogCategories
     public const string JournalProtocolServices = "Orleans.Replication.Journals.JournalProtocolServices";
     public const string Moves = "Orleans.Replication.Moves";
     public const string GroupActivations = "Orleans.Replication.Placement.GroupActivations";
+    public const string ReadLeases = "Orleans.Replication.ReadLeases";
     public const string Restore = "Orleans.Replication.Restore";
     public const string RpcHost = "Orleans.Replication.Rpc.RpcHost";
     public const string ShardBalancer = "Orleans.Replication.Shards.ShardBalancer";

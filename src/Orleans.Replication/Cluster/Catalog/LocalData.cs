@@ -92,8 +92,9 @@ internal sealed class LocalData(ILocalReplicas host, ShardReplicas shards, Known
     {
         try
         {
-            // Only the silos with the provider have the table of durable journals.
-            var found = range.Tables.Where(name => group.Tables.Any(table => table.Name == name))
+            // Only the silos with the provider have the table of durable journals. A lease is not data.
+            var found = range.Tables
+                .Where(name => name != Groups.ReadLeases.ReadLeaseTable.TableName && group.Tables.Any(table => table.Name == name))
                 .Select(name => range.HasRecords(group.GetReader(name))).ToList();
             return found.Contains(true) ? true : found.Count == 0 || found.Contains(null) ? null : false;
         }

@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Lifecycle;
@@ -104,8 +105,11 @@ internal sealed class ShardGroupClient(
     /// <inheritdoc/>
     public ValueTask<ReadOnlyMemory<byte>> QueryAsync(CollectionQuery query, CancellationToken cancellationToken) => UseAsync(
         (shard: this, query),
-        static (group, what, stop) =>
-            group.QueryAsync(what.query with { Consistency = what.shard.ConsistencyFor(group, what.query.Consistency) }, stop),
+        static (group, what, stop) => group.QueryAsync(
+            what.shard.LacksOwnChanges(group, what.query.Consistency, what.query.MaxStaleness)
+                ? what.query with { Consistency = ReadConsistency.Linearizable, MaxStaleness = null }
+                : what.query,
+            stop),
         cancellationToken);
 
     /// <inheritdoc/>
@@ -124,8 +128,15 @@ internal sealed class ShardGroupClient(
     /// <inheritdoc/>
     public ValueTask<StateRecord> ReadStateAsync(byte[] state, ReadConsistency consistency, TimeSpan? maxStaleness, CancellationToken cancellationToken) => UseAsync(
         (shard: this, state, consistency, maxStaleness),
-        static (group, what, stop) => group.ReadStateAsync(what.state, what.shard.ConsistencyFor(group, what.consistency), what.maxStaleness, stop),
+        static (group, what, stop) => what.shard.LacksOwnChanges(group, what.consistency, what.maxStaleness)
+            ? group.ReadStateAsync(what.state, ReadConsistency.Linearizable, maxStaleness: null, stop)
+            : group.ReadStateAsync(what.state, what.consistency, what.maxStaleness, stop),
         cancellationToken);
+
+    /// <inheritdoc/>
+    public ValueTask<LeasedRecord> ReadLeasedAsync(byte[] state, StateRecord known, CancellationToken cancellationToken) =>
+        UseAsync(
+            (state, known), static (group, what, stop) => group.ReadLeasedAsync(what.state, what.known, stop), cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken) =>
@@ -156,8 +167,8 @@ internal sealed class ShardGroupClient(
     private bool HasOwnChanges(LocalGroupClient local) => !(Own.Last > local.AppliedVersion);
 
     /// <summary>A caller must see its own changes, so a stale read of a replica without them waits for the leader.</summary>
-    private ReadConsistency ConsistencyFor(IGroupClient group, ReadConsistency asked) =>
-        asked == ReadConsistency.Stale && group is LocalGroupClient local && !HasOwnChanges(local) ? ReadConsistency.Linearizable : asked;
+    private bool LacksOwnChanges(IGroupClient group, ReadConsistency asked, TimeSpan? maxStaleness) =>
+        (asked == ReadConsistency.Stale || maxStaleness is not null) && group is LocalGroupClient local && !HasOwnChanges(local);
 
     private static async ValueTask<CommandResult> ProposeAsync(
         IGroupClient group, Command command, OwnChanges own, CancellationToken cancellationToken)

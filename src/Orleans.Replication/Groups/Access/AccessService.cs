@@ -4,6 +4,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Messages;
+using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
@@ -67,6 +68,8 @@ internal sealed class AccessService(
                     throw new ArgumentException($"Table '{command.Table}' is only for silos with a replica. Nothing was written.");
                 call.MayHaveChanged = true;
                 var result = await ProposeAsync(group, command, request.Propose.Number, cancellationToken).ConfigureAwait(false);
+                if (result.Status == Postponed.Status && call.Speaks < ReadLeaseTable.SinceVersion)
+                    throw AnnouncedChange.RefuseOlderClient(new LocalGroupClient(group), result);
                 return Complete(new AccessResponse
                 {
                     Propose = new ProposeReply
@@ -130,7 +133,8 @@ internal sealed class AccessService(
         if (call.Speaks >= call.Group.ClusterVersion)
             return;
         var isSilo = call.Speaks > ClusterVersions.Unstated
-            ? request is { Propose.Table: not ("" or IStatesTable.TableName or ICollectionsTable.TableName) }
+            ? request is
+            { Propose.Table: not ("" or IStatesTable.TableName or ICollectionsTable.TableName or ReadLeaseTable.TableName) }
             : request is { Propose.Table: not ("" or IStatesTable.TableName) } or { Scan.Ranges.Count: > 0 } or { WatchTable: not null };
         if (isSilo)
             call.RequireVersion(call.Group.ClusterVersion, "The calling silo");
@@ -210,18 +214,40 @@ internal sealed class AccessService(
             request.Key.Memory,
             request.Payload.Memory,
             request.HasExpectedVersion ? request.ExpectedVersion : null)
-        { AddsNoData = request.AddsNoData };
+        { AddsNoData = request.AddsNoData, Ticket = request.Ticket.Memory };
 
     private static async ValueTask<AccessResponse> ReadAsync(RaftGroup group, ReadRequest request, CancellationToken cancellationToken)
     {
         if (request.Keys.Count is 0 or > AccessProtocol.MaxKeys)
             throw new ArgumentException($"A read can have 1 to {AccessProtocol.MaxKeys} keys, not {request.Keys.Count}.");
+        if (request is { HasLeasedVersion: true, Keys: [var state] })
+            return await ReadLeasedAsync(group, state.ToByteArray(), request.LeasedVersion, cancellationToken).ConfigureAwait(false);
         var (consistency, maxStaleness) = ConsistencyOf(request);
         var reply = await LocalGroupClient.ReadAsync(
             group, consistency, maxStaleness, (group, request.Keys), static from => Read(from.group, from.Keys), cancellationToken)
             .ConfigureAwait(false);
         return new AccessResponse { Read = reply };
     }
+
+    private static async ValueTask<AccessResponse> ReadLeasedAsync(
+        RaftGroup group, byte[] state, long known, CancellationToken cancellationToken)
+    {
+        var (record, lease, offersLeases) =
+            await new LocalGroupClient(group).ReadLeasedAsync(state, new(default, known), cancellationToken).ConfigureAwait(false);
+        if (record.Value.Length > AccessResponse.MaxBytes - AccessProtocol.RequestOverheadBytes)
+            throw TooLarge();
+        var reply = new ReadReply
+        {
+            Records = { new Record { Version = record.Version, Value = UnsafeByteOperations.UnsafeWrap(record.Value) } },
+        };
+        if (offersLeases)
+            reply.Lease = UnsafeByteOperations.UnsafeWrap(lease);
+        return new() { Read = reply };
+    }
+
+    private static ArgumentException TooLarge() => new(
+        $"The answer would have more than {AccessResponse.MaxBytes} bytes. Read fewer states at once, or read them on a silo "
+        + "that has a replica.");
 
     private static async ValueTask<AccessResponse> QueryAsync(RaftGroup group, QueryRequest request, CancellationToken cancellationToken)
     {
@@ -263,7 +289,7 @@ internal sealed class AccessService(
 
             bytes += record.Value.Length;
             if (bytes > AccessResponse.MaxBytes - AccessProtocol.RequestOverheadBytes - (keys.Count * 16))
-                throw new ArgumentException($"The answer would have more than {AccessResponse.MaxBytes} bytes. Read fewer states at once, or read them on a silo that has a replica.");
+                throw TooLarge();
             reply.Records.Add(new Record { Version = record.Version, Value = ByteString.CopyFrom(record.Value.Span) });
         }
 

@@ -2,11 +2,13 @@ using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Groups.Messages;
+using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Groups.Access;
 
@@ -82,12 +84,14 @@ internal sealed class RemoteGroupClient(
             Key = UnsafeByteOperations.UnsafeWrap(command.Key),
             Payload = UnsafeByteOperations.UnsafeWrap(command.Payload),
             AddsNoData = command.AddsNoData,
+            Ticket = UnsafeByteOperations.UnsafeWrap(command.Ticket),
         };
         if (command.ExpectedVersion is { } expected)
             request.ExpectedVersion = expected;
         await Own.WatchesStarted.WaitAsync(cancellationToken).ConfigureAwait(false);
         var response = await NoteAsync(access.ProposeAsync(group, request, cancellationToken)).ConfigureAwait(false);
-        if (response.Propose is not { Status: >= (int)CommandStatus.Ok and <= (int)CommandStatus.Rejected } reply)
+        if (response.Propose is not
+            { Status: (>= (int)CommandStatus.Ok and <= (int)CommandStatus.Rejected) or (int)Postponed.Status } reply)
             throw new ReplicationOutcomeUnknownException(
                 "The silo answered a write with a response that this version does not know. The write may have been applied.");
         Own.Add(new(Math.Max(reply.GroupVersion, reply.Version)));
@@ -153,6 +157,17 @@ internal sealed class RemoteGroupClient(
         var read = ReadOf(state, consistency, maxStaleness);
         var response = await AskAsync(new AccessRequest { Read = read }, cancellationToken).ConfigureAwait(false);
         return response.Read is { Records: [var record] } ? new(record.Value.Memory, record.Version) : throw Unexpected();
+    }
+
+    /// <inheritdoc/>
+    public async ValueTask<LeasedRecord> ReadLeasedAsync(byte[] state, StateRecord known, CancellationToken cancellationToken)
+    {
+        var read = ReadOf(state, ReadConsistency.Linearizable, maxStaleness: null);
+        read.LeasedVersion = known.Version;
+        var response = await AskAsync(new AccessRequest { Read = read }, cancellationToken).ConfigureAwait(false);
+        return response.Read is { Records: [var record] } reply
+            ? new(record.Version == known.Version ? known : new(record.Value.Memory, record.Version), reply.Lease.Memory, reply.HasLease)
+            : throw Unexpected();
     }
 
     /// <inheritdoc/>

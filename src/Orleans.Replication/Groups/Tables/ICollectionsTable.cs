@@ -18,7 +18,7 @@ internal interface ICollectionsTable
 /// <param name="Header">The key of the collection's header.</param>
 /// <param name="Payload">The question, in the format of the table.</param>
 /// <param name="Consistency">How up to date the answer must be.</param>
-/// <param name="MaxStaleness">For <see cref="ReadConsistency.Stale"/>: maximum age of the replica's data; null for no limit.</param>
+/// <param name="MaxStaleness">See <see cref="IGroupClient.ReadStateAsync"/>.</param>
 internal readonly record struct CollectionQuery(byte[] Header, ReadOnlyMemory<byte> Payload, ReadConsistency Consistency, TimeSpan? MaxStaleness)
 {
     /// <summary>An answer may exceed this size only by its last item.</summary>

@@ -13,6 +13,7 @@ namespace Orleans.Replication.Groups.Tables;
 /// <code>
 /// states            grain | state name
 /// collections       grain | state name | kind | item
+/// read-leases       grain type | state name | grain key
 /// grain-storage     provider | grain | state name
 /// journals          provider | grain | kind | number of an event
 /// durable-journals  provider | kind | journal id | number of a segment

@@ -1,10 +1,12 @@
 using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
 using Orleans.Replication.Providers.States.Checks;
+using Orleans.Replication.Providers.States.Leased;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 using Orleans.Serialization;
@@ -17,7 +19,7 @@ namespace Orleans.Replication.Providers.States;
 /// <param name="holder">The grain that is recorded as the origin of changes; null for none.</param>
 /// <param name="services">Contains the serializers.</param>
 /// <param name="consistency">The consistency of reads that do not specify one.</param>
-/// <param name="maxStaleness">Maximum age of the replica's data, for <see cref="ReadConsistency.Stale"/> reads that do not specify a consistency; null for no limit.</param>
+/// <param name="maxStaleness">Maximum age of the replica's data, for reads that do not specify a consistency; null for no limit.</param>
 /// <param name="isReplicatedGrain">
 /// True for the state of a <see cref="ReplicatedAttribute">replicated grain</see>. It is only activated on silos with a replica, so <see cref="Value"/> is the state in the replica also for a shard. For
 /// another user of a shard, that would depend on the silo, so it is always the last state that was read or written.
@@ -46,12 +48,21 @@ internal sealed class ReplicatedState<TState>(
 
     // The version of the last own write. After a move, the replica that had it may be gone.
     private long _written;
+    private LeasedState? _leased;
 
     /// <inheritdoc/>
     public StateReference<TState> Reference => reference;
 
     /// <summary>Null if no write of this caller needs a check.</summary>
     public WriteGuard? Guard { get; set; }
+
+    /// <summary>Null if the state is known to have no read lease.</summary>
+    public LeasedStates? Leases { get; init; }
+
+    private TimeProvider Time => field ??= services.GetService<TimeProvider>() ?? TimeProvider.System;
+
+    private LeasedState? Leased => _leased is { IsRemoved: false } known ? known
+        : _leased = Leases?.Find(new(reference.Grain, reference.StateName, reference.Group), group);
 
     private OperationSender Operations => field ??= services.GetRequiredService<OperationRunner>().Sender;
 
@@ -79,11 +90,11 @@ internal sealed class ReplicatedState<TState>(
             throw MissingSerializer.ToError(error);
         }
 
-        var result = await group.ProposeAsync(new Command(StatesTable.TableName, _key, payload.WrittenMemory), cancellationToken).ConfigureAwait(false);
+        var result = await ProposeAsync(payload.WrittenMemory, expectedVersion: null, cancellationToken).ConfigureAwait(false);
         if (result.Status == CommandStatus.Rejected && Rejection.AsksForLayout(result.Payload))
         {
-            var repeated = new Command(StatesTable.TableName, _key, (byte[])[.. payload.WrittenMemory.Span, .. layout]);
-            result = await group.ProposeAsync(repeated, cancellationToken).ConfigureAwait(false);
+            byte[] repeated = [.. payload.WrittenMemory.Span, .. layout];
+            result = await ProposeAsync(repeated, expectedVersion: null, cancellationToken).ConfigureAwait(false);
         }
 
         End(payload, result);
@@ -112,7 +123,7 @@ internal sealed class ReplicatedState<TState>(
             throw MissingSerializer.ToError(error);
         }
 
-        var result = await group.ProposeAsync(new Command(StatesTable.TableName, _key, payload.WrittenMemory, expectedVersion), cancellationToken).ConfigureAwait(false);
+        var result = await ProposeAsync(payload.WrittenMemory, expectedVersion, cancellationToken).ConfigureAwait(false);
         if (!group.HasReplica && result.Status == CommandStatus.Ok)
             Remember(new(payload.WrittenMemory[start..].ToArray(), result.Version));
         End(payload, result, expectedVersion);
@@ -126,7 +137,7 @@ internal sealed class ReplicatedState<TState>(
     public async ValueTask<bool> ClearAsync(long? expectedVersion, CancellationToken cancellationToken)
     {
         var payload = StateCommand.Begin(StateCommandKind.Clear, _origin);
-        var result = await group.ProposeAsync(new Command(StatesTable.TableName, _key, payload.WrittenMemory, expectedVersion), cancellationToken).ConfigureAwait(false);
+        var result = await ProposeAsync(payload.WrittenMemory, expectedVersion, cancellationToken).ConfigureAwait(false);
         End(payload, result, expectedVersion);
         _last = null;
         return result.Payload.Span is [1, ..];
@@ -136,6 +147,10 @@ internal sealed class ReplicatedState<TState>(
     public IAsyncEnumerable<StateChange<TState>> WatchAsync(long? fromVersion, CancellationToken cancellationToken) => fromVersion < 0
         ? throw new ArgumentOutOfRangeException(nameof(fromVersion), fromVersion, "A version cannot be negative.")
         : ChangeReader.ToStateChangesAsync(group.WatchStates(_key, GroupVersion.Of(fromVersion)), _key, _states, cancellationToken);
+
+    private ValueTask<CommandResult> ProposeAsync(
+        ReadOnlyMemory<byte> payload, long? expectedVersion, CancellationToken cancellationToken) =>
+        group.ProposeChangeAsync(new(StatesTable.TableName, _key, payload, expectedVersion), Time, cancellationToken);
 
     private void CheckReference() =>
         Guard?.CheckReference(reference.Grain, reference.StateName, reference.Group, typeof(IReplicatedState<TState>));
@@ -209,6 +224,14 @@ internal sealed class ReplicatedState<TState>(
     }
 
     /// <inheritdoc/>
+    public ValueTask<VersionedState<TState>> ReadRecentAsync(TimeSpan maxAge, CancellationToken cancellationToken)
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(maxAge, TimeSpan.Zero);
+        cancellationToken.ThrowIfCancellationRequested();
+        return ReadAsync(ReadConsistency.Linearizable, maxAge, cancellationToken);
+    }
+
+    /// <inheritdoc/>
     public ValueTask<VersionedState<TState>> ReadVersionedAsync(ReadConsistency? consistency, CancellationToken cancellationToken) =>
         ReadAsync(consistency ?? _consistency, consistency is null ? maxStaleness : null, cancellationToken);
 
@@ -229,7 +252,9 @@ internal sealed class ReplicatedState<TState>(
 
     private async ValueTask<VersionedState<TState>> ReadAsync(ReadConsistency asked, TimeSpan? limit, CancellationToken cancellationToken)
     {
-        var record = await group.ReadStateAsync(_key, asked, limit, cancellationToken).ConfigureAwait(false);
+        var record = asked is ReadConsistency.Linearizable or ReadConsistency.Lease && limit is null && Leased is { } leased
+            ? await leased.ReadAsync(asked, cancellationToken).ConfigureAwait(false)
+            : await group.ReadStateAsync(_key, asked, limit, cancellationToken).ConfigureAwait(false);
         var known = IsShared || !group.HasReplica ? Remember(record) : null;
         try
         {

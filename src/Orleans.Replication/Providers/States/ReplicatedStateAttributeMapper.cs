@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
@@ -6,6 +5,7 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Collections;
+using Orleans.Replication.Providers.States.Leased;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.States;
@@ -47,6 +47,7 @@ internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper
                 MaxStalenessOf(metadata), isReplicatedGrain)
         {
             Guard = GuardOf(context, isReplicatedGrain),
+            Leases = metadata.ReadLease is null ? null : context.ActivationServices.GetRequiredService<LeasedStates>(),
         };
 
         // This stage is before GrainLifecycleStage.Activate, which calls OnActivateAsync.
@@ -79,7 +80,7 @@ internal sealed class ReplicatedStateAttributeMapper : IAttributeToFactoryMapper
     }
 
     private static TimeSpan? MaxStalenessOf(ReplicatedStateAttribute metadata) =>
-        TimeSpan.TryParse(metadata.MaxStaleness, CultureInfo.InvariantCulture, out var limit) ? limit : null;
+        ReadChoices.Parse(metadata.MaxStaleness ?? metadata.MaxAge);
 
     private static void Check(ParameterInfo parameter, ReplicatedStateAttribute metadata)
     {

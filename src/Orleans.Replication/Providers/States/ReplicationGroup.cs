@@ -4,11 +4,13 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Placement;
 using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Collections;
+using Orleans.Replication.Providers.States.Leased;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -41,6 +43,8 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
 
     private ClusterDeclarations? Declarations => field ??= services.GetService<ClusterDeclarations>();
 
+    private LeasedStates? Leases => field ??= services.GetService<LeasedStates>();
+
     private Strictness? Strictness => field ??= services.GetService<Strictness>();
 
     /// <summary>Checks the writes of the current caller.</summary>
@@ -65,7 +69,11 @@ internal sealed class ReplicationGroup(string name, IServiceProvider services) :
     public IReplicatedState<TState> GetState<TState>(StateReference<TState> state)
     {
         Check(state, name);
-        return new ReplicatedState<TState>(FindRoute().For(state.Grain), state, Caller, services) { Guard = Guard };
+        return new ReplicatedState<TState>(FindRoute().For(state.Grain), state, Caller, services)
+        {
+            Guard = Guard,
+            Leases = Leases,
+        };
     }
 
     /// <inheritdoc/>
@@ -233,14 +241,15 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     public async ValueTask<TransactionResult> ProposeAsync(
         IGroupClient client, byte[] origin, CancellationToken cancellationToken)
     {
+        var time = services.GetService<TimeProvider>() ?? TimeProvider.System;
         var answer = TransactionAnswer.Parse(
-            (await client.ProposeAsync(Encode(origin), cancellationToken).ConfigureAwait(false)).Payload);
+            (await client.ProposeChangeAsync(Encode(origin), time, cancellationToken).ConfigureAwait(false)).Payload);
         if (answer.Rejected is not { } rejected || !Rejection.AsksForLayout(rejected.Rejection))
             return Decode(answer);
         foreach (var (layout, step) in _layouts)
             _steps[step] = _steps[step] with { Body = (byte[])[.. _steps[step].Body.Span, .. layout] };
         return Decode(TransactionAnswer.Parse(
-            (await client.ProposeAsync(Encode(origin), cancellationToken).ConfigureAwait(false)).Payload));
+            (await client.ProposeChangeAsync(Encode(origin), time, cancellationToken).ConfigureAwait(false)).Payload));
     }
 
     private TransactionResult Decode(TransactionAnswer answer)

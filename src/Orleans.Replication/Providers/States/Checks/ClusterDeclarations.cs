@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Reflection;
 using System.Text.Json;
+using System.Text.Json.Serialization;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Metadata;
 using Orleans.Runtime;
@@ -38,7 +39,10 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
     public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
     {
         var all = Of(grainClass)
-            .Select(one => new Declared(one.State.StateName, one.State.Group, KindOf(one.Facet), NameOf(one.Facet)));
+            .Select(one => new Declared(one.State.StateName, one.State.Group, KindOf(one.Facet), NameOf(one.Facet))
+            {
+                ReadLease = ReadChoices.Parse(one.State.ReadLease) ?? default,
+            });
         if (grainClass.IsAssignableTo(typeof(IManagementGrain)) || grainClass.IsDefined(typeof(UndeclaredStatesAttribute)))
             properties[Property] = Unchecked;
         else if (all.ToList() is [_, ..] declared)
@@ -59,6 +63,19 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
         }
 
         return Describe(grain, new(name, group, KindOf(facet), NameOf(facet)), declared);
+    }
+
+    /// <summary>Returns the longest read lease that a running build declares for a state; zero if there is none.</summary>
+    public TimeSpan FindReadLease(GrainId grain, string name, string group)
+    {
+        var longest = TimeSpan.Zero;
+        foreach (var one in Find(grain) ?? [])
+        {
+            if (one.ReadLease > longest && one.Name == name && one.Group == group)
+                longest = one.ReadLease;
+        }
+
+        return longest;
     }
 
     /// <inheritdoc cref="IDeclaringGroup.ReferenceOf"/>
@@ -82,7 +99,7 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
         + "a grain, use a grain type without a class.";
 
     private static string List(Declared[] declared) =>
-        declared is [] ? "no replicated state" : string.Join(", ", declared.AsEnumerable());
+        declared is [] ? "no replicated state" : string.Join(", ", declared.Select(one => $"{one}").Distinct());
 
     /// <summary>A queue and a log are the same data.</summary>
     private static string KindOf(Type facet) =>
@@ -134,6 +151,9 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
     /// <summary>Silos exchange it as JSON, so the names of its members must stay.</summary>
     private sealed record Declared(string Name, string Group, string Kind, string? Types)
     {
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+        public TimeSpan ReadLease { get; init; }
+
         public override string ToString() =>
             $"the {Kind} "
             + $"'{Name}'{(Types is null ? null : $" ({Types})")}{(Group == ReplicationGroups.Default ? null : $" in group '{Group}'")}";

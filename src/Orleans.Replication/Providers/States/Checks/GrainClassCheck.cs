@@ -23,6 +23,8 @@ internal sealed class GrainClassCheck(
         {
             if (grainClass.IsDefined(typeof(ReplicatedAttribute), inherit: true))
                 CheckGrainStorage(grainClass);
+            foreach (var (facet, declared) in ClusterDeclarations.Of(grainClass))
+                ReadChoices.Check(grainClass, facet, declared);
 
             // With several constructors, Orleans may choose another one.
             if (grainClass.GetConstructors() is [var only] && Array.Find(only.GetParameters(), IsUndeclared) is { } state)
