@@ -38,7 +38,8 @@ internal sealed record Break(string Name, Type Type, string Method, string Repla
                 ?? throw new MissingMethodException(Type.Name, Method),
             prefix: new HarmonyMethod(AccessTools.DeclaredMethod(typeof(Breaks), Replacement)
                 ?? AccessTools.DeclaredMethod(typeof(PipelineBreaks), Replacement)
-                ?? AccessTools.DeclaredMethod(typeof(LeadershipBreaks), Replacement)));
+                ?? AccessTools.DeclaredMethod(typeof(LeadershipBreaks), Replacement)
+                ?? AccessTools.DeclaredMethod(typeof(ReadLeaseBreaks), Replacement)));
     }
 }
 
@@ -62,6 +63,7 @@ internal static class Breaks
         new("sessions keep no results", typeof(SessionTable), nameof(SessionTable.Record), nameof(Nothing)),
         .. PipelineBreaks.All,
         .. LeadershipBreaks.All,
+        .. ReadLeaseBreaks.All,
         new("an unknown outcome is a refusal", typeof(PendingCommand), nameof(PendingCommand.InDoubt), nameof(Zero)),
         new("watches get no signal", typeof(RecordWatches), nameof(RecordWatches.Signal), nameof(Nothing)),
         new("the version rises without all", typeof(VersionKeeper), "FindObstacles", nameof(NoReports)),

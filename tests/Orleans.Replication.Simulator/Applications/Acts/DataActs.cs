@@ -29,7 +29,7 @@ internal sealed class DataActs(ApplicationWorld world)
     private bool IsMovingIn => world.Settings.Store == StorePhase.MovingIn;
 
     /// <returns>Null if the command does not know whether it has changed something.</returns>
-    private static bool? OutcomeOf(Reply reply) => reply.IsDone ? true
+    public static bool? OutcomeOf(Reply reply) => reply.IsDone ? true
         : reply.Says("is incomplete") ? null
         : reply.Says("Nothing was") || reply.Says("not written") ? false
         : null;

@@ -56,7 +56,7 @@ internal sealed class MachineActs(ApplicationWorld world)
         world.Heal();
     }
 
-    private async Task UpgradeAsync()
+    public async Task UpgradeAsync()
     {
         if (world.Settings.Version < ClusterVersions.Newest)
             await _deployment.RollOutAsync(world.Settings with { Version = ClusterVersions.Newest });

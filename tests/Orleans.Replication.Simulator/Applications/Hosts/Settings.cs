@@ -54,6 +54,9 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     /// <summary>The time after which an agent forgets a stream; null for Orleans' 30 minutes.</summary>
     public TimeSpan? StreamsIdleAfter { get; init; }
 
+    /// <summary>Chooses the build of <see cref="PermitGrain"/>.</summary>
+    public TimeSpan ReadLease { get; init; }
+
     public bool StoresBinary { get; init; }
 
     public bool DeletesOnClear { get; init; }
@@ -128,6 +131,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             silo.Services.Configure<StreamPullingAgentOptions>(Streams, options => options.StreamInactivityPeriod = idle);
         if (StoresBinary)
             silo.Services.AddSingleton<IGrainStorageSerializer, OrleansGrainStorageSerializer>();
+        silo.Services.PostConfigure<GrainTypeOptions>(types => types.Classes.ExceptWith(PermitGrain.ClassesOtherThan(ReadLease)));
         if (!node.HasAllClasses)
             silo.Services.PostConfigure<GrainTypeOptions>(types => types.Classes.ExceptWith([typeof(RareGrain), typeof(RareInboxGrain)]));
         silo.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
