@@ -5,6 +5,7 @@
 #                                                         (appendfsync always) and on PostgreSQL; ApplyAsync beside a put into a three-member etcd; also reads,
 #                                                         new keys, larger values and Redis with replicas. About 15 minutes, 8 with --quick. Systems that are not installed are left out:
 #                                                         apt-get install redis-server postgresql etcd-server linux-perf (which counts synchronous writes)
+#     ... --parts hot-reads new-grains orders             only reads with a ReadLease, new grains, and orders of 20 and 300 lines, as JSON and binary
 #   build/bench.sh storage --settings NAME=VALUE ...      the same grain storage write on silos with one environment variable each, beside silos with the defaults
 #   build/bench.sh against COMMIT [--quick]               the same calls of grain storage on silos of this checkout beside silos of a commit; also an operation
 #                                                         of a replicated grain, and a method beside an operation as a class (--parts operations)
@@ -16,6 +17,7 @@
 #                                                         restart under load, kill -9 (needs PostgreSQL: apt-get install postgresql; --postgres-programs DIR)
 #   build/bench.sh recovery [--megabytes N]               a silo that loses its disk gets a state of 500 MB back, and the writes meanwhile
 #   build/bench.sh restart [--entries N]                  the start of a member with a million log entries behind it
+#   build/bench.sh start [--rounds N]                     the first answer of a single silo, from the start of its process, beside plain Orleans
 #   build/bench.sh state-sizes                            a small operation on states of 1 KiB, 64 KiB and 1 MiB
 #   build/bench.sh growth [SIZES...] [--states N...] [--only collections|states]
 #                                                         time and logged bytes of each operation of a collection at 10,000, 100,000 and 1,000,000 items, and of a
@@ -48,13 +50,13 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | against | shards | kommander | clustering | recovery | restart | state-sizes | growth | churn | reads | calls | leases | streams | dashboard | write-cost | overload | groups | data | transports | frames) command="$1"; shift ;;
+  storage | against | shards | kommander | clustering | recovery | restart | start | state-sizes | growth | churn | reads | calls | leases | streams | dashboard | write-cost | overload | groups | data | transports | frames) command="$1"; shift ;;
 esac
 
 arguments=()
 case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
-  storage | clustering | recovery | restart | state-sizes | growth | churn | reads | calls | leases | streams | dashboard | write-cost | overload | groups | data) arguments=(--work "$root/artifacts/$command") ;;
+  storage | clustering | recovery | restart | start | state-sizes | growth | churn | reads | calls | leases | streams | dashboard | write-cost | overload | groups | data) arguments=(--work "$root/artifacts/$command") ;;
   shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
   against)
     commit="$(git -C "$root" rev-parse --verify --short "${1:?usage: build/bench.sh against COMMIT}^{commit}")"

@@ -30,6 +30,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new ServeSiloCommand(),
     new RecoveryCommand(),
     new RestartCommand(),
+    new StartCommand(),
     new ReadsCommand(),
     new CallsCommand(),
     new LeasesCommand(),

@@ -32,6 +32,7 @@ public abstract class ReplicatedStateContract
             Assert.Equal(total, State.Value.Total);
             Assert.Equal(total, await State.ReadAsync(tally => tally.Total, consistency));
             Assert.Equal(new(State.Value, State.Version), await State.ReadStaleAsync(Patience));
+            Assert.Equal(new(State.Value, State.Version), await State.ReadRecentAsync(Patience));
         }
     }
 
@@ -187,6 +188,7 @@ public abstract class ReplicatedStateContract
         await Assert.ThrowsAsync<ArgumentNullException>(async () => await State.ApplyAsync<int>(null!));
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(async () => await State.ReadAsync((ReadConsistency)9));
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(async () => await State.ReadStaleAsync(TimeSpan.FromTicks(-1)));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(async () => await State.ReadRecentAsync(TimeSpan.FromTicks(-1)));
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(async () => await State.ReadAtAsync(0));
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(async () => await State.ReadAtAsync(long.MaxValue));
         Assert.Throws<ArgumentOutOfRangeException>(() => State.WatchAsync(-1));

@@ -9,6 +9,8 @@ using Orleans.Configuration;
 using Orleans.Hosting;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Nemesis.Processes;
+using Orleans.Serialization;
+using Orleans.Storage;
 using StackExchange.Redis;
 
 namespace Orleans.Replication.Benchmarks.Silos;
@@ -55,6 +57,9 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
 
     /// <summary>The name of the shard set, and of the grain storage that uses it.</summary>
     public const string ShardSet = "bench";
+
+    /// <summary>The name of a further grain storage of Raft and Redis, with Orleans' binary serializer.</summary>
+    public const string BinaryStorage = "binary";
 
     /// <summary>The number of shards that the silos have besides the group <c>default</c>.</summary>
     public int Shards { get; init; }
@@ -139,6 +144,11 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
                 silo.Services.AddSingleton(_ => connection.Value);
                 silo.AddRedisGrainStorageAsDefault(options =>
                     (options.ConfigurationOptions, options.CreateMultiplexer) = (redis, _ => Task.FromResult((connection.Value, true))));
+                silo.AddRedisGrainStorage(BinaryStorage, builder => builder.Configure<Serializer>((options, serializer) =>
+                {
+                    (options.ConfigurationOptions, options.CreateMultiplexer) = (redis, _ => Task.FromResult((connection.Value, true)));
+                    options.GrainStorageSerializer = new OrleansGrainStorageSerializer(serializer);
+                }));
                 break;
             case SiloStore.PostgreSql:
                 silo.UseAdoNetClustering(options => (options.Invariant, options.ConnectionString) = ("Npgsql", Servers[0]));
@@ -153,6 +163,8 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
                     if (Shards > 0)
                         options.Shards[ShardSet] = new() { Count = Shards };
                 });
+                silo.AddRaftGrainStorage(BinaryStorage, builder => builder.Configure<Serializer>(
+                    (options, serializer) => options.GrainStorageSerializer = new OrleansGrainStorageSerializer(serializer)));
                 if (Shards > 0)
                     silo.AddRaftGrainStorage(ShardSet, options => options.Group = ShardSet);
                 break;

@@ -62,6 +62,14 @@ internal sealed class SiloCluster : IAsyncDisposable
         return new GrainTarget(name, this, call is null ? (key, value) => grains[key].Put(value) : (key, value) => call(grains[key], value));
     }
 
+    /// <summary>The cluster under load through any grains.</summary>
+    /// <param name="call">Receives a key of the load.</param>
+    public ILoadTarget Target(string name, Func<IGrainFactory, int, Task> call)
+    {
+        var grains = Grains;
+        return new GrainTarget(name, this, (key, _) => call(grains, key));
+    }
+
     /// <summary>Returns the sum for all silos.</summary>
     public async ValueTask<RuntimeCounters?> ReadCountersAsync(CancellationToken cancellationToken)
     {

@@ -14,7 +14,8 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
     public const string ThisLibrary = "Orleans.Replication";
 
     /// <summary>What a comparison of systems can measure, besides the small write on this library and on one Redis.</summary>
-    public static readonly string[] Parts = ["wait", "postgresql", "reads", "new-keys", "sizes", "etcd", "operations"];
+    public static readonly string[] Parts =
+        ["wait", "postgresql", "reads", "new-keys", "sizes", "etcd", "operations", .. ApplicationCalls.Parts];
 
     private const string Apply = "ApplyAsync / etcd put";
     private const string Write = "grain storage write";
@@ -61,7 +62,10 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
             comparisons.Add(Compare(Apply, [pair[0].Silos.Target<IAppliedGrain>(ThisLibrary, load.Keys), members]));
         }
 
-        return [.. comparisons, .. CompareOtherCalls(pair, isWanted)];
+        var calls = new ApplicationCalls(pair, load);
+        if (isWanted("hot-reads"))
+            comparisons.AddRange(await calls.CompareHotReadsAsync(cancellationToken));
+        return [.. comparisons, .. CompareOtherCalls(pair, isWanted), .. calls.CompareWrites(isWanted)];
     }
 
     /// <summary>This library with default settings beside the same with one environment variable each.</summary>
@@ -96,6 +100,8 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
 
         var writes = pair.ConvertAll(system => system.Silos.Target<IStoredGrain>(system.Name, load.Keys));
         List<StorageComparison> comparisons = [Compare(Write, writes), .. CompareOtherCalls(pair, isWanted)];
+        if (ApplicationCalls.AreIn(pair[1].Silos))
+            comparisons.AddRange(new ApplicationCalls(pair, load).CompareWrites(isWanted));
         if (isWanted("operations"))
         {
             var (own, keys) = (pair[0].Silos, load.Keys);

@@ -10,8 +10,6 @@ namespace Orleans.Replication.Simulator;
 /// <summary>One break for each condition of read leases (SAFETY 28).</summary>
 internal static class ReadLeaseBreaks
 {
-    private static bool _isLoading;
-
     public static IEnumerable<Break> All => new Break[]
     {
         new("writers do not wait", typeof(AnnouncedChange), nameof(AnnouncedChange.WaitAsync), nameof(Done)),
@@ -20,10 +18,7 @@ internal static class ReadLeaseBreaks
         new("a copy counts from the answer", typeof(LeasedState), "CopyOf", nameof(BeginNow)),
         new("a removed announcement counts", typeof(ReadLease), nameof(ReadLease.Admits), nameof(AdmitAnyTicket)),
         new("a lease counts that is not stored", typeof(LeasedState), "LeaseIn", nameof(InventLease)),
-        new("loads need no announcement", typeof(OpenedTables), nameof(OpenedTables.Accompany), nameof(SpareLoads))
-        {
-            With = new("", typeof(CommandEvaluator), "Evaluate", nameof(NoteLoad)),
-        },
+        new("loads need no announcement", typeof(OpenedTables), $"set_{nameof(OpenedTables.IsOfMove)}", nameof(ForAnyLoad)),
         new("leases do not move", typeof(DataRange), nameof(DataRange.TablesOf), nameof(WithoutLeases)),
         new("a new leader knows no lease", typeof(DataRange), nameof(DataRange.FieldsAfter), nameof(NoClasses)),
         new("a lease ends at once", typeof(ReadLeaseTable), "End", nameof(DeleteAtOnce),
@@ -53,10 +48,7 @@ internal static class ReadLeaseBreaks
     private static bool InventLease(ReadOnlyMemory<byte> record, ref ReadLease? __result) =>
         !record.IsEmpty || Return(new(PermitGrain.Short, 0), out __result);
 
-    private static bool SpareLoads(in CommandResult result, ref CommandResult __result) =>
-        !_isLoading || Return(result, out __result);
-
-    private static void NoteLoad(in CommandFormat command) => _isLoading = LoadTable.IsLoad(command);
+    private static void ForAnyLoad(out bool value) => value = true;
 
     private static bool WithoutLeases(string provider, ref IReadOnlyList<string> __result) =>
         DataNames.KindOf(provider) != DataNames.States || Return(["states", "collections"], out __result);

@@ -102,6 +102,7 @@ internal sealed class LeasedWorld
         new("move the states", 3, MoveAsync),
         new("replace a state", 4, ReplaceAsync),
         new("stop a writer", 3, StopWriterAsync),
+        new("delay the answers to a reader", Nodes.Count > 1 ? 3 : 0, DelayAnswersAsync),
         new("change the leader", _world.Settings.Silos > 1 ? 2 : 0, ChangeLeaderAsync),
     ];
 
@@ -201,6 +202,20 @@ internal sealed class LeasedWorld
             node.Machine.Process?.Pause();
         await _sim.Delay(Seconds(_sim.Between(3, 10)));
         _world.Faults.HealOne(node);
+        await writing;
+    }
+
+    /// <summary>The reader gets the answer to its renewal only after the next write.</summary>
+    private async Task DelayAnswersAsync()
+    {
+        await _sim.Delay(Seconds(3));
+        var reader = Nodes[^1];
+        var links = _sim.Network.LinksOf(reader.Machine).Where(link => link.To == reader.Machine).ToList();
+        links.ForEach(link => link.Fault = LinkFault.Cut);
+        await _sim.Delay(0.7 * Lease);
+        var writing = WriteAsync(Nodes[0], _states[0]);
+        await Task.WhenAny(writing, _sim.Delay(Seconds(5)));
+        links.ForEach(link => link.Fault = LinkFault.None);
         await writing;
     }
 
