@@ -16,6 +16,6 @@ internal static class BuiltInKinds
         new Providers.States.Collections.DictionaryKind(),
         new Providers.States.Collections.LogKind(),
         new Providers.Streams.StreamKind(),
-        new Groups.ReadLeases.ReadLeaseKind(),
+        new Providers.States.Leased.ReadLeaseKind(),
     ];
 }

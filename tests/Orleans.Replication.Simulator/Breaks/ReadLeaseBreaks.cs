@@ -21,7 +21,7 @@ internal static class ReadLeaseBreaks
         new("loads need no announcement", typeof(OpenedTables), $"set_{nameof(OpenedTables.IsOfMove)}", nameof(ForAnyLoad)),
         new("leases do not move", typeof(DataRange), nameof(DataRange.TablesOf), nameof(WithoutLeases)),
         new("a new leader knows no lease", typeof(DataRange), nameof(DataRange.FieldsAfter), nameof(NoClasses)),
-        new("a lease ends at once", typeof(ReadLeaseTable), "End", nameof(DeleteAtOnce),
+        new("a lease ends at once", typeof(ReadLeaseTable), "AnnounceOrDelete", nameof(DeleteAtOnce),
             $"{nameof(ReadLeases)}.{nameof(ReadLeases.A_build_with_a_shorter_lease_ends_the_longer_one_without_a_stale_read)}"),
         new("abandoned announcements stay", typeof(ReadLease), nameof(ReadLease.Patience), nameof(OneDay))
         {

@@ -1,4 +1,3 @@
-using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
@@ -113,13 +112,14 @@ internal sealed class ReadLeaseTable()
                 Withdraw(command.Ticket!, state);
                 break;
             default:
-                return End(key, keptAt: number, command.Ticket, context.Index, state);
+                return AnnounceOrDelete(key, keptAt: number, command.Ticket, context.Index, state);
         }
 
         return CommandOutcome.Ok();
     }
 
-    private static CommandOutcome End(byte[] key, long keptAt, ChangeTicket? waited, long index, IStateTransaction leases)
+    private static CommandOutcome AnnounceOrDelete(
+        byte[] key, long keptAt, ChangeTicket? waited, long index, IStateTransaction leases)
     {
         ChangeTicket? next = null;
         if (ReadLease.Find(leases, key) is { } lease && lease.KeptAt == keptAt)
@@ -205,18 +205,4 @@ internal sealed class ReadLeaseTable()
             return names.GetAlternateLookup<ReadOnlySpan<byte>>().Contains(key.Span());
         }
     }
-}
-
-/// <summary>Read leases move with the replicated states. They have no entries, so no listing or export has them.</summary>
-internal sealed class ReadLeaseKind() : DataKind(ReadLeaseTable.TableName, ReadLeaseTable.TableName)
-{
-    public override string CatalogKind => DataNames.States;
-
-    public override DataScope Scope => DataScope.Group;
-
-    public override bool SortsByGrain => false;
-
-    public override void AddTo(IServiceCollection services) => GroupTables.Register(services, (_, _) => new ReadLeaseTable());
-
-    protected override RecordOwner? ReadOwner(ReadOnlySpan<byte> key) => base.ReadOwner(ReadLease.StateOf(key));
 }

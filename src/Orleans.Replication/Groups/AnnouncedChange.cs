@@ -1,10 +1,11 @@
 using System.Runtime.CompilerServices;
+using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Model;
 
-namespace Orleans.Replication.Groups.ReadLeases;
+namespace Orleans.Replication.Groups;
 
 /// <summary>The writer's side of a <see cref="ReadLease"/>: it waits, and repeats its change (SAFETY 28).</summary>
 internal static class AnnouncedChange
