@@ -66,7 +66,9 @@ public interface IReplicatedState<TState>
     /// </summary>
     /// <param name="maxAge">The limit. It counts from the start of the last request to the leader.</param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
-    /// <exception cref="ReplicationUnavailableException">The replica is older, and no leader answered in time.</exception>
+    /// <exception cref="ReplicationUnavailableException">
+    /// The replica is older, and no leader answered in time.
+    /// </exception>
     /// <exception cref="ArgumentOutOfRangeException"><paramref name="maxAge"/> is negative.</exception>
     ValueTask<VersionedState<TState>> ReadRecentAsync(TimeSpan maxAge, CancellationToken cancellationToken = default)
     {

@@ -1,7 +1,8 @@
 namespace Orleans.Replication;
 
 /// <summary>
-/// A range of the keys of a dictionary. The default value has all keys, and each method narrows a range. Start with
+/// A range of the keys of a dictionary or an index. The default value has all keys, and each method narrows a range.
+/// Start with
 /// <see cref="ItemRange"/>: <c>ItemRange.From(10).Before(20)</c>.
 /// </summary>
 /// <typeparam name="TKey">The type of the keys.</typeparam>
@@ -44,6 +45,9 @@ public readonly struct ItemRange<TKey>
 /// <summary>Creates an <see cref="ItemRange{TKey}"/>.</summary>
 public static class ItemRange
 {
+    /// <summary>This key alone.</summary>
+    public static ItemRange<TKey> Only<TKey>(TKey key) => From(key).Through(key);
+
     /// <summary>This key, and all after it.</summary>
     public static ItemRange<TKey> From<TKey>(TKey key) => default(ItemRange<TKey>).From(key);
 

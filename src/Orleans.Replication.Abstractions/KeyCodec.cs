@@ -73,6 +73,29 @@ internal abstract class KeyCodec(string name)
         }
     }
 
+    /// <summary>Encodes the first parts of a key from texts, by the <see cref="Name"/> of its codec.</summary>
+    /// <param name="codec">The name.</param>
+    /// <param name="parts">One text for a simple key, and up to one for each part of a tuple.</param>
+    /// <param name="isPrefix">True if the last text is only the start of a string.</param>
+    /// <exception cref="ArgumentException">A text does not fit its part, or there are too many.</exception>
+    public static byte[] Parse(string codec, IReadOnlyList<string> parts, bool isPrefix = false)
+    {
+        var (kinds, bytes) = (PartsOf(codec), new List<byte>());
+        if (parts.Count > kinds.Count)
+            throw new ArgumentException($"The keys are of the kind '{codec}', which does not have {parts.Count} parts.");
+        foreach (var (text, (simple, isInverted)) in parts.Zip(kinds))
+        {
+            var start = bytes.Count;
+            simple.Write(ParseValue(simple.Name, text), bytes);
+            for (var i = start; isInverted && i < bytes.Count; i++)
+                bytes[i] = (byte)~bytes[i];
+        }
+
+        return !isPrefix ? [.. bytes]
+            : kinds[parts.Count - 1].Codec is Text ? [.. bytes.SkipLast(1)]
+            : throw new ArgumentException($"Only a string has a prefix, and the keys are of the kind '{codec}'.");
+    }
+
     protected abstract void WriteValue(object key, List<byte> bytes);
 
     protected abstract object Read(ref Reader reader);
@@ -107,6 +130,55 @@ internal abstract class KeyCodec(string name)
         return parts;
     }
 
+    /// <summary>Returns the simple codecs in a name, in their order.</summary>
+    private static List<(KeyCodec Codec, bool IsInverted)> PartsOf(string codec)
+    {
+        var (parts, outer, isInverted) = (new List<(KeyCodec, bool)>(), new Stack<bool>([false]), false);
+        foreach (var word in codec.Replace("(", "( ", StringComparison.Ordinal).Replace(")", " )", StringComparison.Ordinal)
+            .Split([' ', ','], StringSplitOptions.RemoveEmptyEntries))
+        {
+            if (word == Inverted.Prefix.TrimEnd())
+            {
+                isInverted = !isInverted;
+                continue;
+            }
+
+            if (word == "(")
+                outer.Push(isInverted);
+            else if (word == ")")
+                outer.Pop();
+            else
+                parts.Add((Simple[word], isInverted));
+            isInverted = outer.Peek();
+        }
+
+        return parts;
+    }
+
+    private static object ParseValue(string simple, string text)
+    {
+        try
+        {
+            return simple switch
+            {
+                "string" => text,
+                "bool" => bool.Parse(text),
+                "ulong" => ulong.Parse(text, Invariant),
+                "integer" => long.Parse(text, Invariant),
+                "double" => double.Parse(text, NumberStyles.Float, Invariant),
+                "time" => DateTimeOffset.Parse(text, Invariant, DateTimeStyles.AssumeUniversal).UtcDateTime,
+                "DateOnly" => DateOnly.Parse(text, Invariant),
+                "TimeOnly" => TimeOnly.Parse(text, Invariant),
+                "TimeSpan" => TimeSpan.Parse(text, Invariant),
+                _ => Guid.Parse(text),
+            };
+        }
+        catch (Exception error) when (error is FormatException or OverflowException)
+        {
+            throw new ArgumentException($"'{text}' is not a key of the kind '{simple}'.", error);
+        }
+    }
+
     private static KeyCodec Of(Type type) => Type.GetTypeCode(type) switch
     {
         TypeCode.String => new Text(),
@@ -125,7 +197,8 @@ internal abstract class KeyCodec(string name)
             new Inverted(type, Of(type.GenericTypeArguments[0])),
         _ when type is { IsValueType: true, GenericTypeArguments.Length: >= 2 and <= 7 } && type.IsAssignableTo(typeof(ITuple)) =>
             new Parts(type, [.. type.GenericTypeArguments.Select(Of)]),
-        _ => throw new ReplicationConfigurationException($"{type} cannot be in the key of a replicated dictionary. Use {Supported}."),
+        _ => throw new ReplicationConfigurationException(
+            $"{type} cannot be in the key of a replicated dictionary or an index. Use {Supported}."),
     };
 
     private static Number Signed(string name, Func<object, long> toNumber, Func<long, object> toKey) =>

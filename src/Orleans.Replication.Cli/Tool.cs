@@ -43,6 +43,8 @@ internal sealed class Tool : InvocationConfiguration
         new StatusCommand(),
         new CatalogCommand(),
         new StateCommands(),
+        new IndexesCommand(),
+        new ExpiryCommand(),
         new UsageCommand(),
         new ExportCommand(),
         new ImportCommand(),

@@ -14,7 +14,8 @@ namespace Orleans.Replication.Dashboard;
 /// <summary>Asks all silos at once, with a short time limit, and joins their answers. Needs no majority. Calls must not overlap.</summary>
 internal sealed class ClusterSurvey(
     IReplicationHost host, ISiloOverview local, ShardBalancer balancer, BackupStatusReader backups,
-    UsageCache usage, IOptions<ClusterOptions> cluster, TimeProvider time, IStreamAdministration? streams = null)
+    UsageCache usage, IOptions<ClusterOptions> cluster, TimeProvider time, IRuleAdministration rules,
+    IStreamAdministration? streams = null)
 {
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(4);
 
@@ -44,10 +45,12 @@ internal sealed class ClusterSurvey(
         using var limit = new CancellationTokenSource(MaxWait, time);
         var placing = DescribeShardsAsync(limit.Token);
         var delivering = streams?.DescribeAsync(CancellationToken.None) ?? Task.FromResult(new StreamsReply());
+        var describing = rules.AnswerAsync(new(), CancellationToken.None);
         var ids = status.Members.Select(member => member.Id).Union([host.PeerId]);
         var answers = await Task.WhenAll(ids.Select(id => AskAsync(id, limit.Token))).ConfigureAwait(false);
         var (shards, shardsProblem) = await placing.ConfigureAwait(false);
         var providers = (await delivering.ConfigureAwait(false)).Providers;
+        var declared = await describing.ConfigureAwait(false);
         var streamAlarms = providers.SelectMany(provider => provider.Alarms).Select(text => RaisedAlarm.Of("streams", false, text));
         _names = answers.ToDictionary(
             answer => answer.Id,
@@ -66,6 +69,14 @@ internal sealed class ClusterSurvey(
             Writes = [.. findings.Writes()],
             Alarms = [.. findings.Alarms(groups, shardsProblem).Concat(streamAlarms).OrderByDescending(alarm => alarm.IsFailure)],
             Streams = [.. providers.Select(one => new StreamView(one.Name, one.OldestSeconds, one.Skipped, one.AwaitedClasses))],
+            Indexes = [.. declared.Indexes.Select(
+                one => new IndexView(one.Name, one.GrainType, one.StateName, one.Phase, one.Done, one.Problem))],
+            Expiries =
+            [
+                .. declared.Expiries.Select(
+                    one => new ExpiryView(
+                        one.GrainType, one.StateName, new TimeSpan(one.PeriodTicks).TotalSeconds, one.Deleted, one.Problem)),
+            ],
             Moves = [.. ReadMoves(main)],
             Usage = usage.Read(canMeasure: status.Leader is not null),
             Backup = ReadBackup(),

@@ -20,6 +20,10 @@ internal sealed record ClusterView(string Cluster, DateTimeOffset Time)
 
     public IReadOnlyList<StreamView> Streams { get; init; } = [];
 
+    public IReadOnlyList<IndexView> Indexes { get; init; } = [];
+
+    public IReadOnlyList<ExpiryView> Expiries { get; init; } = [];
+
     public IReadOnlyList<WriteView> Writes { get; init; } = [];
 
     public IReadOnlyList<RaisedAlarm> Alarms { get; init; } = [];
@@ -42,6 +46,10 @@ internal sealed record ShardView(string Name, string State, Dictionary<string, s
 internal sealed record MoveView(string Name, string From, string To, string Phase);
 
 internal sealed record StreamView(string Name, double OldestSeconds, long Skipped, IReadOnlyList<string> AwaitedClasses);
+
+internal sealed record IndexView(string Name, string GrainType, string State, string Phase, long RecordsRead, string Problem);
+
+internal sealed record ExpiryView(string GrainType, string State, double PeriodSeconds, long Deleted, string Problem);
 
 /// <summary>The average seconds of each stage of a write, for a group or a shard set.</summary>
 internal sealed record WriteView(string Name, IReadOnlyList<double> Seconds);

@@ -195,7 +195,8 @@ public sealed partial class RaftGroup
         if (PendingCommand.BytesOf(command) is var bytes && bytes > replica.Options.MaxCommandBytes)
         {
             throw new ArgumentException(
-                $"The command has {bytes} bytes; {replica.Options.MaxCommandBytes} are allowed ({nameof(RaftGroupSettings.MaxCommandBytes)}).",
+                $"The command has {bytes} bytes; {replica.Options.MaxCommandBytes} are allowed "
+                + $"({nameof(RaftGroupSettings.MaxCommandBytes)}).",
                 nameof(command));
         }
 
@@ -216,7 +217,12 @@ public sealed partial class RaftGroup
     private SpaceUse UseOf(Command command)
     {
         if (command.Table == LoadTable.TableName)
-            return !LoadTable.FreesSpace(command) ? throw DiskFull() : command.Key.IsEmpty ? SpaceUse.Small : SpaceUse.Deletes;
+        {
+            return !command.AddsNoData && !LoadTable.FreesSpace(command) ? throw DiskFull()
+                : command.Key.IsEmpty ? SpaceUse.Small
+                : SpaceUse.Deletes;
+        }
+
         var table = _options.Tables.First(table => table.Name == command.Table);
         if (table.RunsOnFullDisk(command.Key.Span, command.Payload))
             return (table as ISpaceUser)?.UseOf(command) ?? SpaceUse.Small;

@@ -97,7 +97,7 @@ internal sealed class RedisStates : IOldStates, IDisposable
         if (_options.EntryExpiry is not null || await AnyExpiresAsync(sample).ConfigureAwait(false))
         {
             yield return "States expire in Redis (EntryExpiry). That ends with the move: a state then stays until its grain "
-                + "clears it. Use a reminder for that.";
+                + "clears it. Declare a period with ExpireState, or use a reminder.";
         }
 
         if (await AnyExpiresAsync([Encoding.UTF8.GetBytes($"{ServiceId}/reminders")]).ConfigureAwait(false))

@@ -48,6 +48,12 @@ public sealed class InMemoryReplicationGroup : IReplicationGroup, IDeclaringGrou
         init => _collections.Guard = value ? StateServices.Strict : null;
     }
 
+    /// <summary>
+    /// Queries the states of this group. An index needs no declaration here: each query runs its selector on all states.
+    /// So a failing selector fails the query, and not the write.
+    /// </summary>
+    public IStateIndexes Indexes => new InMemoryIndexes(_group, _services);
+
     /// <summary>Gets a dictionary of a placeholder grain.</summary>
     public IReplicatedDictionary<TKey, TValue> GetDictionary<TKey, TValue>(string name) =>
         GetDictionary(new DictionaryReference<TKey, TValue>(Placeholder, name, Name));

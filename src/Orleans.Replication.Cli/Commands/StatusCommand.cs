@@ -16,6 +16,7 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
         var reply = (await client.AskAsync(new AdminRequest { Status = new StatusRequest() }, cancellationToken).ConfigureAwait(false)).Status;
         var (shards, shardsError) = client.Group.Length == 0 ? await AskForShardsAsync(client, cancellationToken).ConfigureAwait(false) : ([], null);
         var streamAlarms = client.Group.Length == 0 ? await AskForStreamAlarmsAsync(client, cancellationToken).ConfigureAwait(false) : [];
+        var rules = client.Group.Length == 0 ? await AskForRulesAsync(client, cancellationToken).ConfigureAwait(false) : new();
         var names = await SiloNames.AskAsync(client, cancellationToken).ConfigureAwait(false);
         var problems = await AskForProblemsAsync(client, cancellationToken).ConfigureAwait(false);
         List<RaisedAlarm> alarms =
@@ -57,6 +58,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                 Shards = shards.Select(shard => new { shard.Name, shard.State }),
                 ShardsError = shardsError,
                 Backups = BackupScheduleText.ToJson(reply.Backups),
+                Indexes = rules.Indexes.Select(RulesText.ToJson),
+                Expiries = rules.Expiries.Select(RulesText.ToJson),
                 reply.CatalogProblems,
                 StreamAlarms = streamAlarms,
                 IdentityAlarms = reply.IdentityAlarms.ToArray(),
@@ -70,6 +73,8 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
                     reply.Groups.Select(group => (string[])[
                         group.Name, group.Role, Text(group.Term), group.Leader.Length == 0 ? "none" : names.Show(group.Leader),
                         Text(group.CommitIndex), Text(group.AppliedIndex), Text(group.Members.Count)]));
+                foreach (var line in rules.Indexes.Select(RulesText.Describe).Concat(rules.Expiries.Select(RulesText.Describe)))
+                    people.Line(line);
                 foreach (var line in Describe(reply, alarms, shards, shardsError))
                     people.Line(names.AddTo(line));
             });
@@ -149,6 +154,19 @@ internal sealed class StatusCommand() : RemoteCommand("status", "Shows the group
         {
             // A silo of an earlier release does not know the request.
             return error.ExitCode == ExitCodes.WrongArguments ? [] : [$"The alarms of streams are unknown: {error.Message}"];
+        }
+    }
+
+    private static async Task<RulesReply> AskForRulesAsync(AdminClient client, CancellationToken cancellationToken)
+    {
+        try
+        {
+            return (await client.AskAsync(new AdminRequest { Rules = new() }, cancellationToken).ConfigureAwait(false)).Rules;
+        }
+        catch (AdminException)
+        {
+            // A silo of an earlier release does not know the request. Other causes have alarms of their own.
+            return new();
         }
     }
 

@@ -96,6 +96,18 @@ const sections = {
       stream.name, stream.awaitedClasses.length > 0 ? stream.awaitedClasses.map(name => badge(name, "warn")) : "–",
       stream.oldestSeconds > 0 ? age(stream.oldestSeconds) : "none", count(stream.skipped)]))],
 
+  indexes: view => view.indexes?.length > 0 && [
+    heading("Indexes"),
+    table(["Index", "Grain type", "State", "Phase", "Records read by the build"], 4, view.indexes.map(index => [
+      index.name, index.grainType, index.state, badge(index.phase, index.phase === "ready" ? "good" : "warn"), count(index.recordsRead)])),
+    view.indexes.map(index => index.problem && quiet(`${index.name}: ${index.problem}`))],
+
+  expiries: view => view.expiries?.length > 0 && [
+    heading("States that expire"),
+    table(["Grain type", "State", "After the last write", "Deleted"], 2, view.expiries.map(rule => [
+      rule.grainType, rule.state, age(rule.periodSeconds), count(rule.deleted)])),
+    view.expiries.map(rule => rule.problem && quiet(`${rule.grainType}, ${rule.state}: ${rule.problem}`))],
+
   writes: view => view.self && [
     heading("Time of a write", "On the leader, over about 100 log entries"),
     view.writes.length === 0 && quiet("No leader has written in the last 5 minutes."),

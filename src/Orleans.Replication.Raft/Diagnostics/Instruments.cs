@@ -17,7 +17,8 @@ internal static class Instruments
         "orleans.replication.raft.leader.changes", "{change}", "How often this replica has got a new leader, or has lost its leader.");
 
     public static readonly Counter<long> Proposals = Meter.CreateCounter<long>(
-        "orleans.replication.raft.proposals", "{proposal}", "Proposals of this member by outcome: ok, version_mismatch, rejected, postponed, unavailable, busy, unknown, cancelled.");
+        "orleans.replication.raft.proposals", "{proposal}", "Proposals of this member by outcome: "
+        + "ok, version_mismatch, rejected, postponed, unavailable, busy, unknown, cancelled.");
 
     public static readonly Histogram<double> ProposalDuration = CreateDuration(
         "orleans.replication.raft.proposal.duration", "Time from the proposal to its result, by outcome.");

@@ -13,7 +13,9 @@ public readonly record struct Command(string Table, ReadOnlyMemory<byte> Key, Re
     /// <summary>True if the caller knows that the data does not grow. A nearly full disk accepts such a command.</summary>
     internal bool AddsNoData { get; init; }
 
-    /// <summary>The payload of the <see cref="Model.Postponed"/> answer to the last attempt; empty for the first.</summary>
+    /// <summary>
+    /// The payload of the <see cref="Model.Postponed"/> answer to the last attempt; empty for the first.
+    /// </summary>
     internal ReadOnlyMemory<byte> Ticket { get; init; }
 
     /// <summary>The command is not sent or run after this token is cancelled. A job on a leader sets it (SAFETY 27).</summary>

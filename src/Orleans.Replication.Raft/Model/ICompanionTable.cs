@@ -6,7 +6,7 @@ namespace Orleans.Replication.Raft.Model;
 /// <remarks>
 /// It runs in every cluster version. It must write nothing unless it has records, which only its own commands create.
 /// </remarks>
-internal interface ICompanionTable : IPipelinedTable
+internal interface ICompanionTable : IReplicatedTable, IPipelinedTable
 {
     /// <summary>True for the tables whose changes it must see.</summary>
     bool Accompanies(string table);
@@ -16,6 +16,12 @@ internal interface ICompanionTable : IPipelinedTable
     /// command. The changes of this table are kept in all other cases.
     /// </summary>
     void Follow(IAccompaniedCommand command);
+
+    /// <summary>
+    /// Returns its records that the change of another table's record will read; null for none. Called like
+    /// <see cref="IPrefetchedTable.NameRecords"/>.
+    /// </summary>
+    IEnumerable<byte[]>? RecordsOf(ReadOnlySpan<byte> key) => null;
 }
 
 /// <summary>A command that has just run, as an <see cref="ICompanionTable"/> sees it. Valid during one call.</summary>
@@ -27,7 +33,23 @@ internal interface IAccompaniedCommand
     /// <inheritdoc cref="Command.Ticket"/>
     ReadOnlyMemory<byte> Ticket { get; }
 
-    /// <summary>True for a load with <see cref="LoadFlags.PastFences"/>. Its records do not serve in this group.</summary>
+    /// <summary>The table whose records the command changes.</summary>
+    string Table { get; }
+
+    /// <summary>The records of that table, after the command.</summary>
+    IStateReader Records { get; }
+
+    /// <summary>
+    /// True for a load. A companion must not refuse it, because a move or an import would stop for good.
+    /// </summary>
+    bool IsLoad { get; }
+
+    /// <summary>True if a load runs again, because it was too large with the changes of its companions.</summary>
+    bool IsTooLarge { get; }
+
+    /// <summary>
+    /// True for a load with <see cref="LoadFlags.PastFences"/>. Its records do not serve in this group.
+    /// </summary>
     bool IsOfMove { get; }
 
     /// <summary>The keys that the command has written or deleted in its own table.</summary>
@@ -49,6 +71,8 @@ internal interface IAccompaniedCommand
 /// <summary>The answer to a command that must be repeated with a <see cref="Command.Ticket"/>.</summary>
 internal static class Postponed
 {
-    /// <summary>Only our own tables give it, from cluster version 5 on. So it is not a member of the public type.</summary>
+    /// <summary>
+    /// Only our own tables give it, from cluster version 5 on. So it is not a member of the public type.
+    /// </summary>
     public const CommandStatus Status = (CommandStatus)4;
 }

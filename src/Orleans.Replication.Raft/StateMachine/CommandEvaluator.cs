@@ -196,7 +196,7 @@ internal sealed class CommandEvaluator : IOtherTables
         var (result, note) = refusal is null ? Evaluate(command) : Failed(refusal);
         var start = _entry.WrittenCount;
         WriteEffect(command, result, note);
-        if (_entry.WrittenCount - start is var bytes && bytes > _options.MaxCommandBytes + (WireVersion.OverheadBytes / 2))
+        while (_entry.WrittenCount - start is var bytes && bytes > _options.MaxCommandBytes + (WireVersion.OverheadBytes / 2))
         {
             // This keeps the bytes of the earlier commands.
             _entry.ResetWrittenCount();
@@ -206,8 +206,11 @@ internal sealed class CommandEvaluator : IOtherTables
             // The tables have accepted the command, so their caches may contain the changes that were just dropped.
             foreach (var table in _opened.All)
                 table.Cache.Clear();
-            (result, note) = Failed($"It changes {bytes} bytes, but only {_options.MaxCommandBytes} are allowed "
-                + $"({nameof(RaftGroupOptions.MaxCommandBytes)}).");
+            _opened.IsTooLarge = _opened is { IsLoad: true, IsTooLarge: false, All.Count: > 1 };
+            (result, note) = _opened.IsTooLarge
+                ? Evaluate(command)
+                : Failed($"It changes {bytes} bytes, but only {_options.MaxCommandBytes} are allowed "
+                    + $"({nameof(RaftGroupOptions.MaxCommandBytes)}).");
             WriteEffect(command, result, note);
         }
 
@@ -234,7 +237,7 @@ internal sealed class CommandEvaluator : IOtherTables
         if (RefuseVersion(table.Table) is { } early)
             return Failed(early);
 
-        var isLoad = LoadTable.IsLoad(command);
+        var isLoad = _opened.IsLoad = LoadTable.IsLoad(command);
         if (isLoad && !_tablesByName.TryGetValue(command.Key.Span, out table))
             return Failed($"The leader has no table '{Encoding.UTF8.GetString(command.Key.Span)}'. Register the same tables on every member.");
         var state = _opened.Open(table, table.Table is IBorrowingTable ? command.Payload : default);

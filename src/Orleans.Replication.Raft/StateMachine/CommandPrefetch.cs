@@ -21,6 +21,12 @@ internal sealed class CommandPrefetch(IEnumerable<IReplicatedTable> tables, Stat
         .ToDictionary(table => Encoding.UTF8.GetBytes(table.Name), table => table as IPrefetchedTable, ByteKeyComparer.Instance)
         .GetAlternateLookup<ReadOnlySpan<byte>>();
 
+    private readonly Dictionary<byte[], ICompanionTable[]>.AlternateLookup<ReadOnlySpan<byte>> _companions =
+        tables.ToDictionary(
+        table => Encoding.UTF8.GetBytes(table.Name),
+        table => tables.OfType<ICompanionTable>().Where(other => other.Accompanies(table.Name)).ToArray(),
+        ByteKeyComparer.Instance).GetAlternateLookup<ReadOnlySpan<byte>>();
+
     private volatile Limit? _limit;
 
     /// <inheritdoc cref="Prefetcher.MaxRecords"/>
@@ -61,8 +67,8 @@ internal sealed class CommandPrefetch(IEnumerable<IReplicatedTable> tables, Stat
             if (!_tables.TryGetValue(command.Table.Span, out var table))
                 return 0;
             if (withOwnKey)
-                cold.Check(StateKeys.Record(command.Table.Span, command.Key.Span));
-            table?.NameRecords(command.Key.Span, command.Payload, new Needed(store, cold, command.Table));
+                Add(command.Table.Span, command.Key.Span, cold);
+            table?.NameRecords(command.Key.Span, command.Payload, new Needed(this, store, cold, command.Table));
         }
         catch (Exception)
         {
@@ -72,14 +78,27 @@ internal sealed class CommandPrefetch(IEnumerable<IReplicatedTable> tables, Stat
         return cold.Unread;
     }
 
+    private void Add(ReadOnlySpan<byte> table, ReadOnlySpan<byte> key, ColdKeys cold)
+    {
+        cold.Check(StateKeys.Record(table, key));
+        foreach (var companion in _companions.TryGetValue(table, out var companions) ? companions : [])
+        {
+            if (companion.RecordsOf(key) is not { } records)
+                continue;
+            foreach (var record in records)
+                cold.Check(StateKeys.Record(Encoding.UTF8.GetBytes(companion.Name), record));
+        }
+    }
+
     /// <summary>Needs no disposal, because its timer always fires.</summary>
     private sealed record Limit(long Began, CancellationTokenSource Source);
 
-    private sealed class Needed(StateStore store, ColdKeys cold, ReadOnlyMemory<byte> name) : INeededRecords
+    private sealed class Needed(CommandPrefetch owner, StateStore store, ColdKeys cold, ReadOnlyMemory<byte> name)
+        : INeededRecords
     {
-        public void Add(ReadOnlySpan<byte> key) => cold.Check(StateKeys.Record(name.Span, key));
+        public void Add(ReadOnlySpan<byte> key) => owner.Add(name.Span, key, cold);
 
-        public INeededRecords Of(string table) => new Needed(store, cold, Encoding.UTF8.GetBytes(table));
+        public INeededRecords Of(string table) => new Needed(owner, store, cold, Encoding.UTF8.GetBytes(table));
 
         public bool TryGet(ReadOnlySpan<byte> key, out StateRecord record)
         {

@@ -296,6 +296,10 @@ internal sealed class Database
     public IEnumerable<KeyValuePair<byte[], byte[]>> ScanRange(ReadOnlyMemory<byte> first, ReadOnlyMemory<byte> end, Snapshot? snapshot = null) =>
         first.Span.SequenceCompareTo(end.Span) < 0 ? Read(first, end.ToArray(), snapshot) : [];
 
+    /// <summary>Like <see cref="ScanRange"/>, from the last entry to the first.</summary>
+    public IEnumerable<KeyValuePair<byte[], byte[]>> ScanBackwards(byte[] first, byte[] end, Snapshot snapshot) =>
+        first.AsSpan().SequenceCompareTo(end) < 0 ? Read(first, end, snapshot, isBackwards: true) : [];
+
     /// <summary>Writes all data in memory to disk.</summary>
     /// <exception cref="IOException">The disk is full, or cannot be written.</exception>
     public void Flush()
@@ -426,18 +430,22 @@ internal sealed class Database
     }
 
     /// <summary>Without an upper bound, RocksDB would step over all deleted keys after the range, up to the next live one.</summary>
-    private IEnumerable<KeyValuePair<byte[], byte[]>> Read(ReadOnlyMemory<byte> first, byte[]? end, Snapshot? snapshot)
+    private IEnumerable<KeyValuePair<byte[], byte[]>> Read(
+        ReadOnlyMemory<byte> first, byte[]? end, Snapshot? snapshot, bool isBackwards = false)
     {
         var options = new ReadOptions();
         if (snapshot is not null)
             options.SetSnapshot(snapshot);
         if (end is not null)
             options.SetIterateUpperBound(end);
+        if (isBackwards)
+            options.SetIterateLowerBound(first.ToArray());
         var (skipped, records) = (SkippedDeletions.Begin(), 0L);
         try
         {
             using var iterator = _rocks.NewIterator(readOptions: options);
-            for (iterator.Seek(first.Span); iterator.Valid(); iterator.Next(), records++)
+            _ = isBackwards ? iterator.SeekToLast() : iterator.Seek(first.Span);
+            for (; iterator.Valid(); _ = isBackwards ? iterator.Prev() : iterator.Next(), records++)
                 yield return new(iterator.Key(), iterator.Value());
             RequireReadToEnd(iterator);
         }

@@ -37,7 +37,15 @@ internal sealed class OpenedTables(StateBatch batch) : IAccompaniedCommand
 
     public ReadOnlyMemory<byte> Ticket { get; private set; }
 
+    public bool IsLoad { get; set; }
+
+    public bool IsTooLarge { get; set; }
+
     public bool IsOfMove { get; set; }
+
+    string IAccompaniedCommand.Table => _all[0].Table.Name;
+
+    IStateReader IAccompaniedCommand.Records => _all[0].State;
 
     IEnumerable<ReadOnlyMemory<byte>> IAccompaniedCommand.ChangedKeys => _all[0].State.Changes
         .Select(change => (ReadOnlyMemory<byte>)change.Key.AsMemory(StateKeys.TablePrefixBytes(_all[0].Name.Length)));
@@ -47,7 +55,7 @@ internal sealed class OpenedTables(StateBatch batch) : IAccompaniedCommand
     /// <summary>Starts a command.</summary>
     public void Begin(long index, ReadOnlyMemory<byte> ticket = default)
     {
-        (Index, Ticket, IsOfMove, _postponed) = (index, ticket, false, null);
+        (Index, Ticket, IsLoad, IsTooLarge, IsOfMove, _postponed) = (index, ticket, false, false, false, null);
         _all.Clear();
     }
 

@@ -54,6 +54,16 @@ internal sealed class PinnedState : IDisposable
     /// <summary>Returns the records of a table; none for an unknown name.</summary>
     public IStateReader Table(string name) => new Reader(this, StateKeys.Table(name));
 
+    /// <summary>Like <see cref="IStateReader.ScanRange"/>, from the last record to the first.</summary>
+    public IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> ScanBackwards(
+        string table, ReadOnlyMemory<byte> first, ReadOnlyMemory<byte>? end)
+    {
+        var prefix = StateKeys.Table(table);
+        var (fullFirst, fullEnd) = TableReader.FullRange(prefix, first, end);
+        foreach (var (key, value) in _database.ScanBackwards(fullFirst, fullEnd, Current))
+            yield return new(key.AsMemory(prefix.Length), RecordFormat.Decode(value));
+    }
+
     public void Dispose()
     {
         if (Interlocked.Exchange(ref _snapshot, null) is not { } snapshot)

@@ -87,6 +87,13 @@ internal sealed class InMemoryGroup : IGroupClient, IOtherTables
         }
     }
 
+    /// <summary>Returns all states whose keys start with a prefix.</summary>
+    public List<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> ReadStates(byte[] prefix)
+    {
+        lock (_gate)
+            return [.. _states.Scan(prefix)];
+    }
+
     public IStateTransaction Open(string table) => _items;
 
     public ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken)

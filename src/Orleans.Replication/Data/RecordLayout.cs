@@ -155,6 +155,17 @@ internal abstract class RecordLayout(string kind, string table, params Type[] fa
     /// <param name="services">Those of a silo or a client; null for a backup.</param>
     public virtual IWaitingEntries? OpenWaiting(EntryReader reader, DataProvider provider, IServiceProvider? services) => null;
 
+    /// <summary>
+    /// The start of the keys under which a provider keeps the rows of a former store; null if it has none.
+    /// </summary>
+    public virtual byte[]? RowsPrefixOf(string provider) => null;
+
+    /// <summary>
+    /// Opens the states of a grain class for indexes and expiry. Only for grain storage and replicated states.
+    /// </summary>
+    public virtual StateAccess OpenStates(StateSource source, Type grainClass, Type stateType, IServiceProvider services) =>
+        throw new NotSupportedException();
+
     /// <summary>Called before a batch of entries is checked, and again before it is written.</summary>
     /// <exception cref="ArgumentException">An entry does not fit this cluster.</exception>
     public virtual Task PrepareLoadAsync(

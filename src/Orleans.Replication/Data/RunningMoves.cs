@@ -88,7 +88,8 @@ internal sealed class RunningMoves(DataMap map, IServiceProvider? services)
             .Any(place => place == provider || place == DataNames.Outside);
     }
 
-    private bool IsCopying(string provider) => MoveMark.IsCopying(map.Catalog.Find(DataNames.Of(DataNames.MoveIn, provider)))
+    /// <summary>True while the old store of a provider may have entries that the cluster lacks.</summary>
+    public bool IsCopying(string provider) => MoveMark.IsCopying(map.Catalog.Find(DataNames.Of(DataNames.MoveIn, provider)))
         || Find(DataNames.MoveIn, provider) is { IsCopied: false };
 
     private void RequireCopied(string provider)

@@ -20,11 +20,14 @@ internal static class AnnouncedChange
     {
         var result = await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
         while (result.Status == Postponed.Status)
-            result = await RepeatAsync(group, command with { Ticket = result.Payload }, time, cancellationToken).ConfigureAwait(false);
+            result = await RepeatAsync(group, command with { Ticket = result.Payload }, time, cancellationToken)
+                .ConfigureAwait(false);
         return result;
     }
 
-    /// <summary>Waits until all copies from before an announcement have ended. Call it after the answer has arrived.</summary>
+    /// <summary>
+    /// Waits until all copies from before an announcement have ended. Call it after the answer has arrived.
+    /// </summary>
     /// <exception cref="ReplicationUnavailableException">The change has been announced too often.</exception>
     public static async Task WaitAsync(ChangeTicket announcement, TimeProvider time, CancellationToken cancellationToken)
     {
@@ -38,7 +41,8 @@ internal static class AnnouncedChange
         // A timer can be early by its resolution.
         var clock = LeaseClock.Of(time);
         for (var began = clock.GetTimestamp(); announcement.Wait - clock.GetElapsedTime(began) is { Ticks: > 0 } left;)
-            await Task.Delay(TimeSpan.FromMilliseconds(Math.Ceiling(left.TotalMilliseconds)), time, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(TimeSpan.FromMilliseconds(Math.Ceiling(left.TotalMilliseconds)), time, cancellationToken)
+                .ConfigureAwait(false);
     }
 
     /// <summary>Takes back the announcement of a client that cannot wait for it.</summary>
@@ -48,7 +52,8 @@ internal static class AnnouncedChange
         var announcement = ChangeTicket.Decode(postponed.Payload)!;
         _ = WithdrawAsync(group, announcement);
         return new(
-            $"The client is too old to change {Describe(announcement)}, which has a read lease. Nothing was written. Update the "
+            $"The client is too old to change {Describe(announcement)}, which has a read lease. "
+            + "Nothing was written. Update the "
             + "client to release 0.4.0 of Orleans.Replication or later, or change the state through its grain.");
     }
 

@@ -45,6 +45,11 @@ internal sealed class BulkLoad(IGroupClient group, int maxCommandBytes, TimeProv
     /// <summary>False to fail at once when the disks are nearly full.</summary>
     public bool WaitsForSpace { get; init; } = true;
 
+    /// <summary>
+    /// True if no record grows. A nearly full disk then accepts the load, on a silo with a replica of the group.
+    /// </summary>
+    public bool AddsNoData { get; init; }
+
     /// <summary>Receives each record that <see cref="LoadFlags.SkipConflicts"/> has skipped.</summary>
     public Action<LoadedRecord>? Skipped { get; init; }
 
@@ -146,7 +151,8 @@ internal sealed class BulkLoad(IGroupClient group, int maxCommandBytes, TimeProv
 
     private async Task<IReadOnlyList<LoadedRecord>> WriteAsync(string table, List<LoadedRecord> records, CancellationToken cancellationToken)
     {
-        var result = await ProposeAsync(LoadTable.Load(table, records, Flags, Guard), cancellationToken).ConfigureAwait(false);
+        var load = LoadTable.Load(table, records, Flags, Guard) with { AddsNoData = AddsNoData };
+        var result = await ProposeAsync(load, cancellationToken).ConfigureAwait(false);
         List<LoadedRecord> conflicts = [.. LoadTable.ConflictsIn(result).Select(position => records[position])];
         return result.Status == CommandStatus.Ok ? conflicts : throw new LoadRejectedException(table, conflicts);
     }

@@ -8,6 +8,9 @@ namespace Orleans.Replication.Groups;
 /// <param name="MaxRecords">Maximum number of records, from the start of the range; 0 for all.</param>
 internal readonly record struct RecordRange(ReadOnlyMemory<byte> First, ReadOnlyMemory<byte>? End, int MaxRecords = 0)
 {
+    /// <summary>True to begin at the end. Only for a <see cref="RecordScan"/> that is not continued.</summary>
+    public bool IsDescending { get; init; }
+
     /// <summary>The range of one record.</summary>
     public static RecordRange Key(ReadOnlyMemory<byte> key) => new(key, (byte[])[.. key.Span, 0]);
 

@@ -35,6 +35,11 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     /// <summary>True to read the records as they are stored, also if they have left the group. Only for members of the cluster.</summary>
     public bool PastFences { get; init; }
 
+    /// <summary>
+    /// A record that the scanned ones describe. The scan is refused while a read of that record would be.
+    /// </summary>
+    public RecordName? Subject { get; init; }
+
     /// <summary>Returns the rest of this scan after a key. Ranges must have no <see cref="RecordRange.MaxRecords"/>.</summary>
     public RecordScan After(ReadOnlySpan<byte> key)
     {
@@ -66,8 +71,9 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     public async IAsyncEnumerable<RecordPage> RunAsync(RaftGroup group, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
         using var pin = await LocalGroupClient
-            .ReadAsync(group, ReadConsistency.Linearizable, maxStaleness: null, group, static group => group.Pin(), cancellationToken)
+            .ReadAsync(group, ReadConsistency.Linearizable, maxStaleness: null, group, Pin, cancellationToken)
             .ConfigureAwait(false);
+        RequireSubject(group);
 
         // Only a whole provider is refused. The records that one grain type has left behind can still be listed and exported.
         foreach (var range in PastFences ? [] : Ranges)
@@ -91,7 +97,8 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
         var bytes = 0L;
         foreach (var range in Ranges)
         {
-            var rows = table.ScanRange(range.First, range.End);
+            var rows = range.IsDescending
+                ? pin.ScanBackwards(Table, range.First, range.End) : table.ScanRange(range.First, range.End);
             foreach (var (key, stored) in range.MaxRecords == 0 ? rows : rows.Take(range.MaxRecords))
             {
                 var value = stored.Value;
@@ -114,6 +121,19 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
         yield return new(records, pin.Position.Commands, pin.Position.Time, IsLast: true);
     }
 
+    /// <remarks>A gate may open or close at any time, so the subject is checked before and after this.</remarks>
+    private PinnedState Pin(RaftGroup group)
+    {
+        RequireSubject(group);
+        return group.Pin();
+    }
+
+    private void RequireSubject(RaftGroup group)
+    {
+        if (Subject is var (table, key))
+            FenceTable.Of(group)?.RequireHere(table, key.Span);
+    }
+
     private static bool MoveNext(IEnumerator<RecordPage> pages, string group)
     {
         try
@@ -126,6 +146,9 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
         }
     }
 }
+
+/// <summary>Names a record of any table.</summary>
+internal readonly record struct RecordName(string Table, ReadOnlyMemory<byte> Key);
 
 /// <summary>A part of the answer to a <see cref="RecordScan"/>.</summary>
 /// <param name="Records">The records, sorted by key.</param>

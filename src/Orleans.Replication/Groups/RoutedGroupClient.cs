@@ -107,7 +107,8 @@ internal sealed class RoutedGroupClient : IGroupClient
 
     public ValueTask<LeasedRecord> ReadLeasedAsync(byte[] state, StateRecord known, CancellationToken cancellationToken) =>
         UseAsync(
-            (state, known), static (group, what, stop) => group.ReadLeasedAsync(what.state, what.known, stop), cancellationToken);
+            (state, known), static (group, what, stop) =>
+                group.ReadLeasedAsync(what.state, what.known, stop), cancellationToken);
 
     public ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken) =>
         UseAsync((state, version), static (group, what, stop) => group.ReadStateAtAsync(what.state, what.version, stop), cancellationToken);

@@ -11,6 +11,8 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Replication.Providers.GrainDirectories;
+using Orleans.Replication.Providers.StateRules.Expiry;
+using Orleans.Replication.Providers.StateRules.Indexes;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 
@@ -31,7 +33,7 @@ internal static class BuiltInTables
         MembershipStateTable.TableName, DirectoryStateTable.TableName, LeaseTable.TableName, TypeNameTable.TableName,
         StoreMoveTable.TableName, ShardTable.TableName, HoldTable.TableName, FenceTable.TableName, CatalogTable.TableName,
         IncarnationTable.TableName, MoveTable.TableName, BackupLedgerTable.TableName, ReplacementTable.TableName,
-        SiteTable.TableName, TokenFloorTable.TableName,
+        SiteTable.TableName, TokenFloorTable.TableName, IndexTable.TableName, ExpiryTable.TableName,
     ];
 
     public static void AddTo(IServiceCollection services)
@@ -52,5 +54,7 @@ internal static class BuiltInTables
         });
         services.AddKeyedSingleton<IReplicatedTable, CatalogTable>(ReplicationGroups.Default);
         IncarnationTable.Register(services);
+        GroupTables.RegisterAll(
+            services, (provider, _) => [ActivatorUtilities.CreateInstance<IndexTable>(provider), new ExpiryTable()]);
     }
 }

@@ -23,6 +23,9 @@ internal sealed class DeclaredStates(
 
     public GrainKeys KeysOf(GrainType grainType) => new(FindClass(grainType));
 
+    public IEnumerable<Declaration> StatesOf(GrainType grainType) =>
+        FindClass(grainType) is { } found ? _claims.StatesOf(found) : [];
+
     public Type? FindDeclaration(GrainType grainType, string place, string stateName) =>
         FindClass(grainType) is { } found ? _claims.FindDeclaration(found, place, stateName) : null;
 

@@ -198,6 +198,7 @@ public static partial class RaftReplicationExtensions
         services.AddSingleton<CatalogCommands>();
         MoveService.AddTo(services);
         DeclaredStates.AddDataRequests(services);
+        AddStateRules(services);
 
         services.AddSingleton<ShardReplicas>();
         services.AddSingleton<IServedShards>(provider => provider.GetRequiredService<ShardReplicas>());

@@ -13,6 +13,8 @@ using Orleans.Replication.Hosting.Health;
 using Orleans.Replication.Model;
 using Orleans.Replication.Placement;
 using Orleans.Replication.Providers.Placement;
+using Orleans.Replication.Providers.StateRules;
+using Orleans.Replication.Providers.StateRules.Indexes;
 using Orleans.Replication.Providers.States;
 using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Leased;
@@ -43,6 +45,9 @@ internal static class StatesServiceCollectionExtensions
         services.TryAddSingleton<DataRoutes>();
         services.TryAddSingleton<StateListing>();
         services.TryAddSingleton<IStateListing>(provider => provider.GetRequiredService<StateListing>());
+        services.TryAddSingleton<StatePlaces>();
+        services.TryAddSingleton<StateIndexes>();
+        services.TryAddSingleton<IStateIndexes>(provider => provider.GetRequiredService<StateIndexes>());
         services.TryAddSingleton(typeof(StateSerializer<>));
         services.AddSingleton<IReplicationGroup>(provider => new ReplicationGroup(ReplicationGroups.Default, provider));
         services.AddKeyedSingleton<IReplicationGroup>(KeyedService.AnyKey, (provider, name) => new ReplicationGroup((string)name!, provider));

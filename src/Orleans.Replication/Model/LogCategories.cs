@@ -40,6 +40,7 @@ internal static class LogCategories
     public const string ShardReplicas = "Orleans.Replication.Shards.ShardReplicas";
     public const string RaftGrainStorage = "Orleans.Replication.Storage.RaftGrainStorage";
     public const string RenamedTypes = "Orleans.Replication.Storage.RenamedTypes";
+    public const string StateRules = "Orleans.Replication.StateRules";
     public const string StoreMoves = "Orleans.Replication.StoreMoves";
     public const string HistoryReceiver = "Orleans.Replication.Streams.HistoryReceiver";
     public const string RaftStreamAdapter = "Orleans.Replication.Streams.RaftStreamAdapter";

@@ -31,7 +31,7 @@ internal sealed partial class AdminService(
     CatalogCommands? catalog = null, IncarnationRequests? incarnations = null, SiloRemoval? removal = null,
     ClusterCompaction? compaction = null, IDataRequests? data = null, ClusterBackup? backups = null, StoreMoves? stores = null,
     MoveCommands? moves = null, BackupStatusReader? schedule = null, ISiloOverview? overview = null, IStreamAdministration? streams = null,
-    SiteTable? sites = null, SiteKeeper? site = null, StopCheck? stops = null)
+    SiteTable? sites = null, SiteKeeper? site = null, StopCheck? stops = null, IRuleAdministration? rules = null)
     : RpcService<AdminRequest, AdminResponse>
 {
     private static readonly TimeSpan MaxPatience = TimeSpan.FromMinutes(10);
@@ -78,6 +78,9 @@ internal sealed partial class AdminService(
             return new AdminResponse { CanStop = await stops.AnswerAsync(stop, () => Describe(string.Empty), cancellationToken).ConfigureAwait(false) };
         if (request.Streams is not null)
             return new AdminResponse { Streams = streams is null ? new() : await streams.DescribeAsync(cancellationToken).ConfigureAwait(false) };
+        if (request.Rules is { KindCase: RulesRequest.KindOneofCase.None } && rules is not null)
+            return new AdminResponse { Rules = await rules.AnswerAsync(request.Rules, cancellationToken).ConfigureAwait(
+                false) };
         if (request.Data is not null && data is not null)
             return new AdminResponse { Data = await data.AnswerAsync(call, request.Data, cancellationToken).ConfigureAwait(false) };
         if (request.Move is not { Action: MoveAction.Show })
@@ -123,6 +126,10 @@ internal sealed partial class AdminService(
                 await (streams ?? throw new ArgumentException("This silo has no stream provider."))
                     .ReleaseAsync(request.ReleaseClass.Provider, request.ReleaseClass.GrainClass, cancellationToken).ConfigureAwait(false);
                 return Done();
+            case AdminRequest.KindOneofCase.Rules when rules is not null:
+                call.MayHaveChanged = request.Rules.Query is null;
+                return new AdminResponse { Rules = await rules.AnswerAsync(request.Rules, cancellationToken).ConfigureAwait(
+                    false) };
             case AdminRequest.KindOneofCase.Time:
                 var time = request.Time.Ticks == 0 ? DateTimeOffset.UtcNow : new DateTimeOffset(request.Time.Ticks, TimeSpan.Zero);
                 await manager.SetTimeAsync(group, time, cancellationToken).ConfigureAwait(false);

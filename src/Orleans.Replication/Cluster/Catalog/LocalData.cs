@@ -94,7 +94,8 @@ internal sealed class LocalData(ILocalReplicas host, ShardReplicas shards, Known
         {
             // Only the silos with the provider have the table of durable journals. A lease is not data.
             var found = range.Tables
-                .Where(name => name != Groups.ReadLeases.ReadLeaseTable.TableName && group.Tables.Any(table => table.Name == name))
+                .Where(name =>
+                    name != Groups.ReadLeases.ReadLeaseTable.TableName && group.Tables.Any(table => table.Name == name))
                 .Select(name => range.HasRecords(group.GetReader(name))).ToList();
             return found.Contains(true) ? true : found.Count == 0 || found.Contains(null) ? null : false;
         }

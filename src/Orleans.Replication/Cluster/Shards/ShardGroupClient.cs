@@ -136,7 +136,8 @@ internal sealed class ShardGroupClient(
     /// <inheritdoc/>
     public ValueTask<LeasedRecord> ReadLeasedAsync(byte[] state, StateRecord known, CancellationToken cancellationToken) =>
         UseAsync(
-            (state, known), static (group, what, stop) => group.ReadLeasedAsync(what.state, what.known, stop), cancellationToken);
+            (state, known), static (group, what, stop) =>
+                group.ReadLeasedAsync(what.state, what.known, stop), cancellationToken);
 
     /// <inheritdoc/>
     public ValueTask<RecordedChange> ReadStateAtAsync(byte[] state, GroupVersion version, CancellationToken cancellationToken) =>
@@ -168,7 +169,8 @@ internal sealed class ShardGroupClient(
 
     /// <summary>A caller must see its own changes, so a stale read of a replica without them waits for the leader.</summary>
     private bool LacksOwnChanges(IGroupClient group, ReadConsistency asked, TimeSpan? maxStaleness) =>
-        (asked == ReadConsistency.Stale || maxStaleness is not null) && group is LocalGroupClient local && !HasOwnChanges(local);
+        (asked == ReadConsistency.Stale || maxStaleness is not null) && group is LocalGroupClient local
+            && !HasOwnChanges(local);
 
     private static async ValueTask<CommandResult> ProposeAsync(
         IGroupClient group, Command command, OwnChanges own, CancellationToken cancellationToken)

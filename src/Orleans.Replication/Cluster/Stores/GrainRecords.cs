@@ -46,7 +46,17 @@ internal sealed class GrainRecords(IServiceProvider services, DataRoute route, s
     {
         if (records is [var (key, value, expected)])
         {
-            await route.For(key.Grain).ProposeAsync(new(table, key.Key, value, expected), cancellationToken).ConfigureAwait(false);
+            var (group, command) = (route.For(key.Grain), new Command(table, key.Key, value, expected));
+            try
+            {
+                await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
+            }
+            catch (OperationRejectedException refusal) when (UnindexableStateException.HasCaused(refusal))
+            {
+                await group.ProposeAsync(command with { Ticket = UnindexableStateException.CopyTicket }, cancellationToken)
+                    .ConfigureAwait(false);
+            }
+
             return;
         }
 

@@ -35,6 +35,7 @@ internal static class AccessScans
                 ValuesAfter = paged.ValuesAfter,
                 SmallBytes = paged.SmallBytes,
                 PastFences = paged.PastFences && isMember,
+                Subject = paged.SubjectTable.Length > 0 ? new(paged.SubjectTable, paged.SubjectKey.Memory) : null,
             };
             await foreach (var page in scan.RunAsync(group, cancellationToken).ConfigureAwait(false))
                 await send(new AccessResponse { Scan = Encode(page) }).ConfigureAwait(false);
@@ -57,7 +58,11 @@ internal static class AccessScans
         : throw new ReplicationUnavailableException("A silo with this data runs an earlier release, which cannot scan. Update all silos.");
 
     private static RecordRange Decode(KeyRange range) => new(
-        range.First.Memory, range.HasEnd ? range.End.Memory : default(ReadOnlyMemory<byte>?), (int)Math.Min(range.MaxRecords, int.MaxValue));
+        range.First.Memory, range.HasEnd ? range.End.Memory : default(ReadOnlyMemory<byte>?),
+            (int)Math.Min(range.MaxRecords, int.MaxValue))
+    {
+        IsDescending = range.Descending,
+    };
 
     private static ScanReply Encode(RecordPage page)
     {

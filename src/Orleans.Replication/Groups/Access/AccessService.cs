@@ -221,7 +221,8 @@ internal sealed class AccessService(
         if (request.Keys.Count is 0 or > AccessProtocol.MaxKeys)
             throw new ArgumentException($"A read can have 1 to {AccessProtocol.MaxKeys} keys, not {request.Keys.Count}.");
         if (request is { HasLeasedVersion: true, Keys: [var state] })
-            return await ReadLeasedAsync(group, state.ToByteArray(), request.LeasedVersion, cancellationToken).ConfigureAwait(false);
+            return await ReadLeasedAsync(group, state.ToByteArray(), request.LeasedVersion, cancellationToken).ConfigureAwait(
+                false);
         var (consistency, maxStaleness) = ConsistencyOf(request);
         var reply = await LocalGroupClient.ReadAsync(
             group, consistency, maxStaleness, (group, request.Keys), static from => Read(from.group, from.Keys), cancellationToken)
@@ -233,7 +234,8 @@ internal sealed class AccessService(
         RaftGroup group, byte[] state, long known, CancellationToken cancellationToken)
     {
         var (record, lease, offersLeases) =
-            await new LocalGroupClient(group).ReadLeasedAsync(state, new(default, known), cancellationToken).ConfigureAwait(false);
+            await new LocalGroupClient(group).ReadLeasedAsync(state, new(default, known), cancellationToken).ConfigureAwait(
+                false);
         if (record.Value.Length > AccessResponse.MaxBytes - AccessProtocol.RequestOverheadBytes)
             throw TooLarge();
         var reply = new ReadReply

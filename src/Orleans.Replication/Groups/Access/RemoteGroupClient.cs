@@ -125,6 +125,8 @@ internal sealed class RemoteGroupClient(
             Ranges = { scan.Ranges.Select(Encode) },
             Paged = new() { ValuesAfter = scan.ValuesAfter, SmallBytes = scan.SmallBytes, PastFences = scan.PastFences },
         };
+        if (scan.Subject is var (table, key))
+            (request.Paged.SubjectTable, request.Paged.SubjectKey) = (table, UnsafeByteOperations.UnsafeWrap(key));
         await foreach (var reply in access.StreamAsync(group, request, cancellationToken).ConfigureAwait(false))
             yield return AccessScans.Decode(reply);
     }
@@ -166,7 +168,8 @@ internal sealed class RemoteGroupClient(
         read.LeasedVersion = known.Version;
         var response = await AskAsync(new AccessRequest { Read = read }, cancellationToken).ConfigureAwait(false);
         return response.Read is { Records: [var record] } reply
-            ? new(record.Version == known.Version ? known : new(record.Value.Memory, record.Version), reply.Lease.Memory, reply.HasLease)
+            ? new(record.Version == known.Version ? known : new(record.Value.Memory, record.Version),
+                reply.Lease.Memory, reply.HasLease)
             : throw Unexpected();
     }
 
@@ -219,6 +222,7 @@ internal sealed class RemoteGroupClient(
     private static KeyRange Encode(RecordRange range)
     {
         var encoded = new KeyRange { First = UnsafeByteOperations.UnsafeWrap(range.First), MaxRecords = (uint)range.MaxRecords };
+        encoded.Descending = range.IsDescending;
         if (range.End is { } end)
             encoded.End = UnsafeByteOperations.UnsafeWrap(end);
         return encoded;

@@ -23,7 +23,9 @@ internal sealed class CollectionClient(IGroupClient group, byte[] header, GrainI
     /// <summary>The consistency of reads that do not specify one.</summary>
     public ReadConsistency Consistency { get; init; }
 
-    /// <summary>Maximum age of the replica's data, for reads that do not specify a consistency; null for no limit.</summary>
+    /// <summary>
+    /// Maximum age of the replica's data, for reads that do not specify a consistency; null for no limit.
+    /// </summary>
     public TimeSpan? MaxStaleness { get; init; }
 
     /// <summary>Runs before each change that can add data. An exception refuses the change.</summary>

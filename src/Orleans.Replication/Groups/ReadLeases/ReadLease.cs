@@ -42,7 +42,9 @@ internal sealed record ReadLease(TimeSpan Length, long KeptAt)
     /// <summary>The most <see cref="ChangeTicket.Retries"/> since then.</summary>
     private int Retries { get; init; }
 
-    /// <summary>Returns the key of a state's lease. It has the name before the grain's key, so that a class is a prefix.</summary>
+    /// <summary>
+    /// Returns the key of a state's lease. It has the name before the grain's key, so that a class is a prefix.
+    /// </summary>
     public static byte[] KeyOf(ReadOnlySpan<byte> state)
     {
         var reader = FieldReader.Key(state);
@@ -88,13 +90,17 @@ internal sealed record ReadLease(TimeSpan Length, long KeptAt)
         Retries = Math.Max(Retries, announcement.Retries),
     };
 
-    /// <summary>Removes the announcements with these ids. That is always safe: their writers then announce again.</summary>
+    /// <summary>
+    /// Removes the announcements with these ids. That is always safe: their writers then announce again.
+    /// </summary>
     public ReadLease Withdraw(long first, long last) => Open.RemoveAll(id => id >= first && id <= last) is [_, ..] left
         ? this with { Open = left }
         : new(Length, KeptAt);
 }
 
-/// <summary>The leader's answer to a change that must wait. The writer sends it back as the ticket of its next attempt.</summary>
+/// <summary>
+/// The leader's answer to a change that must wait. The writer sends it back as the ticket of its next attempt.
+/// </summary>
 /// <remarks>The format is <c>format | id | wait | retries | keys</c>.</remarks>
 /// <param name="Id">The version of the command that has announced the change.</param>
 /// <param name="Wait">The longest of the leases.</param>
@@ -134,8 +140,8 @@ internal sealed record ChangeTicket(long Id, TimeSpan Wait, int Retries, IReadOn
 internal readonly record struct LeasedRecord(StateRecord Record, ReadOnlyMemory<byte> Lease, bool OffersLeases)
 {
     /// <summary>
-    /// Reads a replica. One entry changes the state and ends its announcement, so two single reads could find the old state
-    /// without an announcement.
+    /// Reads a replica. One entry changes the state and ends its announcement, so two single reads could find the old
+    /// state without an announcement.
     /// </summary>
     /// <inheritdoc cref="IGroupClient.ReadLeasedAsync" path="/param"/>
     public static LeasedRecord Read(RaftGroup group, byte[] state, in StateRecord known)
@@ -147,6 +153,7 @@ internal readonly record struct LeasedRecord(StateRecord Record, ReadOnlyMemory<
         fences?.RequireHere(IStatesTable.TableName, state);
         pin.Table(IStatesTable.TableName).TryGet(state, out var record);
         pin.Table(ReadLeaseTable.TableName).TryGet(ReadLease.KeyOf(state), out var lease);
-        return new(record.Version == known.Version ? known : record, lease.Value, group.ClusterVersion >= ReadLeaseTable.SinceVersion);
+        return new(record.Version == known.Version ? known : record, lease.Value,
+            group.ClusterVersion >= ReadLeaseTable.SinceVersion);
     }
 }

@@ -8,9 +8,9 @@ using Orleans.Replication.Raft.StateMachine;
 namespace Orleans.Replication.Groups.ReadLeases;
 
 /// <summary>
-/// The <see cref="ReadLease"/> of each state that is read often (SAFETY 28). It sees each change of a state, whoever makes
-/// it. A change that comes too early is dropped, and becomes its own announcement. So a writer needs to know nothing about
-/// leases in advance, and needs two commits.
+/// The <see cref="ReadLease"/> of each state that is read often (SAFETY 28). It sees each change of a state, whoever
+/// makes it. A change that comes too early is dropped, and becomes its own announcement. So a writer needs to know
+/// nothing about leases in advance, and needs two commits.
 /// </summary>
 internal sealed class ReadLeaseTable()
     : ProviderTable<ReadLeaseTable.Request>(TableName), IVersionedTable, ICompanionTable, IRestrictedTable, ISpaceUser
@@ -53,7 +53,8 @@ internal sealed class ReadLeaseTable()
     /// <remarks>A move changes no value, and takes the leases along.</remarks>
     public void Follow(IAccompaniedCommand command)
     {
-        if (command.IsOfMove || LeasedClasses.In(command.Cache, command, static it => it.Open()) is not { IsEmpty: false } classes)
+        if (command.IsOfMove
+            || LeasedClasses.In(command.Cache, command, static it => it.Open()) is not { IsEmpty: false } classes)
             return;
         var waited = ChangeTicket.Decode(command.Ticket);
         List<byte[]>? early = null;
@@ -135,7 +136,9 @@ internal sealed class ReadLeaseTable()
         return CommandOutcome.Ok(next?.Encode());
     }
 
-    /// <remarks>The next attempt of a transaction may change other states. So the leases of the last one are included.</remarks>
+    /// <remarks>
+    /// The next attempt of a transaction may change other states. So the leases of the last one are included.
+    /// </remarks>
     private static ChangeTicket Plan(long index, List<byte[]> early, ChangeTicket? waited, IStateReader leases)
     {
         List<byte[]> keys = [.. early.Union(waited?.Keys ?? [], ByteKeyComparer.Instance)];
@@ -150,7 +153,8 @@ internal sealed class ReadLeaseTable()
     {
         foreach (var key in keys)
         {
-            if (ReadLease.Find(leases, key) is { } before && change(before) is var after && !after.Open.SequenceEqual(before.Open))
+            if (ReadLease.Find(leases, key) is { } before && change(before) is var after
+                && !after.Open.SequenceEqual(before.Open))
                 leases.Put(key, after.Encode());
         }
     }

@@ -32,6 +32,8 @@ namespace Orleans.Replication.Groups.Tables;
 /// incarnations      group
 /// sites             peer id
 /// token-floor       0
+/// indexes           0 | name, for a header; or 1 | name | kind | key
+/// expiry            provider | grain type | state name
 /// </code>
 /// </remarks>
 /// <typeparam name="TCommand">The type of a decoded command.</typeparam>

@@ -3,6 +3,7 @@ using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Sites;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Providers.GrainDirectories;
+using Orleans.Replication.Providers.StateRules;
 using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Runtime;
 using static Orleans.Replication.Hosting.Health.Alarm;
@@ -193,6 +194,13 @@ internal static class Alarms
                     "max by (job, provider) (orleans_replication_streams_absent_classes) > 0",
                     "Events of {{ $labels.provider }} wait for a grain class that no silo has."),
             ],
+        },
+        new("rules", Warns, "An index or an expiry does not work", "repair/alarms.md#an-index-or-an-expiry-does-not-work")
+        {
+            When = "an index or a rule of expiry waits for the cluster version, a silo or a migration, or an index has "
+                + "skipped a state. The leader of each group reports it",
+            Remedy = "Run 'orleans-replication indexes' and 'expiry'. Finish the rollout, or correct the named state.",
+            Check = Of<RuleJobs>(jobs => jobs.Problem),
         },
         new("tasks", Fails, "A background task has failed", "repair/alarms.md#a-background-task-has-failed")
         {

@@ -19,7 +19,9 @@ namespace Orleans.Replication.Providers.States;
 /// <param name="holder">The grain that is recorded as the origin of changes; null for none.</param>
 /// <param name="services">Contains the serializers.</param>
 /// <param name="consistency">The consistency of reads that do not specify one.</param>
-/// <param name="maxStaleness">Maximum age of the replica's data, for reads that do not specify a consistency; null for no limit.</param>
+/// <param name="maxStaleness">
+/// Maximum age of the replica's data, for reads that do not specify a consistency; null for no limit.
+/// </param>
 /// <param name="isReplicatedGrain">
 /// True for the state of a <see cref="ReplicatedAttribute">replicated grain</see>. It is only activated on silos with a replica, so <see cref="Value"/> is the state in the replica also for a shard. For
 /// another user of a shard, that would depend on the silo, so it is always the last state that was read or written.

@@ -30,21 +30,22 @@ public sealed class ReplicatedStateAttribute(string stateName, string group = Re
     public string? MaxStaleness { get; set; }
 
     /// <summary>
-    /// Makes the reads that do not specify a consistency like <see cref="IReplicatedState{TState}.ReadRecentAsync"/>, with
-    /// this age in hours, minutes and seconds (<c>"00:00:00.05"</c>). Default: null, which leaves them as they are.
+    /// Makes the reads that do not specify a consistency like <see cref="IReplicatedState{TState}.ReadRecentAsync"/>,
+    /// with this age in hours, minutes and seconds (<c>"00:00:00.05"</c>). Default: null, which leaves them as they
+    /// are.
     /// </summary>
     public string? MaxAge { get; set; }
 
     /// <summary>
-    /// Lets each process answer linearizable reads of this state from its memory, and makes each change wait for this time
-    /// instead. Write hours, minutes and seconds, from <c>"00:00:00.01"</c> to <c>"00:00:02"</c>, for example
+    /// Lets each process answer linearizable reads of this state from its memory, and makes each change wait for this
+    /// time instead. Write hours, minutes and seconds, from <c>"00:00:00.01"</c> to <c>"00:00:02"</c>, for example
     /// <c>"00:00:00.25"</c>. Only for an <see cref="IReplicatedState{TState}"/>. Default: null, no lease.
     /// </summary>
     /// <remarks>
     /// Choose it for a state that is read many times within the lease, and that changes rarely. It also applies to
-    /// <see cref="IReplicationGroup.GetState"/>, on silos and clients. The rates of the clocks must differ by at most 20 %.
-    /// Do not use it on virtual machines whose host can pause them without notice. Before cluster version 5, each read
-    /// asks the leader.
+    /// <see cref="IReplicationGroup.GetState"/>, on silos and clients. The rates of the clocks must differ by at most
+    /// 20 %. Do not use it on virtual machines whose host can pause them without notice. Before cluster version 5, each
+    /// read asks the leader.
     /// </remarks>
     public string? ReadLease { get; set; }
 }

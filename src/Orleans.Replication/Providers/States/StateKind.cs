@@ -36,6 +36,9 @@ internal sealed class StateKind()
     /// <remarks>Each read compares the version of its copy with the replica.</remarks>
     public override bool IsKeptByGrain(EntryId entry) => false;
 
+    public override StateAccess OpenStates(StateSource source, Type grainClass, Type stateType, IServiceProvider services) =>
+        (StateAccess)ActivatorUtilities.CreateInstance(services, typeof(ReplicatedStateAccess<>).MakeGenericType(stateType));
+
     public override TokenMerge? FindTokens(EntryId entry, IServiceProvider services) =>
         services.GetRequiredService<IDeclaredStates>().FindDeclaration(entry.Grain.Type, entry.Provider, entry.Name) is { } declared
         && TypeIn(declared) is { } type && type.IsAssignableTo(typeof(IHasTokens<>).MakeGenericType(type))

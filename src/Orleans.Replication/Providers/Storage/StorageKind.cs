@@ -6,6 +6,7 @@ using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Runtime;
 using Orleans.Storage;
@@ -52,6 +53,13 @@ internal sealed class StorageKind()
         reader.Map.Catalog.Find(DataNames.Of(DataNames.MoveIn, provider.Name))?.Serializers is [var format, ..]
             ? new WaitingRows(reader, provider, format, services)
             : null;
+
+    public override byte[] RowsPrefixOf(string provider) =>
+        FieldWriter.Key().Rest(PrefixOf(provider)).Bytes(MovedRow.Type.AsSpan()).ToKey();
+
+    public override StateAccess OpenStates(StateSource source, Type grainClass, Type stateType, IServiceProvider services) =>
+        (StateAccess)ActivatorUtilities.CreateInstance(
+            services, typeof(StoredStateAccess<>).MakeGenericType(stateType), source, grainClass);
 
     /// <remarks>Grains look for rows of a former store only if the catalog has the mark of a move.</remarks>
     public override async Task PrepareLoadAsync(

@@ -65,7 +65,9 @@ internal sealed class ClusterDeclarations(IServiceProvider services) : IGrainPro
         return Describe(grain, new(name, group, KindOf(facet), NameOf(facet)), declared);
     }
 
-    /// <summary>Returns the longest read lease that a running build declares for a state; zero if there is none.</summary>
+    /// <summary>
+    /// Returns the longest read lease that a running build declares for a state; zero if there is none.
+    /// </summary>
     public TimeSpan FindReadLease(GrainId grain, string name, string group)
     {
         var longest = TimeSpan.Zero;

@@ -16,7 +16,8 @@ internal static class ReadChoices
     public static void Check(Type grainClass, Type facet, ReplicatedStateAttribute state)
     {
         if (FindFault(facet, state) is { } fault)
-            throw new ReplicationConfigurationException($"The state '{state.StateName}' of the grain class {grainClass} has {fault}");
+            throw new ReplicationConfigurationException(
+                $"The state '{state.StateName}' of the grain class {grainClass} has {fault}");
     }
 
     private static string? FindFault(Type facet, ReplicatedStateAttribute state) => state switch

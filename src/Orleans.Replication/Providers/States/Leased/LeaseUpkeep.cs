@@ -44,7 +44,8 @@ internal sealed class LeaseUpkeep(byte[] key)
         Command? command = now - _lastCommand < Pause ? null
             : lease is { Open.IsEmpty: false } && now - _watched.Since > lease.Patience
                 ? ReadLeaseTable.WithdrawOld(key, _watched.Id)
-            : isReadOften && (lease is null || lease.Length < wanted || (lease.Length == wanted && now - _kept.Since > _keepAfter))
+            : isReadOften
+                && (lease is null || lease.Length < wanted || (lease.Length == wanted && now - _kept.Since > _keepAfter))
                 ? ReadLeaseTable.Keep(key, wanted)
             : null;
         if (command is not null)

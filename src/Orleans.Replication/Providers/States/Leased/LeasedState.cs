@@ -8,11 +8,12 @@ using Orleans.Replication.Raft;
 namespace Orleans.Replication.Providers.States.Leased;
 
 /// <summary>
-/// The reader's side of a <see cref="ReadLease"/>: this process's copy of one state (SAFETY 28). Thread-safe, without a lock.
+/// The reader's side of a <see cref="ReadLease"/>: this process's copy of one state (SAFETY 28). Thread-safe, without a
+/// lock.
 /// </summary>
 /// <remarks>
-/// One read at a time asks for a new copy. While there is no valid copy, the others read as if the state had no lease. So no
-/// reader gets the answer to a request that began before it did, unless that answer is a valid copy.
+/// One read at a time asks for a new copy. While there is no valid copy, the others read as if the state had no lease.
+/// So no reader gets the answer to a request that began before it did, unless that answer is a valid copy.
 /// </remarks>
 internal sealed partial class LeasedState(StateId id, IGroupClient group, LeasedStates all) : IThreadPoolWorkItem
 {
@@ -105,7 +106,9 @@ internal sealed partial class LeasedState(StateId id, IGroupClient group, Leased
         }
     }
 
-    /// <remarks>The time counts from before the request: a change that it has missed was announced later than that.</remarks>
+    /// <remarks>
+    /// The time counts from before the request: a change that it has missed was announced later than that.
+    /// </remarks>
     private Copy CopyOf(in StateRecord record, long began, TimeSpan length)
     {
         var ticks = (long)(length.TotalSeconds * _clock.TimestampFrequency);
@@ -143,7 +146,8 @@ internal sealed partial class LeasedState(StateId id, IGroupClient group, Leased
     }
 
     [LoggerMessage(
-        Level = LogLevel.Debug, Message = "Could not renew the read lease of the state '{State}' of {Grain}. Reads will ask the leader.")]
+        Level = LogLevel.Debug,
+            Message = "Could not renew the read lease of the state '{State}' of {Grain}. Reads will ask the leader.")]
     private partial void LogNotRenewed(Exception exception, string state, Runtime.GrainId grain);
 
     /// <summary>The times are timestamps of the clock for leases.</summary>

@@ -56,7 +56,9 @@ internal sealed class LeasedStates : IDisposable
     /// <summary>The number of states that this process keeps.</summary>
     public int Count => _states.Count;
 
-    /// <summary>Returns null if no running build declares a lease for the state, or if the memory for copies is used up.</summary>
+    /// <summary>
+    /// Returns null if no running build declares a lease for the state, or if the memory for copies is used up.
+    /// </summary>
     public LeasedState? Find(StateId id, IGroupClient group)
     {
         if (DeclaredFor(id) == TimeSpan.Zero)

@@ -5,7 +5,9 @@ using Orleans.Replication.Groups.ReadLeases;
 
 namespace Orleans.Replication.Providers.States.Leased;
 
-/// <summary>Read leases move with the replicated states. They have no entries, so no listing or export has them.</summary>
+/// <summary>
+/// Read leases move with the replicated states. They have no entries, so no listing or export has them.
+/// </summary>
 internal sealed class ReadLeaseKind() : DataKind(ReadLeaseTable.TableName, ReadLeaseTable.TableName)
 {
     public override string CatalogKind => DataNames.States;

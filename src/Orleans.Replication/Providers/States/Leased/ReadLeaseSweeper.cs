@@ -13,7 +13,8 @@ namespace Orleans.Replication.Providers.States.Leased;
 /// Ends the read leases that no reader has kept for one <see cref="Interval"/>, in the groups that this silo leads. So a
 /// lease goes when its state is no longer read, and when a new build has removed or shortened it.
 /// </summary>
-internal sealed partial class ReadLeaseSweeper(IReplicationHost host, LifecycleLoops loops, TimeProvider time, ILoggerFactory loggers)
+internal sealed partial class ReadLeaseSweeper(
+    IReplicationHost host, LifecycleLoops loops, TimeProvider time, ILoggerFactory loggers)
     : ILifecycleParticipant<ISiloLifecycle>
 {
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(15);
@@ -43,7 +44,8 @@ internal sealed partial class ReadLeaseSweeper(IReplicationHost host, LifecycleL
                 await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false);
                 var before = last;
                 last = before.Where(group => !group.Value.Sweep.IsCompleted).ToDictionary();
-                await Task.WhenAll(before.Values.Select(group => group.Sweep).Where(sweep => sweep.IsCompleted)).ConfigureAwait(false);
+                await Task.WhenAll(before.Values.Select(group => group.Sweep).Where(sweep => sweep.IsCompleted))
+                    .ConfigureAwait(false);
                 foreach (var group in host.Groups.Where(group => !last.ContainsKey(group)))
                 {
                     var sweep = group.Role == RaftRole.Leader && before.TryGetValue(group, out var known)
@@ -64,7 +66,8 @@ internal sealed partial class ReadLeaseSweeper(IReplicationHost host, LifecycleL
     {
         try
         {
-            for (byte[] first = []; group.Role == RaftRole.Leader && ReadPage(group, first) is [.., var last] page; first = [.. last.Key, 0])
+            for (byte[] first = []; group.Role == RaftRole.Leader
+                && ReadPage(group, first) is [.., var last] page; first = [.. last.Key, 0])
             {
                 var unused = page.Where(lease => lease.KeptAt <= version
                     && FenceTable.Of(group)?.FindReason(ReadLeaseTable.TableName, lease.Key) is null);
@@ -83,7 +86,8 @@ internal sealed partial class ReadLeaseSweeper(IReplicationHost host, LifecycleL
     {
         for (ReadOnlyMemory<byte> ticket = default; ;)
         {
-            ticket = (await group.ProposeAsync(ReadLeaseTable.End(key, keptAt, ticket), cancellationToken).ConfigureAwait(false)).Payload;
+            ticket = (await group.ProposeAsync(ReadLeaseTable.End(key, keptAt, ticket), cancellationToken).ConfigureAwait(
+                false)).Payload;
             if (ChangeTicket.Decode(ticket) is not { } announcement)
                 return;
             await AnnouncedChange.WaitAsync(announcement, time, cancellationToken).ConfigureAwait(false);

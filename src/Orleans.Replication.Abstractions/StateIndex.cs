@@ -1,0 +1,85 @@
+namespace Orleans.Replication;
+
+/// <summary>Describes an index of the states of grains. Create a <see cref="StateIndex{TState, TKey}"/>.</summary>
+public abstract class StateIndex
+{
+    internal const int MaxKeys = 100;
+    internal const int MaxKeyBytes = 512;
+    private const int MaxNameLength = 64;
+
+    private protected StateIndex(string name, string grainType, string stateName)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(name);
+        ArgumentException.ThrowIfNullOrEmpty(grainType);
+        ArgumentException.ThrowIfNullOrEmpty(stateName);
+        if (name.Length > MaxNameLength || !name.All(one => char.IsAsciiLetterOrDigit(one) || one is '-' or '_' or '.'))
+        {
+            throw new ArgumentException(
+                $"The name of an index has at most {MaxNameLength} ASCII letters, digits, '-', '_' and '.'.", nameof(name));
+        }
+
+        (Name, GrainType, StateName) = (name, grainType, stateName);
+    }
+
+    /// <summary>The name of the index, unique in the cluster. A changed selector needs a new name.</summary>
+    public string Name { get; }
+
+    /// <summary>The grain type, as in a grain id: <c>user</c> for the class <c>UserGrain</c>.</summary>
+    public string GrainType { get; }
+
+    /// <summary>The name of the state in its attribute; <c>state</c> for a <c>Grain&lt;TState&gt;</c>.</summary>
+    public string StateName { get; }
+
+    internal abstract Type StateType { get; }
+
+    internal abstract KeyCodec Codec { get; }
+
+    /// <summary>Runs the selector, and returns the encoded keys in its order. A key may be repeated.</summary>
+    internal abstract IEnumerable<byte[]> KeysOf(object state);
+}
+
+/// <summary>
+/// Describes an index that finds grains by a value in their state. Declare it with <c>AddStateIndex</c> on each silo with
+/// a replica, and query it with <see cref="IStateIndexes"/>.
+/// </summary>
+/// <remarks>
+/// The leader runs the selector in each write, and other writes wait for it. It must be quick, and must depend on the
+/// state alone. If it throws, the write is refused.
+/// </remarks>
+/// <typeparam name="TState">The type of the state, as the grain declares it.</typeparam>
+/// <typeparam name="TKey">Any type that the key of a replicated dictionary can have. A key has at most 512
+/// bytes.</typeparam>
+public sealed class StateIndex<TState, TKey> : StateIndex
+    where TKey : notnull
+{
+    private readonly Func<TState, IEnumerable<TKey?>?> _keys;
+
+    /// <summary>Describes an index with one key for each state.</summary>
+    /// <param name="name">The name of the index: up to 64 ASCII letters, digits, '-', '_' and '.'.</param>
+    /// <param name="grainType">The grain type, as in a grain id.</param>
+    /// <param name="stateName">The name of the state.</param>
+    /// <param name="key">Returns the key of a state; null leaves the state out.</param>
+    /// <exception cref="ReplicationConfigurationException">The type of the keys is not supported.</exception>
+    public StateIndex(string name, string grainType, string stateName, Func<TState, TKey?> key)
+        : this(name, grainType, stateName, keys: state => [key(state)]) => ArgumentNullException.ThrowIfNull(key);
+
+    /// <summary>Describes an index with any number of keys for each state, such as tags.</summary>
+    /// <param name="name">The name of the index: up to 64 ASCII letters, digits, '-', '_' and '.'.</param>
+    /// <param name="grainType">The grain type, as in a grain id.</param>
+    /// <param name="stateName">The name of the state.</param>
+    /// <param name="keys">Returns up to 100 different keys. Nulls are left out.</param>
+    /// <exception cref="ReplicationConfigurationException">The type of the keys is not supported.</exception>
+    public StateIndex(string name, string grainType, string stateName, Func<TState, IEnumerable<TKey?>?> keys)
+        : base(name, grainType, stateName)
+    {
+        ArgumentNullException.ThrowIfNull(keys);
+        (_keys, Codec) = (keys, KeyCodec.Of<TKey>());
+    }
+
+    internal override Type StateType => typeof(TState);
+
+    internal override KeyCodec Codec { get; }
+
+    internal override IEnumerable<byte[]> KeysOf(object state) =>
+        (_keys((TState)state) ?? []).OfType<TKey>().Select(KeyCodec.Encode);
+}

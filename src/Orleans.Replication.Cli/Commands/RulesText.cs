@@ -1,0 +1,54 @@
+using Orleans.Replication.Cluster.Messages;
+
+namespace Orleans.Replication.Cli;
+
+/// <summary>Indexes and rules of expiry, as <c>status</c> and their own commands show them.</summary>
+internal static class RulesText
+{
+    public static object ToJson(IndexStatus index) => new
+    {
+        index.Name,
+        index.Provider,
+        index.GrainType,
+        State = index.StateName,
+        Keys = index.KeyKind,
+        index.Phase,
+        index.Groups,
+        index.ReadyGroups,
+        RecordsRead = index.Done,
+        Problem = index.Problem.Length > 0 ? index.Problem : null,
+    };
+
+    public static object ToJson(ExpiryStatus rule) => new
+    {
+        rule.Provider,
+        rule.GrainType,
+        State = rule.StateName,
+        PeriodSeconds = new TimeSpan(rule.PeriodTicks).TotalSeconds,
+        Shorter = rule.ShorterTicks == 0
+            ? null
+            : new { PeriodSeconds = new TimeSpan(rule.ShorterTicks).TotalSeconds,
+                AppliesInSeconds = new TimeSpan(rule.ShorterInTicks).TotalSeconds },
+        rule.Deleted,
+        Problem = rule.Problem.Length > 0 ? rule.Problem : null,
+    };
+
+    public static string Describe(IndexStatus index) =>
+        DataFiles.Printable($"Index '{index.Name}': {index.Phase}. {index.Problem}".TrimEnd());
+
+    public static string Describe(ExpiryStatus rule) => DataFiles.Printable(
+        $"State '{rule.StateName}' of '{rule.GrainType}' expires {Of(rule.PeriodTicks)} after its last write; "
+        + FormattableString.Invariant($"{rule.Deleted:N0} deleted. ")
+        + (rule.ShorterTicks == 0
+            ? ""
+            : $"The period of {Of(rule.ShorterTicks)} applies in {Of(rule.ShorterInTicks)}, or after 'expiry confirm'. ")
+        + rule.Problem).TrimEnd();
+
+    public static string Of(long ticks) => new TimeSpan(ticks) switch
+    {
+        { TotalMinutes: < 2 } time => FormattableString.Invariant($"{time.TotalSeconds:0.#} s"),
+        { TotalHours: < 2 } time => FormattableString.Invariant($"{time.TotalMinutes:0.#} min"),
+        { TotalDays: < 2 } time => FormattableString.Invariant($"{time.TotalHours:0.#} h"),
+        var time => FormattableString.Invariant($"{time.TotalDays:0.#} days"),
+    };
+}

@@ -1,0 +1,134 @@
+using System.Text;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Metadata;
+using Orleans.Replication.Cluster.Sites;
+using Orleans.Replication.Data;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.StateRules;
+
+/// <summary>A call of <c>ExpireState</c>.</summary>
+internal sealed record ExpiryRequest(Type GrainClass, string StateName, TimeSpan Period);
+
+/// <summary>A state that a grain class of this silo declares.</summary>
+internal sealed class DeclaredState(StateSource source, Type grainClass, Type stateType, IServiceProvider services)
+{
+    public StateSource Source => source;
+
+    public Type StateType => stateType;
+
+    /// <remarks>Serializers need the silo's manifest, which lists the rules. So they are opened later.</remarks>
+    public StateAccess Access => field ??= source.Layout.OpenStates(source, grainClass, stateType, services);
+}
+
+internal sealed record DeclaredIndex(StateIndex Index, DeclaredState State)
+{
+    /// <inheritdoc cref="IdOf"/>
+    public string Id { get; } = IdOf(Index.Name, State.Source, Index.Codec.Name);
+
+    /// <summary>Returns a text that is equal on two silos if they mean the same index.</summary>
+    public static string IdOf(string name, StateSource source, string codec) => $"{name} {DeclaredExpiry.IdOf(source)} {codec}";
+}
+
+internal sealed record DeclaredExpiry(DeclaredState State, TimeSpan Period)
+{
+    public string Id { get; } = IdOf(State.Source);
+
+    public static string IdOf(StateSource source) => Convert.ToBase64String(source.Key);
+}
+
+/// <summary>The indexes and the rules of expiry that this silo declares, with the states that they are about.</summary>
+internal sealed class DeclaredRules
+{
+    private const int MaxNamed = 20;
+
+    private readonly IServiceProvider _services;
+    private readonly Dictionary<(GrainType Type, string Name), DeclaredState> _states = [];
+
+    /// <exception cref="ReplicationConfigurationException">A declaration is wrong.</exception>
+    public DeclaredRules(IEnumerable<StateIndex> indexes, IEnumerable<ExpiryRequest> expiries, IServiceProvider services)
+    {
+        _services = services;
+        Indexes = [.. indexes.Distinct().Select(Resolve)];
+        Expiries = [.. expiries.Distinct().Select(Resolve)];
+        if (Indexes.GroupBy(one => one.Index.Name).FirstOrDefault(same => same.Count() > 1) is { Key: var name })
+            throw new ReplicationConfigurationException($"Two indexes have the name '{name}'. Give each its own name.");
+        if (Expiries.GroupBy(one => one.State).FirstOrDefault(same => same.Count() > 1) is { Key.Source: var source })
+            throw new ReplicationConfigurationException($"ExpireState is called with two periods for {source}. Keep one call.");
+    }
+
+    public DeclaredIndex[] Indexes { get; }
+
+    public DeclaredExpiry[] Expiries { get; }
+
+    private GrainClasses Classes => _services.GetRequiredService<GrainClasses>();
+
+    private IDeclaredStates States => _services.GetRequiredService<IDeclaredStates>();
+
+    private static string List(IEnumerable<string> names) =>
+        string.Join(", ", names.Distinct().Order(StringComparer.Ordinal).Take(MaxNamed).DefaultIfEmpty("none"));
+
+    private DeclaredIndex Resolve(StateIndex index)
+    {
+        var subject = $"Index '{index.Name}'";
+        var state = Find(subject, GrainType.Create(index.GrainType), index.StateName);
+        return state.StateType == index.StateType
+            ? new(index, state)
+            : throw new ReplicationConfigurationException(
+                $"{subject} is for states of type {index.StateType}, but {state.Source} has the type {state.StateType}. "
+                + "Use that type in the index.");
+    }
+
+    private DeclaredExpiry Resolve(ExpiryRequest request)
+    {
+        var subject = $"ExpireState<{request.GrainClass.Name}>";
+        return Classes.All.Contains(
+            request.GrainClass.IsGenericType ? request.GrainClass.GetGenericTypeDefinition() : request.GrainClass)
+            ? new(Find(subject, TypeOf(request.GrainClass), request.StateName), request.Period)
+            : throw new ReplicationConfigurationException(
+                $"{subject} names a type that is not a grain class of this silo. Name the class, not its interface.");
+    }
+
+    private GrainType TypeOf(Type grainClass) => _services.GetRequiredService<GrainTypeResolver>().GetGrainType(grainClass);
+
+    private DeclaredState Find(string subject, GrainType type, string name)
+    {
+        if (_states.TryGetValue((type, name), out var known))
+            return known;
+        var typeName = Encoding.UTF8.GetString(type.AsSpan());
+        if (GenericGrainType.TryParse(type, out _))
+            throw Wrong($"is for the generic grain type '{typeName}', which is not supported. Derive "
+                + "a class without type parameters.");
+        if (Classes.Find(type) is not { } grainClass)
+        {
+            var types = Classes.All.Where(one => !one.IsGenericType).Select(TypeOf).Where(one => States.StatesOf(one).Any());
+            throw Wrong(
+                $"names the grain type '{typeName}', which this silo does not have. The class UserGrain has the type 'user'. "
+                + $"The grain types with states are: {List(types.Select(one => one.ToString()!))}.");
+        }
+
+        var all = States.StatesOf(type).ToList();
+        var named = all.FindAll(one => one.Name == name);
+        if (named.Count == 0)
+            throw Wrong($"names the state '{name}', which {grainClass} does not declare. Its states "
+                + $"are: {List(all.Select(one => one.Name))}.");
+        if (named.TrueForAll(one => one.Place is null or DataNames.Outside))
+            throw Wrong($"names the state '{name}' of {grainClass}, which is not in a Raft provider. "
+                + "Store it with AddRaftGrainStorage.");
+        var usable = (
+            from one in named
+            where DataNames.KindOf(one.Place ?? "") is DataNames.Storage or DataNames.States
+            let stored = RecordLayout.Of(one.Place!)!.TypeIn(one.Declared)
+            where stored is not null
+            select (Provider: one.Place, Stored: stored)).Distinct().ToList();
+        return usable is [var (provider, stateType)]
+            ? _states[(type, name)] = new(new(provider, typeName, name), grainClass, stateType, _services)
+            : throw Wrong(
+                $"names '{name}' of {grainClass}, which must be exactly one IPersistentState<T>, "
+                + "Grain<T> or IReplicatedState<T>. "
+                + "Collections, journals and transactional states are not supported.");
+
+        ReplicationConfigurationException Wrong(string reason) => new($"{subject} {reason}");
+    }
+}

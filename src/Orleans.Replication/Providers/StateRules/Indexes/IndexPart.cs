@@ -1,0 +1,53 @@
+using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Tables;
+
+namespace Orleans.Replication.Providers.StateRules.Indexes;
+
+/// <summary>What one group has of an index.</summary>
+/// <param name="Header">Null if the group lacks the index.</param>
+/// <param name="Positions">The positions of the entries that were asked for.</param>
+/// <param name="Gap">Why entries may be missing; null if none is.</param>
+internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, string? Gap)
+{
+    public static string NotCreated(string group) =>
+        $"Group '{group}' does not have it yet. It is created once all silos with replicas call AddStateIndex, the cluster "
+        + $"version is {SiloRules.SinceVersion}, and no migration copies its states. 'orleans-replication "
+        + "indexes' shows what it waits for.";
+
+    /// <summary>Reads one snapshot of a group. It refuses the read if it would refuse one of the states.</summary>
+    /// <param name="entries">Null to read no entries.</param>
+    public static async Task<IndexPart> ReadAsync(
+        IGroupClient group, IndexHeader index, RecordRange? entries, CancellationToken cancellationToken)
+    {
+        var (head, skipped) =
+            (RecordRange.Key(index.Keys.Header), RecordRange.Prefix(index.Keys.Skipped([])) with { MaxRecords = 1 });
+        var scan = new RecordScan(IndexTable.TableName, entries is { } wanted ? [head, wanted, skipped] : [head, skipped])
+        {
+            Subject = index.Source.Sample,
+        };
+        var (header, positions, gap) = (default(IndexHeader), new List<byte[]>(), default(string));
+        await foreach (var page in group.ScanAsync(scan, cancellationToken).ConfigureAwait(false))
+        {
+            foreach (var (key, version, value, _) in page.Records)
+            {
+                if (key.Span.SequenceEqual(head.First.Span))
+                    header = IndexHeader.Decode(key.Span, value, version);
+                else if (key.Span.StartsWith(skipped.First.Span))
+                    gap = $"It has skipped a state. {FieldReader.Record(value).Text()}";
+                else
+                    positions.Add(key[index.Keys.PrefixBytes..].ToArray());
+            }
+        }
+
+        return header switch
+        {
+            null => new(null, [], NotCreated(group.Name)),
+            _ when header.Id != index.Id => new(null, [], $"Group '{group.Name}' has another index with this name."),
+            { Phase: IndexPhase.Ready } => new(header, positions, gap),
+            { Phase: IndexPhase.Building } => new(
+                header, positions, $"It is being built: group '{group.Name}' has done {header.Done} states. Retry later."),
+            _ => new(header, [],
+                $"Group '{group.Name}' has dropped it. It is built again once all silos with replicas declare it."),
+        };
+    }
+}

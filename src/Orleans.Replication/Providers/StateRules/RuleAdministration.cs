@@ -1,0 +1,116 @@
+using System.Text.Json;
+using Google.Protobuf;
+using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Providers.StateRules.Expiry;
+using Orleans.Replication.Providers.StateRules.Indexes;
+using Orleans.Replication.Raft;
+
+namespace Orleans.Replication.Providers.StateRules;
+
+/// <summary>Answers <c>orleans-replication indexes</c> and <c>expiry</c>.</summary>
+internal sealed class RuleAdministration(
+    IReplicationHost host, DataRoutes routes, StatePlaces places, StateIndexes indexes, RuleSurvey survey) : IRuleAdministration
+{
+    private static readonly JsonSerializerOptions KeyFormat = new()
+    {
+        NumberHandling = System.Text.Json.Serialization.JsonNumberHandling.AllowNamedFloatingPointLiterals,
+        Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+    };
+
+    public async Task<RulesReply> AnswerAsync(RulesRequest request, CancellationToken cancellationToken)
+    {
+        if (request.KindCase == RulesRequest.KindOneofCase.None)
+            return await survey.DescribeAsync(cancellationToken).ConfigureAwait(false);
+        var main = host.GetGroup(ReplicationGroups.Default);
+        await main.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
+        if (request.Query is { } query)
+            return await QueryAsync(await FindAsync(main, query.Index, cancellationToken).ConfigureAwait(false),
+                query, cancellationToken).ConfigureAwait(false);
+        if (request.Confirm is { } confirm)
+            return await ConfirmAsync(main, confirm, cancellationToken).ConfigureAwait(false);
+        await RebuildAsync(await FindAsync(main, request.Rebuild, cancellationToken).ConfigureAwait(false), cancellationToken)
+            .ConfigureAwait(false);
+        return new();
+    }
+
+    private static (byte[]? First, byte[]? End) RangeOf(string codec, IndexQueryRequest request)
+    {
+        var range = request.HasPrefix
+            ? ItemRange<byte>.Of(KeyCodec.Parse(codec, [.. request.Parts, request.Prefix], isPrefix: true))
+            : ItemRange<byte>.Of(KeyCodec.Parse(codec, request.Parts));
+        return (
+            request.HasFrom ? KeyCodec.Parse(codec, [.. request.Parts, request.From]) : range.First,
+            request.HasBefore ? KeyCodec.Parse(codec, [.. request.Parts, request.Before]) : range.End);
+    }
+
+    private static FoundGrain Describe(IndexHit<object?> hit) => new()
+    {
+        Key = JsonSerializer.Serialize(hit.Key, KeyFormat),
+        Grain = new() { Type = ByteString.CopyFrom(hit.Grain.Type.AsSpan()),
+            Key = ByteString.CopyFrom(hit.Grain.Key.AsSpan()) },
+    };
+
+    private async Task<IndexHeader> FindAsync(RaftGroup main, string name, CancellationToken cancellationToken) =>
+        survey.IndexesOf(main).ConvertAll(index => index.Name) is var names && names.Contains(name)
+            ? await indexes.FindAsync(name, cancellationToken).ConfigureAwait(false)
+            : throw new ArgumentException(
+                $"There is no index '{name}'. The indexes are: {string.Join(", ", names.DefaultIfEmpty("none"))}.");
+
+    private async Task<RulesReply> QueryAsync(
+        IndexHeader header, IndexQueryRequest request, CancellationToken cancellationToken)
+    {
+        var (first, end) = RangeOf(header.Codec, request);
+        var query = new EncodedQuery(header.Name, first, end, request.Descending, request.Limit, request.Continuation)
+        {
+            AllowPartial = request.AllowPartial,
+        };
+        var page = await indexes.QueryAsync(
+            query, RequireSame, key => KeyCodec.Show(header.Codec, key), cancellationToken).ConfigureAwait(false);
+        return new()
+        {
+            Hits = { page.Hits.Select(Describe) },
+            Continuation = page.Continuation ?? "",
+            IsPartial = page.IsPartial,
+        };
+
+        void RequireSame(IndexHeader used)
+        {
+            if (used.Id != header.Id)
+                throw new ReplicationConfigurationException($"Index '{header.Name}' has been replaced. Repeat the query.");
+        }
+    }
+
+    /// <summary>Drops the index in the groups with its states. Their leaders then build it again.</summary>
+    private Task RebuildAsync(IndexHeader header, CancellationToken cancellationToken)
+    {
+        IReadOnlyList<IGroupClient> groups = [.. places.GroupsOf(header.Source).Select(routes.ClientOf)];
+        var drop = IndexTable.ToCommand(header, IndexTable.StepKind.Drop) with { ExpectedVersion = null };
+        return groups.ForEachAsync((group, stop) => group.ProposeAsync(drop, stop).AsTask(), cancellationToken);
+    }
+
+    private async Task<RulesReply> ConfirmAsync(
+        RaftGroup main, ConfirmPeriodRequest request, CancellationToken cancellationToken)
+    {
+        var group = new LocalGroupClient(main);
+        var source = survey.ExpiriesOf(main).Find(
+            one => one.GrainType.ToString() == request.GrainType && one.StateName == request.StateName)
+            ?? throw new ArgumentException($"No rule expires state '{request.StateName}' of grain "
+                + $"type '{request.GrainType}'. 'expiry' lists the rules.");
+        while (await ExpiryTable.FindAsync(group, source, cancellationToken).ConfigureAwait(
+            false) is { Shorter.Ticks: > 0 } clock
+            && clock.Shorter.Ticks == request.PeriodTicks)
+        {
+            var result = await group.ProposeAsync(
+                ExpiryTable.Replace(source, clock.With(clock.Shorter)), cancellationToken).ConfigureAwait(false);
+            if (result.Status == CommandStatus.Ok)
+                return new();
+        }
+
+        throw new Network.Rpc.RpcException(
+            Network.Rpc.FailureKind.Rejected,
+            $"No shorter period of {source} waits for a confirmation. All silos with replicas must declare it, and the leader "
+            + "notices that within a minute. Nothing was changed.");
+    }
+}

@@ -1,0 +1,72 @@
+using System.Text.Json;
+using Orleans.Metadata;
+using Orleans.Replication.Raft;
+using Orleans.Runtime;
+
+namespace Orleans.Replication.Providers.StateRules;
+
+/// <summary>What one silo with replicas declares. It publishes this in its grain manifest, as JSON.</summary>
+/// <param name="Indexes">The <see cref="DeclaredIndex.Id"/> of each index.</param>
+/// <param name="Periods">The period of each <see cref="DeclaredExpiry.Id"/>.</param>
+internal sealed record PublishedRules(string[] Indexes, Dictionary<string, TimeSpan> Periods)
+{
+    public const string Property = "replication-state-rules";
+
+    /// <remarks>A manifest has properties only for grain classes. Every silo has the management grain.</remarks>
+    public sealed class Publisher(DeclaredRules own) : IGrainPropertiesProvider
+    {
+        public void Populate(Type grainClass, GrainType grainType, Dictionary<string, string> properties)
+        {
+            if (!grainClass.IsAssignableTo(typeof(IManagementGrain)))
+                return;
+            properties[Property] = JsonSerializer.Serialize(new PublishedRules(
+                [.. own.Indexes.Select(index => index.Id)], own.Expiries.ToDictionary(rule => rule.Id, rule => rule.Period)));
+        }
+    }
+}
+
+/// <summary>What the active silos with replicas declare.</summary>
+internal sealed class SiloRules(ISiloStatusOracle oracle, IClusterManifestProvider manifests)
+{
+    public const int SinceVersion = 5;
+
+    /// <summary>Says what an index waits for in a group; null if it may be built.</summary>
+    public string? FindObstacle(RaftGroup group, DeclaredIndex index) =>
+        FindObstacle(group, silo => silo.Indexes.Contains(index.Id));
+
+    /// <summary>Says what a rule waits for in a group; null if it may delete.</summary>
+    public string? FindObstacle(RaftGroup group, DeclaredExpiry rule) =>
+        FindObstacle(group, silo => silo.Periods.ContainsKey(rule.Id));
+
+    /// <summary>True if it is certain that no active silo declares an index or a rule.</summary>
+    public bool IsUndeclared(string id) =>
+        Read().All(silo => silo.Rules is { } rules && !rules.Indexes.Contains(id) && !rules.Periods.ContainsKey(id));
+
+    /// <summary>Returns the longest period that a silo is known to declare.</summary>
+    public TimeSpan LongestOf(DeclaredExpiry rule) =>
+        Read().Select(silo => silo.Rules?.Periods.GetValueOrDefault(rule.Id) ?? default).Append(rule.Period).Max();
+
+    private string? FindObstacle(RaftGroup group, Func<PublishedRules, bool> declares)
+    {
+        if (group.ClusterVersion < SinceVersion)
+            return $"It waits for cluster version {SinceVersion}. 'status' shows what the rise waits for.";
+        var lacking =
+            Read().Where(silo => silo.Rules is null || !declares(silo.Rules)).Select(silo => NameOf(silo.Address)).ToList();
+        return lacking.Count == 0
+            ? null
+            : $"It waits for these silos, which do not declare it or have not answered: {string.Join(", ", lacking.Take(10))}.";
+    }
+
+    private string NameOf(SiloAddress silo) =>
+        oracle.TryGetSiloName(silo, out var name) ? $"{name} ({silo.Endpoint})" : $"{silo.Endpoint}";
+
+    /// <returns>The rules are null for a silo whose manifest has not arrived.</returns>
+    private IEnumerable<(SiloAddress Address, PublishedRules? Rules)> Read() =>
+        from silo in oracle.GetApproximateSiloStatuses(onlyActive: true).Keys.Union([oracle.SiloAddress]).Order()
+        let manifest = silo.Equals(oracle.SiloAddress)
+            ? manifests.LocalGrainManifest : manifests.Current.Silos.GetValueOrDefault(silo)
+        let json = manifest?.Grains.Values.Select(grain => grain.Properties.GetValueOrDefault(PublishedRules.Property))
+            .FirstOrDefault(value => value is not null)
+        where manifest is null || json is not null
+        select (silo, json is null ? null : JsonSerializer.Deserialize<PublishedRules>(json));
+}

@@ -1,0 +1,93 @@
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Orleans.Metadata;
+using Orleans.Replication;
+using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Providers.StateRules;
+using Orleans.Replication.Providers.StateRules.Expiry;
+using Orleans.Replication.Providers.StateRules.Indexes;
+using Orleans.Runtime;
+
+namespace Orleans.Hosting;
+
+public static partial class RaftReplicationExtensions
+{
+    /// <summary>
+    /// Keeps an index of a state in Raft grain storage, or of a replicated state. Query it with
+    /// <see cref="IStateIndexes"/>. Existing states are indexed in the background, once all silos with a replica
+    /// declare the index.
+    /// </summary>
+    /// <remarks>
+    /// Needs cluster version 5. The silo does not start unless a grain class declares the state with that type.
+    /// </remarks>
+    /// <param name="builder">The silo. One without a replica ignores the call.</param>
+    /// <param name="index">The index. If its selector changes, give it a new name.</param>
+    public static ISiloBuilder AddStateIndex(this ISiloBuilder builder, StateIndex index)
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        ArgumentNullException.ThrowIfNull(index);
+        RulesCheck.AddTo(builder.Services.AddSingleton(index));
+        return builder;
+    }
+
+    /// <summary>
+    /// Deletes a state of each grain of a class once it has not been written for a period. Reads do not renew it. A state
+    /// lives at least for the period, and about an eighth longer. Time counts only while its group has a leader.
+    /// </summary>
+    /// <remarks>
+    /// Needs cluster version 5, and this call on all silos with a replica. A shortened period applies once the former one
+    /// has passed, or after <c>orleans-replication expiry confirm</c>.
+    /// </remarks>
+    /// <typeparam name="TGrain">The grain class.</typeparam>
+    /// <param name="builder">The silo. One without a replica ignores the call.</param>
+    /// <param name="stateName">The name of a state in Raft grain storage, or of a replicated state.</param>
+    /// <param name="afterLastWrite">The period, from one second to 100 years.</param>
+    public static ISiloBuilder ExpireState<TGrain>(this ISiloBuilder builder, string stateName, TimeSpan afterLastWrite)
+        where TGrain : class, IAddressable
+    {
+        ArgumentNullException.ThrowIfNull(builder);
+        ArgumentException.ThrowIfNullOrEmpty(stateName);
+        ArgumentOutOfRangeException.ThrowIfLessThan(afterLastWrite, TimeSpan.FromSeconds(1));
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(afterLastWrite, TimeSpan.FromDays(36_525));
+        RulesCheck.AddTo(builder.Services.AddSingleton(new ExpiryRequest(typeof(TGrain), stateName, afterLastWrite)));
+        return builder;
+    }
+
+    /// <summary>Adds what a silo with replicas needs for indexes and expiry, also if it declares none.</summary>
+    private static void AddStateRules(IServiceCollection services) =>
+        services.AddSingleton<DeclaredRules>()
+            .AddSingleton<IGrainPropertiesProvider, PublishedRules.Publisher>()
+            .AddSingleton<SiloRules>()
+            .AddSingleton<ExpiryMetrics>()
+            .AddSingleton<ExpirySweep>()
+            .AddSingleton<IRuleKeeper, IndexKeeper>()
+            .AddSingleton<IRuleKeeper, ExpiryKeeper>()
+            .AddSingleton<RuleJobs>()
+            .AddSingleton<ILifecycleParticipant<ISiloLifecycle>>(provider => provider.GetRequiredService<RuleJobs>())
+            .AddSingleton<RuleSurvey>()
+            .AddSingleton<IRuleAdministration, RuleAdministration>();
+
+    /// <summary>Makes the checks of a silo's declarations that <see cref="DeclaredRules"/> cannot make.</summary>
+    private sealed class RulesCheck(IServiceProvider services) : IConfigurationValidator
+    {
+        public static void AddTo(IServiceCollection services) =>
+            services.TryAddEnumerable(ServiceDescriptor.Singleton<IConfigurationValidator, RulesCheck>());
+
+        public void ValidateConfiguration()
+        {
+            if (!services.GetRequiredService<IServiceProviderIsService>().IsService(typeof(IStateIndexes)))
+            {
+                throw new ReplicationConfigurationException(
+                    "AddStateIndex and ExpireState work on states in Raft groups, and this silo uses none. Store the states "
+                    + "with AddRaftGrainStorage, or remove the calls.");
+            }
+
+            foreach (var (state, _) in services.GetService<DeclaredRules>()?.Expiries ?? [])
+            {
+                if (state.Access.ExpiryObstacle is { } reason)
+                    throw new ReplicationConfigurationException(
+                        $"The {state.Source} cannot expire. {reason} Remove the call of ExpireState.");
+            }
+        }
+    }
+}

@@ -1,0 +1,77 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Data;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Raft;
+using Orleans.Runtime;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Providers.Storage;
+
+/// <summary>
+/// Reads the states of grain storage for indexes and expiry, and knows which rows of a former store fit them.
+/// </summary>
+internal sealed class StoredStateAccess<TState>(
+    StateSource source, Type grainClass, RenamedTypes renamed, IServiceProvider services) : StateAccess
+{
+    private readonly StateMapping _mapping = StateMapping.Of(source.GrainType, grainClass, source.StateName);
+    private readonly string _provider = DataNames.Split(source.Provider).Name;
+
+    public override string? ExpiryObstacle =>
+        TransactionFence.Guards(typeof(TState)) ? "It is transactional, so it may hold the decisions of other grains." : null;
+
+    private StateMoves Moves => field ??= StateMoves.Of(services, _provider);
+
+    public override bool TryRead(ReadOnlySpan<byte> key, in StateRecord record, out object? state)
+    {
+        state = null;
+        if (GrainRecord.Decode(record.Value) is not { Kind: GrainRecordKind.State, State: var bytes })
+            return true;
+        var reading = renamed.ReadAsync<TState>(Moves.Serializer, bytes, ReadAtOnce, (source.GrainOf(key), source.StateName));
+        if (!reading.IsCompleted)
+        {
+            _ = ForgetAsync(reading.AsTask());
+            return false;
+        }
+
+        state = reading.Result;
+        return true;
+
+        static async Task ForgetAsync(Task lookup) => await lookup.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    public override string? DescribeWaiting(ReadOnlySpan<byte> key, in StateRecord row)
+    {
+        var (id, format) = MovedRows.ReadKey(key);
+        if (format is not (OldKeys.Redis or OldKeys.RedisByGrain or OldKeys.AdoNet)
+            || MovedRow.Decode(id.Key.AsSpan().ToArray(), row) is not { Payload: not null } found)
+            return null;
+        var fits = found.Owner is { } owner
+            ? found.Expected is not null && owner.Grain.Type == source.GrainType && owner.Name == source.StateName
+            : OldKeys.Fit(format, found.Key, _mapping) is not null;
+        return fits ? $"The row {id.Key} of a former store still waits for its grain, which takes it at its next call." : null;
+    }
+
+    public override async Task PlaceAsync(byte[] key, CancellationToken cancellationToken)
+    {
+        var oldKey = MovedRows.ReadKey(key).Grain.Key.AsSpan().ToArray();
+        if (await Moves.Rows.FindAsync(oldKey, cancellationToken).ConfigureAwait(false) is not { } row)
+            return;
+        if (row.Expected is not null)
+            await Moves.Rows.HandOverAsync([row], cancellationToken).ConfigureAwait(false);
+        else if (row.IsWaiting && Moves.Known.FindCertain(Moves.Provider, oldKey) is { } only)
+            await Moves.FetchAsync(only.State, cancellationToken).ConfigureAwait(false);
+    }
+
+    public override Task<bool> NeedsTombstoneAsync(GrainId grain, CancellationToken cancellationToken) => services
+        .GetRequiredKeyedService<MovingGrainStorage>(_provider).NeedsTombstoneAsync(
+            new(grain, source.StateName), cancellationToken);
+
+    /// <summary>The streaming methods of an application's serializer could wait. Those of Orleans' JSON do not.</summary>
+    private static ValueTask<TState?> ReadAtOnce(
+        IGrainStorageSerializer serializer, ReadOnlyMemory<byte> state, CancellationToken stop) =>
+        serializer is JsonGrainStorageSerializer
+            ? GrainStateSerializer.ReadAsync<TState>(serializer, state, stop)
+            : new(serializer.Deserialize<TState>(new BinaryData(state)));
+}
