@@ -10,7 +10,9 @@ public sealed class ReadLeaseTests
     [Fact]
     public async Task Code_outside_grains_reads_an_immutable_value_from_memory_and_sees_each_change()
     {
-        await using var cluster = new InProcessTestClusterBuilder(1).AddRaftReplication().Build();
+        var builder = new InProcessTestClusterBuilder(1).AddRaftReplication();
+        builder.Options.ConfigureFileLogging = false;
+        await using var cluster = builder.Build();
         await cluster.DeployAsync();
         var grain = cluster.Client.GetGrain<IFlagGrain>("a");
         var group = cluster.Silos[0].ServiceProvider.GetRequiredService<IReplicationGroup>();
@@ -29,7 +31,8 @@ public sealed class ReadLeaseTests
     public async Task The_sample_admits_no_request_after_its_revocation()
     {
         var folder = AppContext.BaseDirectory.Replace(
-            Path.Combine("tests", "Orleans.Replication.Testing.Tests"), Path.Combine("samples", "Permissions"), StringComparison.Ordinal);
+            Path.Combine("tests", "Orleans.Replication.Testing.Tests"), Path.Combine("samples", "Permissions"),
+                StringComparison.Ordinal);
         using var sample = Process.Start(
             new ProcessStartInfo("dotnet", [Path.Combine(folder, "Permissions.dll")]) { RedirectStandardOutput = true })!;
         var output = await sample.StandardOutput.ReadToEndAsync();

@@ -12,6 +12,7 @@ internal sealed class ApplicationWorld
 {
     private readonly Conditions _conditions;
     private readonly Func<IEnumerable<Act>> _acts;
+    private readonly Visitors _visitors;
 
     public ApplicationWorld(Simulation sim, Settings settings, IEnumerable<Kind> kinds)
     {
@@ -27,9 +28,10 @@ internal sealed class ApplicationWorld
         sim.Description = $"{settings}";
         var (machines, data, places) = (new MachineActs(this), new DataActs(this), new PlaceActs(this));
         var (stores, streams, churn) = (new StoreActs(this, data), new StreamActs(this), new ChurnActs(this));
+        _visitors = new(this);
         _acts = () => Users.Version < 3 ? machines.All
             : Settings.Store is StorePhase.Before or StorePhase.Left ? [.. machines.All, .. stores.All]
-            : [.. machines.All, .. data.All, .. places.All, .. stores.All, .. streams.All, .. churn.All];
+            : [.. machines.All, .. data.All, .. places.All, .. stores.All, .. streams.All, .. churn.All, .. _visitors.All];
     }
 
     public Simulation Sim { get; }
@@ -50,23 +52,34 @@ internal sealed class ApplicationWorld
     public Task Healed { get; private set; } = Task.CompletedTask;
 
     [World("application", share: 2)]
-    public static async Task RunAsync(Simulation sim)
+    public static Task RunAsync(Simulation sim)
     {
         var settings = Settings.Draw(sim);
-        if (settings is { Version: < 3, Store: StorePhase.MovingOut })
-            settings = settings with { Store = StorePhase.Here };
-        var kinds = Kind.All.Where(kind => kind.Type switch
+        return RunAsync(sim, settings, Kind.All.Where(kind => kind.Type switch
         {
             "stored" => true,
             "shelf" => sim.Chance(0.2),
             "follower" => settings.HasStateChanges,
             _ => sim.Chance(0.5) || (kind.Is(Traits.Portable) && settings.Store != StorePhase.Here),
-        });
+        }));
+    }
+
+    /// <summary>The same acts, always with indexes and expiry, and only with the grains that have them.</summary>
+    [World("rules", share: 1)]
+    public static Task RunWithRulesAsync(Simulation sim) => RunAsync(
+        sim, Settings.Draw(sim) with { Expiry = sim.Pick(Declarations.Short, Declarations.Long), StreamsIdleAfter = null },
+        Kind.All.Where(kind => kind.Type is "stored" or "replicated"));
+
+    private static async Task RunAsync(Simulation sim, Settings settings, IEnumerable<Kind> kinds)
+    {
+        if (settings is { Version: < 3, Store: StorePhase.MovingOut })
+            settings = settings with { Store = StorePhase.Here };
         var world = new ApplicationWorld(sim, settings, kinds);
         sim.Network.RoundTrip = Ms(sim.Pick(0.3, 4, 20));
         try
         {
             await world.StartAsync();
+            world._visitors.Start();
             Act? last = null;
             for (var (left, faultChance) = (sim.Dice.Next(3, 7), sim.Pick(0.2, 0.5, 0.8)); left > 0; left--)
             {
@@ -76,6 +89,7 @@ internal sealed class ApplicationWorld
             }
 
             await world.Users.CheckAsync(wakesAll: true);
+            await world._visitors.EndAsync();
         }
         catch (FindingException e)
         {

@@ -39,7 +39,8 @@ internal sealed record Break(string Name, Type Type, string Method, string Repla
             prefix: new HarmonyMethod(AccessTools.DeclaredMethod(typeof(Breaks), Replacement)
                 ?? AccessTools.DeclaredMethod(typeof(PipelineBreaks), Replacement)
                 ?? AccessTools.DeclaredMethod(typeof(LeadershipBreaks), Replacement)
-                ?? AccessTools.DeclaredMethod(typeof(ReadLeaseBreaks), Replacement)));
+                ?? AccessTools.DeclaredMethod(typeof(ReadLeaseBreaks), Replacement)
+                ?? AccessTools.DeclaredMethod(typeof(StateRuleBreaks), Replacement)));
     }
 }
 
@@ -64,6 +65,7 @@ internal static class Breaks
         .. PipelineBreaks.All,
         .. LeadershipBreaks.All,
         .. ReadLeaseBreaks.All,
+        .. StateRuleBreaks.All,
         new("an unknown outcome is a refusal", typeof(PendingCommand), nameof(PendingCommand.InDoubt), nameof(Zero)),
         new("watches get no signal", typeof(RecordWatches), nameof(RecordWatches.Signal), nameof(Nothing)),
         new("the version rises without all", typeof(VersionKeeper), "FindObstacles", nameof(NoReports)),

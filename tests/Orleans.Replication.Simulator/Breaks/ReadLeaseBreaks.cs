@@ -1,3 +1,4 @@
+using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Providers.States.Leased;

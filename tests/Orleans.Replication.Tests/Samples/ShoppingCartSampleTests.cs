@@ -28,6 +28,7 @@ public sealed class ShoppingCartSampleTests
         var output = await process.StandardOutput.ReadToEndAsync(TestContext.Current.CancellationToken);
         await process.WaitForExitAsync(TestContext.Current.CancellationToken);
         Assert.Equal((0, ""), (process.ExitCode, await errors));
+        Assert.Equal(settings == "Raft", output.Contains("The index has found Bob's cart", StringComparison.Ordinal));
         Assert.EndsWith(expected, output.TrimEnd(), StringComparison.Ordinal);
     }
 }

@@ -23,6 +23,9 @@ internal sealed class Deployment
     /// <summary>The settings of the processes that start from now on.</summary>
     public Settings Settings { get; set; }
 
+    /// <summary>How often all disks were emptied.</summary>
+    public int Clusters { get; private set; }
+
     public IReadOnlyList<Node> Nodes { get; }
 
     /// <summary>The silos with replicas.</summary>
@@ -57,10 +60,10 @@ internal sealed class Deployment
     }
 
     /// <summary>Restarts one node after the other.</summary>
-    public async Task RollOutAsync(Settings settings)
+    public async Task RollOutAsync(Settings settings, IReadOnlyList<Node>? only = null)
     {
         Settings = settings;
-        foreach (var node in Nodes)
+        foreach (var node in only ?? Nodes)
         {
             Sim.Note($"rollout: {node}");
             await node.StopAsync();
@@ -72,7 +75,7 @@ internal sealed class Deployment
     /// <summary>Empties all disks, and starts a new cluster.</summary>
     public Task ReplaceAllAsync(Settings settings)
     {
-        Settings = settings;
+        (Settings, Clusters) = (settings, Clusters + 1);
         foreach (var node in Nodes)
             node.Wipe();
         return StartAsync();

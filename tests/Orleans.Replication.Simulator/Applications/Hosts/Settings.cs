@@ -57,6 +57,11 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     /// <summary>Chooses the build of <see cref="PermitGrain"/>.</summary>
     public TimeSpan ReadLease { get; init; }
 
+    /// <summary>The period of <see cref="VisitorGrain"/>; null for a build without <see cref="Declarations"/>.</summary>
+    public TimeSpan? Expiry { get; init; }
+
+    public bool StoresInRaft => Store is not (StorePhase.Before or StorePhase.Left);
+
     public bool StoresBinary { get; init; }
 
     public bool DeletesOnClear { get; init; }
@@ -101,6 +106,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             MapsOldRows = sim.Chance(0.5),
             Version = sim.Chance(0.2) ? sim.Dice.Next(ClusterVersions.Unstated, ClusterVersions.Newest) : ClusterVersions.Newest,
             Store = sim.Chance(0.3) ? sim.Pick(StorePhase.Before, StorePhase.MovingOut) : StorePhase.Here,
+            Expiry = sim.Pick<TimeSpan?>(null, Declarations.Short, Declarations.Long),
         };
         return drawn is { Silos: 4, Version: >= 4 } ? drawn with { HasStandby = sim.Chance(0.5), HasZones = sim.Chance(0.5) } : drawn;
     }
@@ -123,6 +129,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             .UseJsonJournalFormat(new DefaultJsonTypeInfoResolver())
             .AddRaftStreams(Streams, ConfigureStreams);
         AddStores(silo);
+        Declarations.AddTo(silo, this);
         if (CallsOverLibp2p)
             silo.UseLibp2pTransport();
         if (IsRelaxed)
@@ -131,7 +138,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             silo.Services.Configure<StreamPullingAgentOptions>(Streams, options => options.StreamInactivityPeriod = idle);
         if (StoresBinary)
             silo.Services.AddSingleton<IGrainStorageSerializer, OrleansGrainStorageSerializer>();
-        silo.Services.PostConfigure<GrainTypeOptions>(types => types.Classes.ExceptWith(PermitGrain.ClassesOtherThan(ReadLease)));
+        silo.Services.Configure<GrainTypeOptions>(types => types.Classes.ExceptWith(PermitGrain.ClassesOtherThan(ReadLease)));
         if (!node.HasAllClasses)
             silo.Services.PostConfigure<GrainTypeOptions>(types => types.Classes.ExceptWith([typeof(RareGrain), typeof(RareInboxGrain)]));
         silo.Services.AddHealthChecks().AddRaftReplicationHealthChecks();
@@ -157,7 +164,8 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
         options.NewestVersion = Version;
         if (Store == StorePhase.Left)
             options.CatalogChanges =
-                ["grain/stored/stored@1", "grain/placed/placed@1", "grain/placed/draft@1", "grain/briefdata/brief@1"];
+                ["grain/stored/stored@1", "grain/placed/placed@1", "grain/placed/draft@1",
+                    "grain/briefdata/brief@1", "grain/visitor/seen@1"];
         if (HasShards)
             options.Shards[Set] = new() { Count = 2 };
     }
@@ -180,7 +188,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
 
     private void AddStores(ISiloBuilder silo)
     {
-        if (Store is StorePhase.Before or StorePhase.Left)
+        if (!StoresInRaft)
         {
             var other = Store == StorePhase.Before ? OldStore : NextStore;
             other.AddStorage(silo, "Default");

@@ -110,7 +110,8 @@ internal sealed class LeasedWorld
     {
         while (_isRead)
         {
-            await (_sim.Chance(0.05) ? state.ReadAsync(node, services => state.GrainIn(services).Read()) : (Task)state.ReadAsync(node));
+            await (_sim.Chance(0.05) ? state.ReadAsync(
+                node, services => state.GrainIn(services).Read()) : (Task)state.ReadAsync(node));
             await _sim.Delay(_sim.Between(0.1, 0.5) * (Lease > TimeSpan.Zero ? Lease : PermitGrain.Long));
         }
     }
@@ -146,7 +147,9 @@ internal sealed class LeasedWorld
         _ => state.WriteAsync(node, (services, number) => state.In(services).ApplyAsync(new SetPermit(number)).AsTask()),
     };
 
-    /// <summary>Changes both states. Only the first one has this write in its history, so the second keeps its number.</summary>
+    /// <summary>
+    /// Changes both states. Only the first one has this write in its history, so the second keeps its number.
+    /// </summary>
     private async Task<long> TransactAsync(Node node, IServiceProvider services, int number)
     {
         var (other, version) = await _states[1].In(services).ReadVersionedAsync();
@@ -225,7 +228,8 @@ internal sealed class LeasedWorld
         await _sim.Delay(Seconds(3));
         await Task.WhenAny(_world.Deployment.Silos[0].CallAsync(async services =>
         {
-            await Task.WhenAll(services.GetRequiredService<IReplicationHost>().Groups.Select(group => group.TransferLeadershipAsync()));
+            await Task.WhenAll(
+                services.GetRequiredService<IReplicationHost>().Groups.Select(group => group.TransferLeadershipAsync()));
             return true;
         }));
         await WriteAsync(_sim.Pick(Nodes), _states[0]);
@@ -244,7 +248,8 @@ internal sealed class LeasedWorld
         }
 
         _isRead = false;
-        await RequireAsync(Ends, async () => await FindLeasesAsync(_world.Deployment) is [var left, ..] ? $"{left} stays." : null);
+        await RequireAsync(
+            Ends, async () => await FindLeasesAsync(_world.Deployment) is [var left, ..] ? $"{left} stays." : null);
     }
 
     private async Task RequireAsync(string rule, Func<Task<string?>> findProblem)

@@ -38,12 +38,15 @@ internal abstract class PermitGrain(IReplicatedState<Permit> state) : Grain, IPe
 }
 
 [Replicated, GrainType(Type)]
-internal sealed class PlainPermitGrain([ReplicatedState(PermitGrain.State)] IReplicatedState<Permit> state) : PermitGrain(state);
-
-[Replicated, GrainType(Type)]
-internal sealed class ShortPermitGrain([ReplicatedState(PermitGrain.State, ReadLease = "00:00:00.5")] IReplicatedState<Permit> state)
+internal sealed class PlainPermitGrain([ReplicatedState(PermitGrain.State)] IReplicatedState<Permit> state)
     : PermitGrain(state);
 
 [Replicated, GrainType(Type)]
-internal sealed class LongPermitGrain([ReplicatedState(PermitGrain.State, ReadLease = "00:00:02")] IReplicatedState<Permit> state)
+internal sealed class ShortPermitGrain(
+    [ReplicatedState(PermitGrain.State, ReadLease = "00:00:00.5")] IReplicatedState<Permit> state)
+    : PermitGrain(state);
+
+[Replicated, GrainType(Type)]
+internal sealed class LongPermitGrain(
+    [ReplicatedState(PermitGrain.State, ReadLease = "00:00:02")] IReplicatedState<Permit> state)
     : PermitGrain(state);

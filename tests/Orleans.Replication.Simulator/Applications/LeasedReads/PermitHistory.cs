@@ -95,7 +95,9 @@ internal sealed class PermitHistory(Simulation sim, string key)
 
     /// <summary>Runs a change whose version is unknown, such as an import.</summary>
     /// <param name="deletes">True for a deletion.</param>
-    /// <param name="change">Returns true if it is done, false if nothing was changed, and null if that is unknown.</param>
+    /// <param name="change">
+    /// Returns true if it is done, false if nothing was changed, and null if that is unknown.
+    /// </param>
     public async Task ChangeAsync(bool deletes, Func<Task<bool?>> change)
     {
         var began = BeginChange();

@@ -37,12 +37,15 @@ internal sealed class ReadLeases
         {
             await it.RequireLocalAsync(Seconds(2));
             var (began, before) = (sim.Now, await it.CountCommandsAsync());
-            var written = await Task.WhenAll(Enumerable.Range(0, writers).Select(i => it.SetAsync(it.Nodes[i % it.Nodes.Count])));
+            var written =
+                await Task.WhenAll(Enumerable.Range(0, writers).Select(i => it.SetAsync(it.Nodes[i % it.Nodes.Count])));
             var (time, commands) = (sim.Now - began, await it.CountCommandsAsync() - before);
 
             // A clock may be 8 % off, and each of the five readers may keep the lease meanwhile.
-            sim.Require(written.All(isDone => isDone) && time > 0.9 * Lease && time < (1.1 * Lease) + Ms(30), $"It has taken {time}.");
-            sim.Require(commands >= 2 * writers && commands <= (2 * writers) + 5, $"{writers} writers need {commands} commands.");
+            sim.Require(written.All(isDone => isDone) && time > 0.9 * Lease && time < (1.1 * Lease) + Ms(30),
+                $"It has taken {time}.");
+            sim.Require(
+                commands >= 2 * writers && commands <= (2 * writers) + 5, $"{writers} writers need {commands} commands.");
         }
     }
 
@@ -53,7 +56,8 @@ internal sealed class ReadLeases
         var began = sim.Now;
         await it.Client.CallAsync(services => it._state.In(services).ApplyAsync(new SetPermit(0)).AsTask());
         await it.Client.CallAsync(services => it._state.In(services).ClearAsync().AsTask());
-        var isWritten = await it._state.WriteAsync(it.Client, (services, n) => it._state.In(services).WriteAsync(new(n), 7).AsTask());
+        var isWritten =
+            await it._state.WriteAsync(it.Client, (services, n) => it._state.In(services).WriteAsync(new(n), 7).AsTask());
         sim.Require(!isWritten && sim.Now - began < Lease / 4, $"They have taken {sim.Now - began}.");
     }
 
@@ -69,7 +73,8 @@ internal sealed class ReadLeases
         for (var round = 0; round < 4; round++, await sim.Delay(Seconds(1)))
         {
             var began = sim.Now;
-            sim.Require(await it.SetAsync(it.Silos[1]) && sim.Now - began < 1.2 * Lease, $"A write has taken {sim.Now - began}.");
+            sim.Require(
+                await it.SetAsync(it.Silos[1]) && sim.Now - began < 1.2 * Lease, $"A write has taken {sim.Now - began}.");
         }
 
         await it.RequireLocalAsync(TimeSpan.Zero);
@@ -136,7 +141,8 @@ internal sealed class ReadLeases
         await sim.Delay(Seconds(35));
         sim.Require(await LeasedWorld.FindLeasesAsync(it._world.Deployment) is [], "The lease stays.");
         foreach (var node in it.Nodes)
-            sim.Require(await node.CallAsync(services => Task.FromResult(services.GetRequiredService<LeasedStates>().Count)) == 0, "A copy stays.");
+            sim.Require(await node.CallAsync(
+                services => Task.FromResult(services.GetRequiredService<LeasedStates>().Count)) == 0, "A copy stays.");
         var began = sim.Now;
         sim.Require(await it.SetAsync(it.Client) && sim.Now - began < Lease / 4, "A write still waits.");
     }
@@ -166,16 +172,19 @@ internal sealed class ReadLeases
         var settings = Settings.Default(sim) with { StreamPlace = ReplicationGroups.Default };
         var it = await StartAsync(sim, settings with
         {
-            Client = (client, node) => settings.Apply(client.Configure<RaftReplicationOptions>(old => old.NewestVersion = 4), node),
+            Client = (client, node) =>
+                settings.Apply(client.Configure<RaftReplicationOptions>(old => old.NewestVersion = 4), node),
         });
-        var writing = await Task.WhenAny(it.Client.CallAsync(services => it._state.In(services).ApplyAsync(new SetPermit(1)).AsTask()));
+        var writing =
+            await Task.WhenAny(it.Client.CallAsync(services => it._state.In(services).ApplyAsync(new SetPermit(1)).AsTask()));
         sim.Require(
             writing.Exception?.InnerException is ReplicationConfigurationException { Message: var text }
                 && text.Contains("has a read lease. Nothing was written", StringComparison.Ordinal),
             $"{writing.Exception}");
         await sim.Delay(Ms(50));
         sim.Require(await LeasedWorld.FindLeasesAsync(it._world.Deployment) is [{ Open: [] }], "An announcement is left.");
-        sim.Require(await it._state.WriteAsync(it.Client, (services, n) => it._state.GrainIn(services).Set(n)), "The grain fails.");
+        sim.Require(
+            await it._state.WriteAsync(it.Client, (services, n) => it._state.GrainIn(services).Set(n)), "The grain fails.");
     }
 
     [Scenario]
@@ -211,7 +220,8 @@ internal sealed class ReadLeases
 
         await it.SetAsync(it.Client);
         await it.RequireLocalAsync(Seconds(3));
-        sim.Require(await LeasedWorld.FindLeasesAsync(it._world.Deployment) is [var last] && last.Length == Lease, "Another lease.");
+        sim.Require(
+            await LeasedWorld.FindLeasesAsync(it._world.Deployment) is [var last] && last.Length == Lease, "Another lease.");
     }
 
     private static async Task<ReadLeases> StartAsync(Simulation sim, Settings? settings = null)

@@ -26,11 +26,14 @@ internal static class RecentReads
                 });
             }
 
-            sim.Require(waits > 0 && waits <= 1.2 * ((sim.Now - began) / MaxAge), $"{waits} of 300 reads on {silo} have waited.");
+            sim.Require(
+                waits > 0 && waits <= 1.2 * ((sim.Now - began) / MaxAge), $"{waits} of 300 reads on {silo} have waited.");
         }
     }
 
-    /// <summary>The answers to one silo take longer than the limit. So an age that counts from them would be too low.</summary>
+    /// <summary>
+    /// The answers to one silo take longer than the limit. So an age that counts from them would be too low.
+    /// </summary>
     [Scenario]
     public static async Task No_read_misses_a_write_that_is_older_than_the_limit(Simulation sim)
     {
@@ -76,7 +79,8 @@ internal static class RecentReads
         await world.Deployment.WaitForAsync(silos, "ready");
         sim.Require(await CanReadAsync(), "The failure stays.");
 
-        Task<bool> CanReadAsync() => state.ReadAsync(silos[0], services => state.In(services).ReadRecentAsync(Seconds(1)).AsTask());
+        Task<bool> CanReadAsync() =>
+            state.ReadAsync(silos[0], services => state.In(services).ReadRecentAsync(Seconds(1)).AsTask());
     }
 
     private static async Task<ApplicationWorld> StartAsync(Simulation sim, TimeSpan roundTrip)
@@ -94,7 +98,8 @@ internal static class RecentReads
     {
         var silos = world.Deployment.Silos;
         var role = await silos[0].CallAsync(
-            services => Task.FromResult(services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default).Role));
+            services => Task.FromResult(
+                services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default).Role));
         return role == RaftRole.Leader ? silos[1] : silos[0];
     }
 }

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace Orleans.Replication.Simulator.Applications;
 
@@ -97,6 +98,33 @@ internal sealed class Row(Deployment deployment, Findings findings, Kind kind, s
         return null;
     }
 
+    /// <summary>Like <see cref="ReadAsync"/>, through the index of the numbers, if there is one.</summary>
+    /// <returns>The failure of the query.</returns>
+    public async Task<Finding?> QueryAsync()
+    {
+        if (Declarations.IndexOf(kind, deployment.Settings) is not { } index)
+            return null;
+        var (before, epoch, query) = (Expected, _epoch, new IndexQuery<int> { Limit = 1000, Descending = Sim.Chance(0.5) });
+        IndexPage<int> page;
+        try
+        {
+            page = await deployment.CallAsync(
+                services => services.GetRequiredService<IStateIndexes>().QueryAsync(index, query));
+        }
+        catch (Exception e)
+        {
+            Sim.Count("refused queries");
+            return Found(Visitors.Ends, $"{e.GetType().Name}: {e.Message}");
+        }
+
+        Sim.Count("answered queries");
+        var (keys, expected) = (page.Hits.Where(hit => hit.Grain == Grain).Select(hit => hit.Key), before.Or(Expected));
+        var indexed = expected with { Required = [.. expected.Required.Where(number => number <= Declarations.MaxIndexed)] };
+        if (_epoch - epoch <= 1 && Compare([.. query.Descending ? keys.Reverse() : keys], indexed) is { } finding)
+            Report(finding with { Rule = Visitors.Answers });
+        return null;
+    }
+
     /// <summary>Requires that the grain accepts a write, and then has all its numbers.</summary>
     public async Task CheckAsync()
     {
@@ -108,6 +136,7 @@ internal sealed class Row(Deployment deployment, Findings findings, Kind kind, s
         });
         if (finding is not null)
             Report(finding);
+        await QueryAsync();
     }
 
     /// <summary>From now on, the grain may have this content in place of its own.</summary>

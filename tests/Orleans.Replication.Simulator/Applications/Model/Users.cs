@@ -51,6 +51,7 @@ internal sealed class Users(Deployment deployment, IReadOnlyList<Row> rows)
         for (var began = Sim.Now; !_paused.Task.IsCompleted;)
         {
             await (Sim.Chance(0.6) ? row.AddAsync() : (Task)row.ReadAsync());
+            await row.QueryAsync();
             await Task.WhenAny(_paused.Task, Sim.Delay(Sim.Between(0.03, 1) * (Ms(400) + (Sim.Now - began))));
         }
     }

@@ -41,9 +41,11 @@ public sealed class ReadChoicesTests
 
         var error = Assert.Throws<ReplicationConfigurationException>(check.ValidateConfiguration);
 
-        Assert.Contains($"'items' of the grain class {typeof(LeasedDictionary)} has a ReadLease, but", error.Message, StringComparison.Ordinal);
+        Assert.Contains($"'items' of the grain class {typeof(LeasedDictionary)} has a ReadLease, but",
+            error.Message, StringComparison.Ordinal);
     }
 
     /// <summary>Not a grain, so that the silos of other tests do not find it.</summary>
-    public sealed record LeasedDictionary([ReplicatedState("items", ReadLease = "00:00:01")] IReplicatedDictionary<int, int> Items);
+    public sealed record LeasedDictionary(
+        [ReplicatedState("items", ReadLease = "00:00:01")] IReplicatedDictionary<int, int> Items);
 }

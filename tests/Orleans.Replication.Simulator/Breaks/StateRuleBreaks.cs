@@ -1,0 +1,86 @@
+using Orleans.Replication.Groups;
+using Orleans.Replication.Providers.StateRules.Expiry;
+using Orleans.Replication.Providers.StateRules.Indexes;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Simulator.Applications;
+using static Orleans.Replication.Simulator.Breaks;
+
+namespace Orleans.Replication.Simulator;
+
+/// <summary>One break for each invariant of indexes (SAFETY 29) and of expiry (SAFETY 30).</summary>
+internal static class StateRuleBreaks
+{
+    private const string World = "rules";
+
+    public static IEnumerable<Break> All =>
+    [
+        new("index: loads are not followed", typeof(IndexTable), nameof(IndexTable.Follow), nameof(OnlyCommands), World),
+        new("index: former entries stay", typeof(Selection), nameof(Selection.Decode), nameof(NoFormerKeys), World),
+        new("index: a leader without it keeps it", typeof(IndexTable), "Drop", nameof(OnlyByTheKeeper), World),
+        new("index: queries ignore the phase", typeof(IndexHeader), nameof(IndexHeader.Phase), nameof(ReadyForQueries),
+            Of(nameof(Indexes.A_late_step_of_a_build_has_no_effect))),
+        new("index: queries ignore gates", typeof(RecordScan), "RequireSubject", nameof(Nothing),
+            Of(nameof(Indexes.A_client_that_knows_the_former_place_finds_moved_states))),
+        new("index: steps expect no version", typeof(IndexTable), nameof(IndexTable.ToCommand), nameof(WithAnyVersion),
+            Of(nameof(Indexes.A_late_step_of_a_build_has_no_effect))),
+        new("index: skipped states are not recorded", typeof(Selection), nameof(Selection.Problem), nameof(NoProblem),
+            Of(nameof(Indexes.A_failing_selector_refuses_a_write_and_a_skipped_state_fails_queries))),
+        new("index: a large load is refused", typeof(OpenedTables), $"set_{nameof(OpenedTables.IsTooLarge)}", nameof(Nothing),
+            Of(nameof(Indexes.A_load_that_is_too_large_with_its_entries_drops_the_index_and_succeeds))),
+        new("expiry: a younger mark counts", typeof(ExpiryClock), nameof(ExpiryClock.ExpiredBelow),
+            nameof(ShorterPeriod), World)
+        {
+            Rule = Visitors.NotEarly,
+        },
+        new("expiry: a shortened period applies at once", typeof(ExpiryClock), nameof(ExpiryClock.Follow),
+            nameof(AtOnce), World)
+        {
+            Rule = Visitors.NotEarly,
+        },
+        new("expiry: the clock stands still", typeof(ExpiryClock), nameof(ExpiryClock.After),
+            nameof(NoTime), World) { Rule = Visitors.Ends },
+        new("expiry: the date counts", typeof(ExpiryClock), nameof(ExpiryClock.After), nameof(ByTheDate),
+            Of(nameof(Expiry.A_wrong_date_and_a_long_stop_delete_nothing), nameof(Expiry))),
+        new("expiry: a deletion expects no version", typeof(LoadedRecord), nameof(LoadedRecord.Delete), nameof(OfAnyVersion),
+            Of(nameof(Expiry.A_write_between_the_search_and_the_deletion_keeps_the_state), nameof(Expiry))),
+        new("expiry: marks outlast a move", typeof(ExpiryClock), nameof(ExpiryClock.After), nameof(KeepMarks),
+            Of(nameof(Expiry.A_moved_state_is_not_judged_by_the_marks_of_its_new_group), nameof(Expiry))),
+    ];
+
+    private static string Of(string scenario, string type = nameof(Indexes)) => $"{type}.{scenario}";
+
+    private static bool Nothing() => false;
+
+    private static bool OnlyCommands(IAccompaniedCommand command) => !command.IsLoad;
+
+    private static bool NoFormerKeys(out List<byte[]> __result) => Return([], out __result);
+
+    private static bool OnlyByTheKeeper() =>
+        !Environment.StackTrace.Contains(nameof(IndexTable.Follow), StringComparison.Ordinal);
+
+    private static bool ReadyForQueries(ref IndexPhase __result) =>
+        !Environment.StackTrace.Contains(nameof(IndexPart), StringComparison.Ordinal) || Return(IndexPhase.Ready, out __result);
+
+    private static bool WithAnyVersion(
+        IndexHeader header, IndexTable.StepKind kind, ReadOnlySpan<byte> data, ref Command __result) =>
+        kind != IndexTable.StepKind.Fill || header.Phase != IndexPhase.Ready
+        || Return(new(IndexTable.TableName, header.Keys.Header, new byte[] { 1, (byte)kind, (byte)data.Length }), out __result);
+
+    private static bool NoProblem(out string? __result) => Return(null, out __result);
+
+    private static void ShorterPeriod(ref TimeSpan period) => period *= 0.75;
+
+    private static bool AtOnce(ExpiryClock __instance, TimeSpan declared, out ExpiryClock __result) =>
+        Return(__instance.With(declared), out __result);
+
+    private static void NoTime(out TimeSpan waited) => waited = default;
+
+    private static void ByTheDate(ExpiryClock __instance, out TimeSpan waited) =>
+        waited = new TimeSpan(TimeProvider.System.GetUtcNow().UtcTicks) - __instance.Running;
+
+    private static void OfAnyVersion(out long? expectedVersion) => expectedVersion = null;
+
+    private static bool KeepMarks(ExpiryClock __instance, long gate, ref ExpiryClock __result) =>
+        gate == __instance.Gate || Return(__instance with { Gate = gate, Swept = 0 }, out __result);
+}
