@@ -23,6 +23,8 @@
 #                                                         time and logged bytes of each operation of a collection at 10,000, 100,000 and 1,000,000 items, and of a
 #                                                         queue that as many items have passed through; then writes, reads and the memory of a silo with 200,000 and
 #                                                         2,000,000 grain states of 1 KiB. About 8 minutes, and 20 GB of disk
+#   build/bench.sh indexes [--states N] [--rounds N]      queries, writes and builds of an index with 100,000 and a million states of 1 KiB, beside PostgreSQL
+#                                                         with an index on a JSON member. About 12 minutes, and 10 GB of disk
 #   build/bench.sh churn [--cycles N...] [--callers N]    what a silo keeps after 10,000 and 100,000 cycles of short-lived grains with all kinds of data: records,
 #                                                         the size of a backup, the heap, and the time of reads
 #   build/bench.sh transports [--quick] [--json FILE] [--bytes N]
@@ -50,13 +52,13 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | against | shards | kommander | clustering | recovery | restart | start | state-sizes | growth | churn | reads | calls | leases | streams | dashboard | write-cost | overload | groups | data | transports | frames) command="$1"; shift ;;
+  storage | against | shards | kommander | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | streams | dashboard | write-cost | overload | groups | data | transports | frames) command="$1"; shift ;;
 esac
 
 arguments=()
 case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
-  storage | clustering | recovery | restart | start | state-sizes | growth | churn | reads | calls | leases | streams | dashboard | write-cost | overload | groups | data) arguments=(--work "$root/artifacts/$command") ;;
+  storage | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | streams | dashboard | write-cost | overload | groups | data) arguments=(--work "$root/artifacts/$command") ;;
   shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
   against)
     commit="$(git -C "$root" rev-parse --verify --short "${1:?usage: build/bench.sh against COMMIT}^{commit}")"

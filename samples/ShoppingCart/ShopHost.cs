@@ -22,7 +22,12 @@ internal static class ShopHost
             .AddFilter("Orleans.Providers", LogLevel.None);
 
         // Orders are journals: their log is in the default grain storage, whichever that is.
-        builder.UseOrleans(silo => silo.AddLogStorageBasedLogConsistencyProviderAsDefault());
+        builder.UseOrleans(silo =>
+        {
+            silo.AddLogStorageBasedLogConsistencyProviderAsDefault();
+            if (builder.Configuration.GetValue<TimeSpan?>("Shop:ViewedFor") is { } viewedFor)
+                ShopRules.AddTo(silo, viewedFor);
+        });
         return builder.Build();
     }
 }

@@ -7,6 +7,7 @@ using Orleans.Replication.Benchmarks.Data;
 using Orleans.Replication.Benchmarks.Frames;
 using Orleans.Replication.Benchmarks.Groups;
 using Orleans.Replication.Benchmarks.Growth;
+using Orleans.Replication.Benchmarks.Indexes;
 using Orleans.Replication.Benchmarks.Leases;
 using Orleans.Replication.Benchmarks.Partitions;
 using Orleans.Replication.Benchmarks.Reads;
@@ -40,6 +41,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new OverloadCommand(),
     new GroupsCommand(),
     new GrowthCommand(),
+    new IndexesCommand(),
     new ChurnCommand(),
     new DataCommand(),
     new ServePartitionsCommand(),

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Orleans.Replication;
 
 namespace ShoppingCart.Check;
 
@@ -34,6 +35,9 @@ internal static class SelfCheck
                 var grains = host.Services.GetRequiredService<IGrainFactory>();
                 await day.CheckMorningAsync(grains);
                 await day.CheckEveningAsync(grains);
+                await day.CheckRulesAsync(grains, host.Services.GetRequiredService<IStateIndexes>());
+                Console.WriteLine(
+                    "The index has found Bob's cart by its coffee, and the products that he has viewed have expired.");
                 await host.StopAsync();
             }
 

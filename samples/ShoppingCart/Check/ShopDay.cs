@@ -1,3 +1,4 @@
+using Orleans.Replication;
 using ShoppingCart.Grains;
 
 namespace ShoppingCart.Check;
@@ -51,6 +52,17 @@ internal sealed class ShopDay(string run)
         await UntilAsync("the board shows Ada's second order", async () => (await BoardAsync(grains)).Contains(Order(2)));
         await UntilAsync("Bob is reminded of his cart", async () => (await Cart(grains, "bob").LookAsync()).Reminded > 0);
         Expect((await Cart(grains, "ada").LookAsync()).Reminded == 0, "Ada, who has checked out, is not reminded");
+    }
+
+    /// <summary>The index finds the carts by their products, and what Bob has viewed is forgotten.</summary>
+    public async Task CheckRulesAsync(IGrainFactory grains, IStateIndexes indexes)
+    {
+        var visitor = grains.GetGrain<IVisitorGrain>(Customer("bob"));
+        Expect(await visitor.ViewAsync(Tea) is [_], "Bob has viewed one product");
+        var carts = await indexes.FindAsync(ShopRules.CartsByProduct, Coffee).Select(hit => hit.Grain).ToListAsync();
+        Expect(carts.SequenceEqual([Cart(grains, "bob").GetGrainId()]), "only Bob's cart has a coffee");
+        Expect(!await indexes.FindAsync(ShopRules.CartsByProduct, Tea).AnyAsync(), "no cart has a tea");
+        await UntilAsync("the products that Bob has viewed expire", async () => await visitor.ViewedAsync() is []);
     }
 
     private static Task<IReadOnlyList<string>> BoardAsync(IGrainFactory grains) => grains.GetGrain<IBoardGrain>(BoardGrain.Key).OrdersAsync();

@@ -146,7 +146,8 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
                     (options.ConfigurationOptions, options.CreateMultiplexer) = (redis, _ => Task.FromResult((connection.Value, true))));
                 silo.AddRedisGrainStorage(BinaryStorage, builder => builder.Configure<Serializer>((options, serializer) =>
                 {
-                    (options.ConfigurationOptions, options.CreateMultiplexer) = (redis, _ => Task.FromResult((connection.Value, true)));
+                    (options.ConfigurationOptions, options.CreateMultiplexer) =
+                        (redis, _ => Task.FromResult((connection.Value, true)));
                     options.GrainStorageSerializer = new OrleansGrainStorageSerializer(serializer);
                 }));
                 break;
@@ -165,6 +166,8 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
                 });
                 silo.AddRaftGrainStorage(BinaryStorage, builder => builder.Configure<Serializer>(
                     (options, serializer) => options.GrainStorageSerializer = new OrleansGrainStorageSerializer(serializer)));
+                if (Environment.GetEnvironmentVariable(Indexes.Profile.IndexVariable) is not null)
+                    silo.AddStateIndex(Indexes.Profile.ByEmail);
                 if (Shards > 0)
                     silo.AddRaftGrainStorage(ShardSet, options => options.Group = ShardSet);
                 break;

@@ -17,14 +17,16 @@ namespace Orleans.Replication.Benchmarks.Silos;
 internal sealed class StartCommand : Command
 {
     private readonly WorkOption _work = new();
-    private readonly Option<int> _rounds = new("--rounds") { Description = "Starts of each kind.", DefaultValueFactory = _ => 7 };
+    private readonly Option<int> _rounds =
+        new("--rounds") { Description = "Starts of each kind.", DefaultValueFactory = _ => 7 };
     private readonly Option<string?> _serve = new("--serve") { Hidden = true };
 
     public StartCommand() : base("start", "Measures the first answer of a single silo beside plain Orleans.")
     {
         foreach (var option in (Option[])[_work, _rounds, _serve])
             Options.Add(option);
-        SetAction((arguments, stop) => arguments.GetValue(_serve) is { } data ? ServeAsync(data, stop) : RunAsync(arguments, stop));
+        SetAction((arguments, stop) =>
+            arguments.GetValue(_serve) is { } data ? ServeAsync(data, stop) : RunAsync(arguments, stop));
     }
 
     /// <param name="data">The data folder; empty for plain Orleans.</param>
@@ -46,7 +48,8 @@ internal sealed class StartCommand : Command
         using var host = builder.Build();
         await host.StartAsync(cancellationToken);
         var grains = host.Services.GetRequiredService<IGrainFactory>();
-        await (data.Length == 0 ? grains.GetGrain<IRememberingGrain>(0) : (IValueGrain)grains.GetGrain<IAppliedGrain>(0)).Put([1]);
+        await (data.Length == 0 ? grains.GetGrain<IRememberingGrain>(0) : (IValueGrain)grains.GetGrain<IAppliedGrain>(0)).Put(
+            [1]);
         await Console.Out.WriteLineAsync($"{Environment.CpuUsage.TotalTime.Ticks}");
         await host.StopAsync(cancellationToken);
         return 0;
@@ -56,7 +59,8 @@ internal sealed class StartCommand : Command
     {
         var began = Stopwatch.GetTimestamp();
         using var process = Process.Start(
-            new ProcessStartInfo("dotnet", [AnsweringProcess.ThisProgram, "start", "--serve", data]) { RedirectStandardOutput = true })!;
+            new ProcessStartInfo(
+                "dotnet", [AnsweringProcess.ThisProgram, "start", "--serve", data]) { RedirectStandardOutput = true })!;
         var line = await process.StandardOutput.ReadLineAsync(cancellationToken);
         var seconds = Stopwatch.GetElapsedTime(began).TotalSeconds;
         line += await process.StandardOutput.ReadToEndAsync(cancellationToken);
@@ -78,7 +82,8 @@ internal sealed class StartCommand : Command
                 await MeasureAsync("", cancellationToken), await MeasureAsync(data, cancellationToken),
                 await MeasureAsync(data, cancellationToken),
             ]);
-            await Console.Error.WriteLineAsync(string.Join(", ", kinds.Select((kind, i) => $"{kind} {rounds[^1][i].Seconds:F2} s")));
+            await Console.Error.WriteLineAsync(
+                string.Join(", ", kinds.Select((kind, i) => $"{kind} {rounds[^1][i].Seconds:F2} s")));
         }
 
         var result = kinds.Select((kind, i) => new

@@ -33,14 +33,17 @@ internal sealed class ApplicationCalls(IReadOnlyList<(string Name, SiloCluster S
         ILoadTarget[] writes =
         [
             own.Target<ILeasedGrain>("", HotGrains), own.Target<IRememberingGrain>("", HotGrains),
-            own.Target<IUnleasedGrain>("", HotGrains), .. systems.Select(other => other.Silos.Target<IStoredGrain>("", HotGrains)),
+            own.Target<IUnleasedGrain>("", HotGrains),
+            .. systems.Select(other => other.Silos.Target<IStoredGrain>("", HotGrains)),
         ];
         foreach (var target in writes)
             await new ClosedLoop(target, hot).FillAsync(cancellationToken);
         ILoadTarget[] reads =
         [
-            Reading<ILeasedGrain>("ReadLease"), Reading<IRememberingGrain>("ordinary grain"), Reading<IUnleasedGrain>("no lease"),
-            .. systems.Skip(1).Select(other => other.Silos.Target<IStoredGrain>(other.Name, HotGrains, (grain, _) => grain.Load())),
+            Reading<ILeasedGrain>("ReadLease"), Reading<IRememberingGrain>("ordinary grain"), Reading<IUnleasedGrain>(
+                "no lease"),
+            .. systems.Skip(1).Select(
+                other => other.Silos.Target<IStoredGrain>(other.Name, HotGrains, (grain, _) => grain.Load())),
         ];
 
         // Only a state that is read keeps its lease.
@@ -66,9 +69,11 @@ internal sealed class ApplicationCalls(IReadOnlyList<(string Name, SiloCluster S
         {
             var format = isBinary ? "binary" : "JSON";
             if (isWanted("new-grains"))
-                yield return Compare($"new grain, {format}", (grains, _) => EditAsync(grains, Random.Shared.NextInt64(), 3, true));
+                yield return Compare(
+                    $"new grain, {format}", (grains, _) => EditAsync(grains, Random.Shared.NextInt64(), 3, true));
             foreach (var lines in isWanted("orders") ? (int[])[20, 300] : [])
-                yield return Compare($"order of {lines}, {format}", (grains, key) => EditAsync(grains, (lines * load.Keys) + key, lines, false));
+                yield return Compare($"order of {lines}, {format}", (grains, key) =>
+                    EditAsync(grains, (lines * load.Keys) + key, lines, false));
 
             Task EditAsync(IGrainFactory grains, long key, int lines, bool thenDeactivate) => isBinary
                 ? grains.GetGrain<IBinaryOrderGrain>(key).Edit(lines, thenDeactivate)

@@ -70,7 +70,8 @@ public sealed class LeasedGrain([ReplicatedState("value", ReadLease = "00:00:00.
 
 /// <inheritdoc cref="IUnleasedGrain"/>
 [Replicated]
-public sealed class UnleasedGrain([ReplicatedState("value")] IReplicatedState<StoredValue> state) : HotGrain(state), IUnleasedGrain;
+public sealed class UnleasedGrain([ReplicatedState("value")] IReplicatedState<StoredValue> state)
+    : HotGrain(state), IUnleasedGrain;
 
 /// <inheritdoc cref="IRememberingGrain"/>
 public sealed class RememberingGrain([PersistentState("value")] IPersistentState<StoredValue> state)

@@ -1,0 +1,165 @@
+using System.Diagnostics;
+using System.Text;
+using System.Text.Json;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Options;
+using Npgsql;
+using Orleans.Concurrency;
+using Orleans.Configuration;
+using Orleans.Placement;
+using Orleans.Providers;
+using Orleans.Replication.Benchmarks.Growth;
+using Orleans.Replication.Cluster.Administration;
+using Orleans.Replication.Groups;
+using Orleans.Replication.Providers.Storage;
+using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Benchmarks.Indexes;
+
+/// <summary>A state of about 1 KiB as JSON.</summary>
+[GenerateSerializer]
+internal sealed class Profile
+{
+    public const string Indexed = "profile";
+    public const string Plain = "plainprofile";
+
+    /// <summary>Silos with this environment variable declare <see cref="ByEmail"/>.</summary>
+    public const string IndexVariable = "BENCH_INDEX";
+
+    /// <summary>The environment variable with the connection string of PostgreSQL.</summary>
+    public const string DatabaseVariable = "BENCH_POSTGRES";
+
+    public static readonly StateIndex<Profile, string> ByEmail = new("email", Indexed, "state", profile => profile.Email);
+
+    [Id(0)]
+    public string Email { get; set; } = "";
+
+    [Id(1)]
+    public string Notes { get; set; } = "";
+
+    /// <summary>The addresses have another order than the grains.</summary>
+    public static string EmailOf(int key, int change = 0) => $"{(uint)key * 2654435761:x8}.{change:x8}@example.org";
+
+    public static Profile Of(int key, int change = 0)
+    {
+        var notes = new byte[630];
+        Random.Shared.NextBytes(notes);
+        return new() { Email = EmailOf(key, change), Notes = Convert.ToBase64String(notes) };
+    }
+}
+
+internal interface IProfileGrain : IGrainWithStringKey;
+
+/// <summary>Only declares the state that has the index. No measurement activates it.</summary>
+internal sealed class ProfileGrain : Grain<Profile>, IProfileGrain;
+
+/// <summary>
+/// Uses the storage and the indexes of its silo, or PostgreSQL, for any state. See <see cref="IStatesGrain"/>.
+/// </summary>
+internal interface IProfilesGrain : IGrainWithIntegerKey
+{
+    /// <summary>Loads states. Each has the etag <see cref="StatesGrain.FirstETag"/>.</summary>
+    Task Fill(string type, int first, int count);
+
+    /// <returns>The new etag.</returns>
+    Task<string> Write(string type, int key, string etag, int change);
+
+    Task Find(int key);
+
+    /// <summary>Updates a row of PostgreSQL on the condition of its version, as Orleans' provider does.</summary>
+    Task<string> WriteRow(string table, int key, string etag, int change);
+
+    Task FindRow(string table, int key);
+
+    Task Rebuild();
+
+    Task<string> GetPhase();
+
+    Task<bool> IsOnLeader();
+
+    Task<long> GetPeakMebibytes();
+}
+
+/// <inheritdoc cref="IProfilesGrain"/>
+[RandomPlacement, Reentrant]
+internal sealed class ProfilesGrain(
+    IGrainStorage storage, IStateIndexes indexes, IReplicationHost host, IRuleAdministration rules)
+    : Grain, IProfilesGrain
+{
+    private const string Provider = ProviderConstants.DEFAULT_STORAGE_PROVIDER_NAME;
+
+    private static readonly Lazy<NpgsqlDataSource> Database = new(
+        () => NpgsqlDataSource.Create($"{Environment.GetEnvironmentVariable(Profile.DatabaseVariable)};Max Auto Prepare=10"));
+
+    private RaftGroup Group => host.GetGroup(ReplicationGroups.Default);
+
+    public Task Fill(string type, int first, int count) => Task.Run(async () =>
+    {
+        var options = ServiceProvider.GetRequiredService<IOptionsMonitor<RaftGrainStorageOptions>>().Get(Provider);
+        var load = new BulkLoad(new LocalGroupClient(Group), Group.Settings.MaxCommandBytes, TimeProvider.System);
+
+        // The serializer would take half of the time. So only the texts of one record are replaced.
+        var sample = Profile.Of(0);
+        var template = await GrainStateSerializer.WriteAsync(options.GrainStorageSerializer, sample, default);
+        var (email, notes) = (PlaceOf(sample.Email), PlaceOf(sample.Notes));
+        for (var key = first; key < first + count; key++)
+        {
+            var (record, profile) = (template.ToArray(), Profile.Of(key));
+            Encoding.ASCII.GetBytes(profile.Email, record.AsSpan(email));
+            Encoding.ASCII.GetBytes(profile.Notes, record.AsSpan(notes));
+            var loaded = new LoadedRecord(GrainStorageTable.Key(Provider, IdOf(type, key), "state"), record, Version: 1);
+            await load.AddAsync(GrainStorageTable.TableName, loaded, key, default);
+        }
+
+        await load.FlushAsync(default);
+
+        int PlaceOf(string text) => template.Span.IndexOf(Encoding.ASCII.GetBytes(text));
+    });
+
+    public async Task<string> Write(string type, int key, string etag, int change)
+    {
+        var state = new GrainState<Profile>(Profile.Of(key, change), etag);
+        await storage.WriteStateAsync("state", IdOf(type, key), state);
+        return state.ETag!;
+    }
+
+    public async Task Find(int key)
+    {
+        if ((await indexes.FindAsync(Profile.ByEmail, Profile.EmailOf(key)).SingleAsync()).Grain != IdOf(Profile.Indexed, key))
+            throw new InvalidOperationException($"The index has another grain for {key}.");
+    }
+
+    public async Task<string> WriteRow(string table, int key, string etag, int change)
+    {
+        var json = JsonSerializer.Serialize(Profile.Of(key, change));
+        var sql = $"UPDATE {table} SET state = $1::jsonb, version = version + 1 WHERE id = $2 AND "
+            + "version = $3 RETURNING version";
+        return $"{await RunAsync(sql, json, key, int.Parse(etag, System.Globalization.CultureInfo.InvariantCulture))}";
+    }
+
+    public Task FindRow(string table, int key) =>
+        RunAsync($"SELECT id FROM {table} WHERE state->>'Email' = $1", Profile.EmailOf(key));
+
+    public Task Rebuild() => Task.Run(() => rules.AnswerAsync(new() { Rebuild = Profile.ByEmail.Name }, default));
+
+    public Task<string> GetPhase() => Task.Run(async () => (await rules.AnswerAsync(new(), default)).Indexes[0].Phase);
+
+    public Task<bool> IsOnLeader() => Task.FromResult(Group.Role == RaftRole.Leader);
+
+    public Task<long> GetPeakMebibytes()
+    {
+        using var process = Process.GetCurrentProcess();
+        return Task.FromResult(process.PeakWorkingSet64 >> 20);
+    }
+
+    private static GrainId IdOf(string type, int key) => GrainId.Create(type, $"{key:D9}");
+
+    private static async Task<object> RunAsync(string sql, params object[] values)
+    {
+        await using var command = Database.Value.CreateCommand(sql);
+        command.Parameters.AddRange(values.Select(value => new NpgsqlParameter { Value = value }).ToArray());
+        return await command.ExecuteScalarAsync() ?? throw new InvalidOperationException($"No row for: {sql}");
+    }
+}
