@@ -167,6 +167,14 @@ groups:
           summary: "Events of {{ $labels.provider }} wait for a grain class that no silo has."
           description: "Run 'orleans-replication streams'. Correct a slow or failing subscriber, and rewind it to the skipped tokens in the log. Start a silo with an absent class, or release the class. See docs/repair/alarms.md#events-are-not-delivered"
 
+      - alert: ReplicationCheckRules
+        expr: orleans_replication_alarm{check="rules"} > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: An index or an expiry does not work."
+          description: "Run 'orleans-replication indexes' and 'expiry'. Finish the rollout, or correct the named state. See docs/repair/alarms.md#an-index-or-an-expiry-does-not-work"
+
       - alert: ReplicationCheckTasks
         expr: orleans_replication_alarm{check="tasks"} > 0
         for: 2m

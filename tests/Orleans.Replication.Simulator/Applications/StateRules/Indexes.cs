@@ -123,9 +123,9 @@ internal static class Indexes
     public static async Task A_late_step_of_a_build_has_no_effect(Simulation sim)
     {
         var it = await RuledCluster.StartAsync(sim, settings => settings);
-        await Task.WhenAll(Enumerable.Range(0, 600).Select(i => it.WriteAsync($"g{i}", true, i == 599 ? ["x"] : [])));
+        await Task.WhenAll(Enumerable.Range(1000, 1100).Select(i => it.WriteAsync($"g{i}", true, i == 2099 ? ["x"] : [])));
         await it.RollOutAsync(Never);
-        await it.RequireHitsAsync(true, "x:g599");
+        await it.RequireHitsAsync(true, "x:g2099");
         var old = await it.Silos[0].CallAsync(ReadHeaderAsync);
         await it.Silos[0].CallAsync(async services =>
         {
@@ -136,7 +136,7 @@ internal static class Indexes
                 await Task.Delay(1);
             return await group.ProposeAsync(IndexTable.ToCommand(old, IndexTable.StepKind.Fill), default);
         });
-        await it.RequireHitsAsync(true, "x:g599");
+        await it.RequireHitsAsync(true, "x:g2099");
 
         static Task<IndexHeader> ReadHeaderAsync(IServiceProvider services) =>
             services.GetRequiredService<StateIndexes>().FindAsync(VisitorGrain.ReplicatedTags.Name, default);

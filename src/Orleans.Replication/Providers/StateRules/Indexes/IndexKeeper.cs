@@ -19,12 +19,12 @@ internal sealed partial class IndexKeeper(
     /// <summary>
     /// The size of the states in one step. All writes of the group wait while the leader deserializes them.
     /// </summary>
-    private const int StepBytes = 128 << 10;
+    private const int StepBytes = 512 << 10;
 
-    private const int StepRecords = 256;
+    private const int StepRecords = 1024;
 
     /// <summary>A step passes at most this many records of other states.</summary>
-    private const int MaxPassed = 2048;
+    private const int MaxPassed = 4096;
 
     private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(2);
 
@@ -76,7 +76,7 @@ internal sealed partial class IndexKeeper(
     private static List<(byte[] Key, string Problem)> ReadSkipped(RaftGroup group, IndexHeader header, byte[] from) =>
     [
         .. group.GetReader(TableName).ScanRange(header.Keys.Skipped(from), RecordRange.Prefix(header.Keys.Records).End)
-            .Take(Math.Clamp(group.Settings.MaxCommandBytes >> 12, 1, StepRecords / 4))
+            .Take(Math.Clamp(group.Settings.MaxCommandBytes >> 12, 1, 64))
             .Select(row => (row.Key[header.Keys.PrefixBytes..].ToArray(), FieldReader.Record(row.Value.Value).Text())),
     ];
 
