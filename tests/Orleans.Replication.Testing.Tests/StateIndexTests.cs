@@ -46,6 +46,35 @@ public sealed class StateIndexTests
         Assert.Equal(0, await cluster.Client.GetGrain<IMemberGrain>("a").GetSharedAge());
     }
 
+    [Fact]
+    [Trait("Takes", "long")]
+    public async Task A_slow_selector_stops_neither_a_load_nor_the_indexing_of_its_states()
+    {
+        const int States = 40;
+        var slow = new StateIndex<Member, int>("slow", "member", "shared", member =>
+        {
+            Thread.Sleep(150);
+            return member.Age;
+        });
+        await using var cluster = Build(silo => silo.AddStateIndex(slow));
+        await cluster.DeployAsync();
+        var services = cluster.Silos[0].ServiceProvider;
+        var indexes = services.GetRequiredService<IStateIndexes>();
+        Assert.Empty((await indexes.QueryAsync(slow, new(), Stop)).Hits);
+        byte[] value = [1, .. services.GetRequiredService<Serialization.Serializer>().SerializeToArray(new Member())];
+        var records = Enumerable.Range(0, States).Select(
+            i => new Raft.Model.LoadedRecord(Groups.States.StateKey.Encode(GrainId.Create("member", $"{i}"), "shared"), value));
+
+        // All selectors together take longer than a command may.
+        await services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default)
+            .ProposeAsync(Raft.Model.LoadTable.Load("states", [.. records]), Stop);
+
+        IndexPage<int> page;
+        while ((page = await indexes.QueryAsync(slow, new() { AllowPartial = true }, Stop)).IsPartial)
+            await Task.Delay(100, Stop);
+        Assert.Equal(States, page.Hits.Count);
+    }
+
     [Theory]
     [InlineData("MemberGrain", "stored", "does not have. The class UserGrain has the type 'user'")]
     [InlineData("member", "Stored", "Its states are: items, shared, stored.")]

@@ -27,8 +27,11 @@ internal static class RulesText
         PeriodSeconds = new TimeSpan(rule.PeriodTicks).TotalSeconds,
         Shorter = rule.ShorterTicks == 0
             ? null
-            : new { PeriodSeconds = new TimeSpan(rule.ShorterTicks).TotalSeconds,
-                AppliesInSeconds = new TimeSpan(rule.ShorterInTicks).TotalSeconds },
+            : new
+            {
+                PeriodSeconds = new TimeSpan(rule.ShorterTicks).TotalSeconds,
+                AppliesInSeconds = new TimeSpan(rule.ShorterInTicks).TotalSeconds
+            },
         rule.Deleted,
         Problem = rule.Problem.Length > 0 ? rule.Problem : null,
     };

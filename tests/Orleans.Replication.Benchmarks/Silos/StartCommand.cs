@@ -60,7 +60,8 @@ internal sealed class StartCommand : Command
         var began = Stopwatch.GetTimestamp();
         using var process = Process.Start(
             new ProcessStartInfo(
-                "dotnet", [AnsweringProcess.ThisProgram, "start", "--serve", data]) { RedirectStandardOutput = true })!;
+                "dotnet", [AnsweringProcess.ThisProgram, "start", "--serve", data])
+            { RedirectStandardOutput = true })!;
         var line = await process.StandardOutput.ReadLineAsync(cancellationToken);
         var seconds = Stopwatch.GetElapsedTime(began).TotalSeconds;
         line += await process.StandardOutput.ReadToEndAsync(cancellationToken);

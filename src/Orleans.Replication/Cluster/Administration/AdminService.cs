@@ -79,8 +79,11 @@ internal sealed partial class AdminService(
         if (request.Streams is not null)
             return new AdminResponse { Streams = streams is null ? new() : await streams.DescribeAsync(cancellationToken).ConfigureAwait(false) };
         if (request.Rules is { KindCase: RulesRequest.KindOneofCase.None } && rules is not null)
-            return new AdminResponse { Rules = await rules.AnswerAsync(request.Rules, cancellationToken).ConfigureAwait(
-                false) };
+            return new AdminResponse
+            {
+                Rules = await rules.AnswerAsync(request.Rules, cancellationToken).ConfigureAwait(
+                false)
+            };
         if (request.Data is not null && data is not null)
             return new AdminResponse { Data = await data.AnswerAsync(call, request.Data, cancellationToken).ConfigureAwait(false) };
         if (request.Move is not { Action: MoveAction.Show })
@@ -128,8 +131,11 @@ internal sealed partial class AdminService(
                 return Done();
             case AdminRequest.KindOneofCase.Rules when rules is not null:
                 call.MayHaveChanged = request.Rules.Query is null;
-                return new AdminResponse { Rules = await rules.AnswerAsync(request.Rules, cancellationToken).ConfigureAwait(
-                    false) };
+                return new AdminResponse
+                {
+                    Rules = await rules.AnswerAsync(request.Rules, cancellationToken).ConfigureAwait(
+                    false)
+                };
             case AdminRequest.KindOneofCase.Time:
                 var time = request.Time.Ticks == 0 ? DateTimeOffset.UtcNow : new DateTimeOffset(request.Time.Ticks, TimeSpan.Zero);
                 await manager.SetTimeAsync(group, time, cancellationToken).ConfigureAwait(false);

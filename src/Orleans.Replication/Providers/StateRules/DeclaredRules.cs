@@ -87,7 +87,8 @@ internal sealed class DeclaredRules
             request.GrainClass.IsGenericType ? request.GrainClass.GetGenericTypeDefinition() : request.GrainClass)
             ? new(Find(subject, TypeOf(request.GrainClass), request.StateName), request.Period)
             : throw new ReplicationConfigurationException(
-                $"{subject} names a type that is not a grain class of this silo. Name the class, not its interface.");
+                $"{subject} names a type that is not a grain class of this silo. Name the class, "
+                + "not its interface. Recipes cannot expire.");
     }
 
     private GrainType TypeOf(Type grainClass) => _services.GetRequiredService<GrainTypeResolver>().GetGrainType(grainClass);

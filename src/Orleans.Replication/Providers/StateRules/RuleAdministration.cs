@@ -48,8 +48,11 @@ internal sealed class RuleAdministration(
     private static FoundGrain Describe(IndexHit<object?> hit) => new()
     {
         Key = JsonSerializer.Serialize(hit.Key, KeyFormat),
-        Grain = new() { Type = ByteString.CopyFrom(hit.Grain.Type.AsSpan()),
-            Key = ByteString.CopyFrom(hit.Grain.Key.AsSpan()) },
+        Grain = new()
+        {
+            Type = ByteString.CopyFrom(hit.Grain.Type.AsSpan()),
+            Key = ByteString.CopyFrom(hit.Grain.Key.AsSpan())
+        },
     };
 
     private async Task<IndexHeader> FindAsync(RaftGroup main, string name, CancellationToken cancellationToken) =>

@@ -50,7 +50,7 @@ internal sealed class StoredStateAccess<TState>(
         var fits = found.Owner is { } owner
             ? found.Expected is not null && owner.Grain.Type == source.GrainType && owner.Name == source.StateName
             : OldKeys.Fit(format, found.Key, _mapping) is not null;
-        return fits ? $"The row {id.Key} of a former store still waits for its grain, which takes it at its next call." : null;
+        return fits ? $"The row {id.Key} of a former store still waits for its grain. If that lasts, call the grain." : null;
     }
 
     public override async Task PlaceAsync(byte[] key, CancellationToken cancellationToken)

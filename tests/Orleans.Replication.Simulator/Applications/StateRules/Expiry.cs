@@ -112,6 +112,35 @@ internal static class Expiry
     }
 
     [Scenario]
+    public static async Task A_longer_period_protects_at_once_against_a_shorter_one(Simulation sim)
+    {
+        var it = await RuledCluster.StartAsync(sim, settings => settings with { Expiry = Seconds(4), Silos = 1 });
+        await sim.Delay(Seconds(5));
+        await it.RollOutAsync(TimeSpan.FromHours(1));
+        await it.WriteAsync("a", false);
+        await sim.Delay(Seconds(2));
+        await it.RollOutAsync(Seconds(3));
+        await sim.Delay(Seconds(30));
+        sim.Require(await it.ExistsAsync("a", false), "The hour was forgotten.");
+    }
+
+    [Scenario]
+    public static async Task A_migrated_state_expires_although_its_grain_is_never_called(Simulation sim)
+    {
+        var it = await RuledCluster.StartAsync(sim, settings => settings with { Store = StorePhase.Before });
+        await it.WriteAsync("with/slash", false);
+
+        // An index would give the row to its grain too.
+        await it.World.Deployment.RestartAsync(it.World.Settings with
+        {
+            Store = StorePhase.MovingIn,
+            More = silo => silo.ExpireState<VisitorGrain>(VisitorGrain.Stored, Declarations.Short),
+        });
+        await it.RequireAsync(() => it.RunAsync("expiry"), "1 deleted");
+        sim.Require(!await it.ExistsAsync("with/slash", false), "The row has brought the state back.");
+    }
+
+    [Scenario]
     public static async Task Migrated_states_expire_on_full_disks_and_only_they_leave_a_record(Simulation sim)
     {
         var it = await RuledCluster.StartAsync(sim, settings => settings with { Store = StorePhase.Before });

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
@@ -18,7 +19,13 @@ internal sealed partial class ExpiryKeeper(
     private static readonly TimeSpan MinTick = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan MaxTick = TimeSpan.FromMinutes(1);
 
+    /// <summary>How soon a longer period of another silo ends a tick.</summary>
+    private static readonly TimeSpan Glance = TimeSpan.FromSeconds(1);
+
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.StateRules);
+
+    /// <summary>The problem of the last sweep of each group and rule. Its alarm lasts until the next one.</summary>
+    private readonly ConcurrentDictionary<(string Group, string Rule), string?> _leftOver = [];
 
     public IEnumerable<RuleJob> JobsOf(RaftGroup group) =>
         own.Expiries.Where(rule => Belongs(rule, group)).Select(rule => rule.State.Source)
@@ -73,18 +80,22 @@ internal sealed partial class ExpiryKeeper(
             return obstacle is null && (decides || decided is not null) ? new(period) { Gate = GateOf(group, source) } : null;
         }
 
+        // A longer period is stored at once, because only the stored one protects against a later, shorter one.
+        if (decides && period > clock.Period)
+            return clock.With(period);
         obstacle ??= places.FindObstacle(source);
         if (obstacle is null && clock.ExpiredBelow(period) is var version && version > clock.Swept && HasStates(rule, group))
         {
             var result = await sweep.RunAsync(
                 group, rule.State, version, clock.Gate, MayDelete, cancellationToken).ConfigureAwait(false);
             clock = clock with { Swept = result.IsComplete ? version : clock.Swept, Deleted = clock.Deleted + result.Deleted };
-            obstacle = result.Problem;
+            _leftOver[(group.Name, rule.Id)] = result.Problem;
         }
 
-        report(obstacle);
+        report(obstacle ?? _leftOver.GetValueOrDefault((group.Name, rule.Id)));
         var tick = Math.Clamp(rule.Period.Ticks / (2 * ExpiryClock.MarksPerPeriod), MinTick.Ticks, MaxTick.Ticks);
-        await Task.Delay(new TimeSpan(tick), time, cancellationToken).ConfigureAwait(false);
+        for (; tick > 0 && silos.LongestOf(rule) <= period; tick -= Glance.Ticks)
+            await Task.Delay(new TimeSpan(Math.Min(tick, Glance.Ticks)), time, cancellationToken).ConfigureAwait(false);
         var next = (decides ? clock : clock.With(period)).After(time.GetElapsedTime(began), GateOf(group, source));
         if (!decides)
             return next;

@@ -67,7 +67,7 @@ internal sealed partial class ExpirySweep(
                 await Task.Yield();
             }
 
-            return new(deleted, IsComplete: true);
+            return new(deleted, IsComplete: true, await PlaceRowsAsync(group, state, cancellationToken).ConfigureAwait(false));
         }
         catch (Exception error) when (RuleJobs.MayPass(error))
         {
@@ -82,6 +82,43 @@ internal sealed partial class ExpirySweep(
 
     private static EntryId EntryOf(StateSource source, in ScannedRecord record) =>
         new(source.Provider, source.GrainOf(record.Key.Span), source.StateName);
+
+    /// <summary>Gives the waiting rows of a former store their records, so that their period starts.</summary>
+    /// <returns>A problem if a row stays, because its grain is not certain.</returns>
+    private static async Task<string?> PlaceRowsAsync(RaftGroup group, DeclaredState state, CancellationToken cancellationToken)
+    {
+        if (state.Source.RowsPrefix is not { } prefix)
+            return null;
+        var (client, problem) = (new LocalGroupClient(group), default(string));
+        var scan = new RecordScan(state.Source.Layout.Table, [RecordRange.Prefix(prefix)]);
+        await foreach (var page in scan.RunByPagesAsync(client, cancellationToken).ConfigureAwait(false))
+        {
+            var waiting = page.Records.Where(
+                row => state.Access.DescribeWaiting(row.Key.Span, new(row.Value, row.Version)) is not null);
+            foreach (var rows in waiting.Select(row => row.Key.ToArray()).Chunk(BatchStates))
+                problem = (await Task.WhenAll(rows.Select(PlaceAsync)).ConfigureAwait(false)).Max() ?? problem;
+            await Task.Yield();
+        }
+
+        return problem;
+
+        async Task<string?> PlaceAsync(byte[] key)
+        {
+            try
+            {
+                await state.Access.PlaceAsync(key, cancellationToken).ConfigureAwait(false);
+            }
+            catch (ReplicationDiskFullException)
+            {
+                // The next sweep tries again.
+            }
+
+            return await client.FindAsync(scan.Table, key, cancellationToken).ConfigureAwait(false) is { } row
+                && state.Access.DescribeWaiting(key, row) is { } text
+                ? $"{text} It cannot expire before that."
+                : null;
+        }
+    }
 
     private async Task NotifyAsync(List<EntryId> changed)
     {
@@ -144,5 +181,5 @@ internal sealed partial class ExpirySweep(
     private partial void LogInterrupted(Exception exception, StateSource state, string group);
 }
 
-/// <param name="Problem">Why the sweep has ended early, if an operator must know it.</param>
+/// <param name="Problem">What an operator must know: why the sweep has ended early, or what it has left.</param>
 internal readonly record struct SweepResult(long Deleted, bool IsComplete, string? Problem = null);

@@ -136,7 +136,7 @@ internal sealed partial class IndexKeeper(
     /// <summary>Goes through the skipped records once. Only those that can be indexed now cause a write.</summary>
     private async Task RetryAsync(
         RaftGroup group, IndexHeader header, DeclaredIndex declared, Action<string?> report,
-            CancellationToken cancellationToken)
+        CancellationToken cancellationToken)
     {
         // Behind a closed gate, a large state arrives in parts.
         var sample = header.Source.Sample;
@@ -149,11 +149,17 @@ internal sealed partial class IndexKeeper(
             var rows = page.Where(one => header.Source.IsRow(one.Key) && places.FindObstacle(header.Source) is null);
             await Task.WhenAll(rows.Select(row => declared.State.Access.PlaceAsync(row.Key, cancellationToken)))
                 .ConfigureAwait(false);
-            var repaired = page.ConvertAll(one => one.Key).FindAll(
-                key => SelectedRecord.In(states, key).Select(declared).Problem is null);
-            if (repaired.Count > 0)
-                await StepAsync(group, () => ToCommand(header, StepKind.Retry, default, repaired), cancellationToken)
-                    .ConfigureAwait(false);
+            var repaired = page.Where(one => one.Problem == Selection.Deferred.Problem
+                || SelectedRecord.In(states, one.Key).Select(declared).Problem is null).Select(one => one.Key).ToList();
+            for (var done = 0; done < repaired.Count;)
+            {
+                var step = ToCommand(header, StepKind.Retry, default, repaired.Skip(done));
+                if (await StepAsync(group, () => step, cancellationToken).ConfigureAwait(
+                    false) is not { Status: CommandStatus.Ok } result)
+                    return;
+                done += (int)FieldReader.Record(result.Payload).Int64();
+            }
+
             if (repaired.Count == page.Count)
                 continue;
             report(Describe());

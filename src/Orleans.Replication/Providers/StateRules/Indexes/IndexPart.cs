@@ -45,9 +45,9 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
             _ when header.Id != index.Id => new(null, [], $"Group '{group.Name}' has another index with this name."),
             { Phase: IndexPhase.Ready } => new(header, positions, gap),
             { Phase: IndexPhase.Building } => new(
-                header, positions, $"It is being built: group '{group.Name}' has done {header.Done} states. Retry later."),
+                header, positions, $"It is being built: group '{group.Name}' has read {header.Done} records. Retry later."),
             _ => new(header, [],
-                $"Group '{group.Name}' has dropped it. It is built again once all silos with replicas declare it."),
+                $"Group '{group.Name}' erases it, for a rebuild or after a rollback. It returns if all silos declare it."),
         };
     }
 }

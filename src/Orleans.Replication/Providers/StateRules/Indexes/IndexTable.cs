@@ -11,7 +11,7 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// The indexes of a group (SAFETY 29). The leader derives their entries from the stored bytes, in the command or the load
 /// that changes a state. Its own commands are the steps of the <see cref="IndexKeeper"/>.
 /// </summary>
-internal sealed class IndexTable(DeclaredRules own)
+internal sealed class IndexTable(DeclaredRules own, TimeProvider time)
     : ProviderTable<IndexTable.Step>(TableName), IVersionedTable, ICompanionTable, IRestrictedTable, ISpaceUser
 {
     public const string TableName = "indexes";
@@ -21,6 +21,14 @@ internal sealed class IndexTable(DeclaredRules own)
 
     private const int MaxErased = 1024;
     private const string CacheKey = "kept";
+
+    /// <summary>After this time a step ends early, because all writes of the group wait for its selectors.</summary>
+    private static readonly TimeSpan MaxStepTime = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>
+    /// After this time a load leaves its other states to the keeper. The leader would refuse a much longer one.
+    /// </summary>
+    private static readonly TimeSpan MaxLoadTime = TimeSpan.FromMilliseconds(250);
 
     /// <summary>The numbers are sent between silos.</summary>
     internal enum StepKind : byte
@@ -33,7 +41,7 @@ internal sealed class IndexTable(DeclaredRules own)
         /// </summary>
         Fill = 2,
 
-        /// <summary>Indexes skipped records again.</summary>
+        /// <summary>Indexes skipped records again. The answer is the number of those that are done.</summary>
         Retry = 3,
 
         Drop = 4,
@@ -76,6 +84,7 @@ internal sealed class IndexTable(DeclaredRules own)
         if (KeptIn(command) is not [_, ..] kept)
             return;
         var mayRefuse = !command.IsLoad && !command.Ticket.Span.SequenceEqual(UnindexableStateException.CopyTicket.Span);
+        var began = command.IsLoad ? time.GetTimestamp() : 0;
         foreach (var key in command.ChangedKeys)
         {
             SelectedRecord? record = null;
@@ -90,7 +99,10 @@ internal sealed class IndexTable(DeclaredRules own)
                     continue;
                 }
 
-                var selection = (record ??= SelectedRecord.In(command.Records, key)).Select(declared);
+                record ??= SelectedRecord.In(command.Records, key);
+                var selection = command.IsLoad && record.Exists && time.GetElapsedTime(began) > MaxLoadTime
+                    ? Selection.Deferred
+                    : record.Select(declared);
                 if (mayRefuse && selection.Refusal is { } refusal)
                     throw refusal;
                 Update(header, key.Span, selection, command.Open());
@@ -100,6 +112,9 @@ internal sealed class IndexTable(DeclaredRules own)
 
     public ValueTask<string?> FindForbiddenAsync(RaftGroup group, Command command, CancellationToken cancellationToken) =>
         new("change an index");
+
+    public override string Describe(in Command command) =>
+        $"the selector of index '{System.Text.Encoding.UTF8.GetString(command.Key.Span.TrimStart((byte)0))}'";
 
     public override void NameRecords(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload, INeededRecords needed)
     {
@@ -134,10 +149,10 @@ internal sealed class IndexTable(DeclaredRules own)
                 state.Put(context.Key, IndexHeader.Decode(context.Key, command.Data, 0).Encode());
                 context.Cache.Clear();
                 return CommandOutcome.Ok();
-            case (StepKind.Fill, IndexPhase.Building) or (StepKind.Retry, IndexPhase.Ready) when FindOwn(
-                header!) is { } declared:
-                Fill(header!, declared, command, context, state);
-                return CommandOutcome.Ok();
+            case (StepKind.Fill, IndexPhase.Building) or (StepKind.Retry, IndexPhase.Ready)
+                when FindOwn(header!) is { } declared:
+                return CommandOutcome.Ok(
+                    FieldWriter.Record().Int64(Fill(header!, declared, command, context, state)).ToArray());
             case (StepKind.Drop, not null):
                 Drop(header!, state, context.Cache);
                 return CommandOutcome.Ok();
@@ -172,24 +187,6 @@ internal sealed class IndexTable(DeclaredRules own)
         }
 
         return keys is [.., var last] ? last.ToArray() : [];
-    }
-
-    private static void Fill(
-        IndexHeader header, DeclaredIndex declared, in Step step, in CommandContext context, IStateTransaction index)
-    {
-        var states = context.OtherTables!.Open(header.Source.Layout.Table);
-        var (budget, done) = (BudgetOf(context), 0);
-        for (; done < step.Records.Count && budget > 0; done++)
-        {
-            var record = SelectedRecord.In(states, step.Records[done]);
-            budget -= Update(header, record.Key, record.Select(declared), index);
-        }
-
-        if (step.Kind != StepKind.Fill)
-            return;
-        var next = done < step.Records.Count ? step.Records[done] : step.Data;
-        var phase = next.IsEmpty ? IndexPhase.Ready : IndexPhase.Building;
-        index.Put(context.Key, (header with { Phase = phase, Done = header.Done + done, Next = next }).Encode());
     }
 
     /// <summary>Makes the records of a state agree with a selection. Writes nothing if they do.</summary>
@@ -227,6 +224,26 @@ internal sealed class IndexTable(DeclaredRules own)
         else
             index.Put(reverseKey, reverse);
         return bytes;
+    }
+
+    /// <returns>The number of records that are done; at least one, if there is any.</returns>
+    private int Fill(
+        IndexHeader header, DeclaredIndex declared, in Step step, in CommandContext context, IStateTransaction index)
+    {
+        var states = context.OtherTables!.Open(header.Source.Layout.Table);
+        var (budget, began, done) = (BudgetOf(context), time.GetTimestamp(), 0);
+        for (; done < step.Records.Count && (done == 0 || (budget > 0 && time.GetElapsedTime(began) < MaxStepTime)); done++)
+        {
+            var record = SelectedRecord.In(states, step.Records[done]);
+            budget -= Update(header, record.Key, record.Select(declared), index);
+        }
+
+        if (step.Kind != StepKind.Fill)
+            return done;
+        var next = done < step.Records.Count ? step.Records[done] : step.Data;
+        var phase = next.IsEmpty ? IndexPhase.Ready : IndexPhase.Building;
+        index.Put(context.Key, (header with { Phase = phase, Done = header.Done + done, Next = next }).Encode());
+        return done;
     }
 
     private DeclaredIndex? FindOwn(IndexHeader header) => Array.Find(own.Indexes, index => index.Id == header.Id);

@@ -17,6 +17,9 @@ internal readonly record struct Selection(IReadOnlyList<byte[]> Keys, string? Pr
     /// </summary>
     private const int MaxBytes = 8 << 10;
 
+    /// <summary>For a state whose selector has not run yet.</summary>
+    public static Selection Deferred { get; } = new([], "A large load has left it to be indexed in the background.");
+
     /// <summary>Refuses a write with this state; null if the fault is not the writer's.</summary>
     public UnindexableStateException? Refusal { get; private init; }
 
@@ -83,9 +86,11 @@ internal sealed class SelectedRecord(ReadOnlyMemory<byte> key, StateRecord recor
 
     public ReadOnlySpan<byte> Key => key.Span;
 
+    public bool Exists => record.Version != 0;
+
     public Selection Select(DeclaredIndex index)
     {
-        if (record.Version == 0)
+        if (!Exists)
             return new([]);
         var (source, access) = (index.State.Source, index.State.Access);
         if (source.IsRow(Key))
