@@ -17,7 +17,8 @@ internal static class StateRuleBreaks
     [
         new("index: loads are not followed", typeof(IndexTable), nameof(IndexTable.Follow), nameof(OnlyCommands), World),
         new("index: former entries stay", typeof(Selection), nameof(Selection.Decode), nameof(NoFormerKeys), World),
-        new("index: a leader without it keeps it", typeof(IndexTable), "Drop", nameof(OnlyByTheKeeper), World),
+        new("index: a leader without it keeps it", typeof(IndexTable), "Drop", nameof(OnlyByTheKeeper),
+            Of(nameof(Indexes.A_leader_without_the_declaration_drops_the_index_with_its_first_write))),
         new("index: queries ignore the phase", typeof(IndexHeader), nameof(IndexHeader.Phase), nameof(ReadyForQueries),
             Of(nameof(Indexes.A_late_step_of_a_build_has_no_effect))),
         new("index: queries ignore gates", typeof(RecordScan), "RequireSubject", nameof(Nothing),
