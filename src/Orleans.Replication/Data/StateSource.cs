@@ -43,7 +43,7 @@ internal sealed class StateSource
     public byte[]? RowsPrefix { get; }
 
     /// <summary>A key for which a group refuses reads if, and only if, it refuses those of these states.</summary>
-    public RecordName Sample => new(Layout.Table, FieldWriter.Key().Rest(Prefix).Bytes([]).Bytes(_name).ToKey());
+    public RecordName Sample => new(Provider, Layout.Table, FieldWriter.Key().Rest(Prefix).Bytes([]).Bytes(_name).ToKey());
 
     public static StateSource Read(ref FieldReader reader) => new(reader.Text(), reader.Text(), reader.Text());
 

@@ -3,6 +3,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Model;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Groups;
@@ -106,6 +107,22 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
                     throw new ReplicationUnavailableException($"{error.Message} This silo must read the catalog first. Nothing was written.");
                 await Task.Delay(RetryDelay, time, cancellationToken).ConfigureAwait(false);
             }
+        }
+    }
+
+    /// <summary>
+    /// For a reader that has found a group by the catalog alone. Checks that the grains of this silo would use that group too.
+    /// </summary>
+    /// <exception cref="ReplicationConfigurationException">They would refuse, or use another one.</exception>
+    public void RequireHome(string provider, GrainType grainType, string group)
+    {
+        var (view, place) = (_view, sets.SetOf(group) ?? group);
+        if (view.Conflicts.FirstOrDefault(conflict => conflict.Blocks(provider, place, grainType)) is { } blocking)
+            throw new ReplicationConfigurationException($"Nothing was read. {blocking}");
+        if (view.Catalog.PlaceOf(provider) != place)
+        {
+            throw new ReplicationConfigurationException($"The data of '{provider}' is not in '{place}'. Retry in a moment.")
+                .WithCode((int)RefusalCode.Moving);
         }
     }
 

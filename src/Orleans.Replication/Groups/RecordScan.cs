@@ -130,7 +130,7 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
 
     private void RequireSubject(RaftGroup group)
     {
-        if (Subject is var (table, key))
+        if (Subject is var (_, table, key))
             FenceTable.Of(group)?.RequireHere(table, key.Span);
     }
 
@@ -147,8 +147,9 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     }
 }
 
-/// <summary>Names a record of any table.</summary>
-internal readonly record struct RecordName(string Table, ReadOnlyMemory<byte> Key);
+/// <summary>Names a record of a provider.</summary>
+/// <param name="Provider">The provider's name in the catalog.</param>
+internal readonly record struct RecordName(string Provider, string Table, ReadOnlyMemory<byte> Key);
 
 /// <summary>A part of the answer to a <see cref="RecordScan"/>.</summary>
 /// <param name="Records">The records, sorted by key.</param>

@@ -35,7 +35,9 @@ internal static class AccessScans
                 ValuesAfter = paged.ValuesAfter,
                 SmallBytes = paged.SmallBytes,
                 PastFences = paged.PastFences && isMember,
-                Subject = paged.SubjectTable.Length > 0 ? new(paged.SubjectTable, paged.SubjectKey.Memory) : null,
+                Subject = paged.SubjectTable.Length > 0
+                    ? new(paged.SubjectProvider, paged.SubjectTable, paged.SubjectKey.Memory)
+                    : null,
             };
             await foreach (var page in scan.RunAsync(group, cancellationToken).ConfigureAwait(false))
                 await send(new AccessResponse { Scan = Encode(page) }).ConfigureAwait(false);

@@ -27,7 +27,8 @@ internal sealed class AccessService(
     KnownSets sets,
     IOptions<ClusterOptions> cluster,
     TimeProvider time,
-    IServedShards? shards = null)
+    IServedShards? shards = null,
+    DataRoutes? routes = null)
     : RpcService<AccessRequest, AccessResponse>
 {
     private const int MaxHeldCommands = 8;
@@ -90,6 +91,8 @@ internal sealed class AccessService(
                 return null;
             case AccessRequest.KindOneofCase.Scan:
                 var isMember = request.Scan.Paged is not null && IsMember(call.Peer);
+                if (request.Scan.Paged is { SubjectProvider: [_, ..] provider })
+                    routes?.RequireHome(provider, grainType: default, group.Name);
                 using (shards?.Keep(group.Name))
                     await AccessScans.RunAsync(group, request.Scan, isMember, SendAsync, cancellationToken).ConfigureAwait(false);
                 return null;

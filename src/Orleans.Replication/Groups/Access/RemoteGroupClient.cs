@@ -125,8 +125,12 @@ internal sealed class RemoteGroupClient(
             Ranges = { scan.Ranges.Select(Encode) },
             Paged = new() { ValuesAfter = scan.ValuesAfter, SmallBytes = scan.SmallBytes, PastFences = scan.PastFences },
         };
-        if (scan.Subject is var (table, key))
-            (request.Paged.SubjectTable, request.Paged.SubjectKey) = (table, UnsafeByteOperations.UnsafeWrap(key));
+        if (scan.Subject is var (provider, table, key))
+        {
+            (request.Paged.SubjectProvider, request.Paged.SubjectTable) = (provider, table);
+            request.Paged.SubjectKey = UnsafeByteOperations.UnsafeWrap(key);
+        }
+
         await foreach (var reply in access.StreamAsync(group, request, cancellationToken).ConfigureAwait(false))
             yield return AccessScans.Decode(reply);
     }

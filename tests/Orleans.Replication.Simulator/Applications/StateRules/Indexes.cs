@@ -183,6 +183,20 @@ internal static class Indexes
     }
 
     [Scenario]
+    public static async Task A_query_fails_while_the_catalog_names_a_wrong_place(Simulation sim)
+    {
+        var it = await RuledCluster.StartAsync(sim, settings => settings with { Expiry = Never });
+        await it.WriteAsync("a", false, "x");
+        await it.RequireHitsAsync(false, "x:a");
+        await it.World.Terminal.RequireAsync($"catalog set storage/Default {Settings.Group}");
+        await sim.Delay(Seconds(3));
+        await it.RequireAsync(async () => await it.ShowAsync(false), "Nothing was read");
+        await it.RequireAsync(() => it.RunAsync("indexes find stored-tags"), "Nothing was read");
+        await it.World.Terminal.RequireAsync("catalog set storage/Default default");
+        await it.RequireAsync(async () => await it.ShowAsync(false), "x:a");
+    }
+
+    [Scenario]
     public static async Task A_row_of_a_former_store_that_waits_for_its_grain_fails_queries(Simulation sim)
     {
         var it = await RuledCluster.StartAsync(

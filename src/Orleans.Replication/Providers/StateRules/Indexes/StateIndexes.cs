@@ -132,6 +132,7 @@ internal sealed class StateIndexes(DataRoutes routes, StatePlaces places, TimePr
         var groups = places.GroupsOf(index.Source).Select(routes.ClientOf).ToList();
         if (groups.Count == 0)
             throw Incomplete(index.Name, $"The catalog lacks '{index.Source.Provider}'.");
+        routes.RequireHome(index.Source.Provider, index.Source.GrainType, groups[0].Name);
 
         // A waiting row and its state can be in different shards. One read could miss both while the grain takes the row.
         if (groups.Count > 1 && MoveMark.In(routes, index.Source.Provider).Exists)
