@@ -116,12 +116,13 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
     /// <exception cref="ReplicationConfigurationException">They would refuse, or use another one.</exception>
     public void RequireHome(string provider, GrainType grainType, string group)
     {
-        var (view, place) = (_view, sets.SetOf(group) ?? group);
+        var view = _view;
+        var place = view.Catalog.PlaceOf(provider) ?? "";
         if (view.Conflicts.FirstOrDefault(conflict => conflict.Blocks(provider, place, grainType)) is { } blocking)
             throw new ReplicationConfigurationException($"Nothing was read. {blocking}");
-        if (view.Catalog.PlaceOf(provider) != place)
+        if (!ShardSets.GroupsOf(place, view.Catalog.CountOf(place)).Contains(group))
         {
-            throw new ReplicationConfigurationException($"The data of '{provider}' is not in '{place}'. Retry in a moment.")
+            throw new ReplicationConfigurationException($"The data of '{provider}' is not in '{group}'. Retry in a moment.")
                 .WithCode((int)RefusalCode.Moving);
         }
     }
