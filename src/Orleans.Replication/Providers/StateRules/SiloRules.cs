@@ -1,4 +1,5 @@
 using System.Text.Json;
+using Microsoft.Extensions.DependencyInjection;
 using Orleans.Metadata;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
@@ -26,9 +27,14 @@ internal sealed record PublishedRules(string[] Indexes, Dictionary<string, TimeS
 }
 
 /// <summary>What the active silos with replicas declare.</summary>
-internal sealed class SiloRules(ISiloStatusOracle oracle, IClusterManifestProvider manifests)
+/// <param name="services">Has Orleans' view of the silos. A host without indexes and rules never asks for it.</param>
+internal sealed class SiloRules(IServiceProvider services)
 {
     public const int SinceVersion = 5;
+
+    private ISiloStatusOracle Oracle => field ??= services.GetRequiredService<ISiloStatusOracle>();
+
+    private IClusterManifestProvider Manifests => field ??= services.GetRequiredService<IClusterManifestProvider>();
 
     /// <summary>Says what an index waits for in a group; null if it may be built.</summary>
     public string? FindObstacle(RaftGroup group, DeclaredIndex index) =>
@@ -58,13 +64,13 @@ internal sealed class SiloRules(ISiloStatusOracle oracle, IClusterManifestProvid
     }
 
     private string NameOf(SiloAddress silo) =>
-        oracle.TryGetSiloName(silo, out var name) ? $"{name} ({silo.Endpoint})" : $"{silo.Endpoint}";
+        Oracle.TryGetSiloName(silo, out var name) ? $"{name} ({silo.Endpoint})" : $"{silo.Endpoint}";
 
     /// <returns>The rules are null for a silo whose manifest has not arrived.</returns>
     private IEnumerable<(SiloAddress Address, PublishedRules? Rules)> Read() =>
-        from silo in oracle.GetApproximateSiloStatuses(onlyActive: true).Keys.Union([oracle.SiloAddress]).Order()
-        let manifest = silo.Equals(oracle.SiloAddress)
-            ? manifests.LocalGrainManifest : manifests.Current.Silos.GetValueOrDefault(silo)
+        from silo in Oracle.GetApproximateSiloStatuses(onlyActive: true).Keys.Union([Oracle.SiloAddress]).Order()
+        let manifest = silo.Equals(Oracle.SiloAddress)
+            ? Manifests.LocalGrainManifest : Manifests.Current.Silos.GetValueOrDefault(silo)
         let json = manifest?.Grains.Values.Select(grain => grain.Properties.GetValueOrDefault(PublishedRules.Property))
             .FirstOrDefault(value => value is not null)
         where manifest is null || json is not null
