@@ -24,7 +24,7 @@
 #                                                         queue that as many items have passed through; then writes, reads and the memory of a silo with 200,000 and
 #                                                         2,000,000 grain states of 1 KiB. About 8 minutes, and 20 GB of disk
 #   build/bench.sh indexes [--states N] [--rounds N]      queries, writes and builds of an index with 100,000 and a million states of 1 KiB, beside PostgreSQL
-#                                                         with an index on a JSON member. About 12 minutes, and 10 GB of disk
+#                                                         with an index on a JSON member. About 15 minutes, and 10 GB of disk
 #   build/bench.sh churn [--cycles N...] [--callers N]    what a silo keeps after 10,000 and 100,000 cycles of short-lived grains with all kinds of data: records,
 #                                                         the size of a backup, the heap, and the time of reads
 #   build/bench.sh transports [--quick] [--json FILE] [--bytes N]

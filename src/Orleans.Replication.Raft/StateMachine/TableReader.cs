@@ -195,6 +195,17 @@ internal sealed class TableTransaction(StateStore store, StateBatch batch, byte[
         batch.Set(full, null);
     }
 
+    /// <summary>
+    /// Writes or deletes a record that has no value, without reading it. The log then says that there was no record
+    /// before, so no replica reads it either. Use it only in a table that ignores <see cref="RecordChange"/>.
+    /// </summary>
+    public void SetUnread(ReadOnlySpan<byte> key, bool exists)
+    {
+        byte[] full = [.. prefix, .. key];
+        _before.TryAdd(full, null);
+        batch.Set(full, exists ? RecordFormat.Encode(_commandIndex, []) : null);
+    }
+
     private StoredValue? Find(ReadOnlySpan<byte> key)
     {
         var length = prefix.Length + key.Length;

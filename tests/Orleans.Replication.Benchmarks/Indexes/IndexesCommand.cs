@@ -19,7 +19,7 @@ internal sealed class IndexesCommand : Command
     private readonly Option<int> _states =
         new("--states") { Description = "The smaller number of states.", DefaultValueFactory = _ => 100_000 };
     private readonly Option<int> _rounds =
-        new("--rounds") { Description = "Rounds of each comparison.", DefaultValueFactory = _ => 5 };
+        new("--rounds") { Description = "Rounds of each comparison.", DefaultValueFactory = _ => 9 };
     private readonly List<Row> _rows = [];
 
     public IndexesCommand() : base("indexes", "Measures an index of states, beside PostgreSQL.")
@@ -102,17 +102,20 @@ internal sealed class IndexesCommand : Command
             small.Queries($"{few:N0} states", few), large.Queries($"{many:N0} states", many),
             none.Queries($"PostgreSQL, {few:N0}", few, "few"), none.Queries($"PostgreSQL, {many:N0}", many, "many"),
         ];
+
+        // The first queries after a load make the silos merge their new files.
+        await queries[1].RunAsync(ProfileCluster.Callers, TimeSpan.FromSeconds(25), stop);
         await CompareAsync("queries/s, 64 callers", queries, ProfileCluster.Callers, rounds, stop);
         await CompareAsync("queries/s, 1 caller", queries, 1, rounds, stop);
         var (besideSmall, besideLarge) =
             (small.Writes("other states", Profile.Plain, few), large.Writes("other states", Profile.Plain, few));
         await CompareAsync(
-            "writes/s, 64 callers",
-            [
-                none.Writes("no index in the cluster", Profile.Plain, few), besideSmall, small.Writes(
-                    "indexed, same key", Profile.Indexed, few),
-                none.Writes("PostgreSQL, same key", "few", few),
-            ],
+            "writes/s, 64 callers, without an index",
+            [none.Writes("no index in the cluster", Profile.Plain, few), besideSmall],
+            ProfileCluster.Callers, 2 * rounds, stop);
+        await CompareAsync(
+            "writes/s, 64 callers, same keys",
+            [besideSmall, small.Writes("indexed", Profile.Indexed, few), none.Writes("PostgreSQL", "few", few)],
             ProfileCluster.Callers, rounds, stop);
         await CompareAsync(
             "writes/s, 64 callers, new keys",

@@ -210,12 +210,14 @@ internal sealed class IndexTable(DeclaredRules own, TimeProvider time)
             index.Delete(keys.Skipped(state));
         }
 
+        // The reverse record says which entries exist. Reading them too would cost each replica a block from the disk.
+        var entries = (TableTransaction)index;
         foreach (var key in before.Except(selection.Keys, ByteKeyComparer.Instance))
-            index.Delete(keys.Entry(IndexKeys.PositionOf(key, header.Source.GrainKeyOf(state))));
+            entries.SetUnread(keys.Entry(IndexKeys.PositionOf(key, header.Source.GrainKeyOf(state))), exists: false);
         foreach (var key in selection.Keys.Except(before, ByteKeyComparer.Instance))
         {
             var entry = keys.Entry(IndexKeys.PositionOf(key, header.Source.GrainKeyOf(state)));
-            index.Put(entry, []);
+            entries.SetUnread(entry, exists: true);
             bytes += entry.Length + ChangeBytes;
         }
 
