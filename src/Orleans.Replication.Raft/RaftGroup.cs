@@ -15,8 +15,8 @@ using Orleans.Replication.Raft.Wire;
 namespace Orleans.Replication.Raft;
 
 /// <summary>
-/// A replicated state on this member and its peers. Every replica applies the same commands in the same order, each exactly once. A command is acknowledged only when it is on the
-/// disks of a majority.
+/// A replicated state on this member and its peers. The leader runs each command once, and every replica stores the same
+/// results in the same order. A command is acknowledged only when it is on the disks of a majority.
 /// </summary>
 public sealed partial class RaftGroup
 {

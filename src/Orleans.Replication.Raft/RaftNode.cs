@@ -7,6 +7,7 @@ using Orleans.Replication.Raft.Log;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.Replica;
 using Orleans.Replication.Raft.Rules;
+using Orleans.Replication.Raft.Runtime;
 using Orleans.Replication.Raft.Serving;
 using Orleans.Replication.Raft.Storage;
 using Orleans.Replication.Raft.Wire;
@@ -89,6 +90,7 @@ public sealed class RaftNode : IAsyncDisposable
             ObjectDisposedException.ThrowIf(_stopped, this);
             if (_started)
                 return;
+            RocksDbLibrary.Require();
             Format1Guard.RefuseAny(_options.DataDirectory);
             EngineFields.Require();
             _logs.FolderVersion.Open(_groups.Values.Select(group => group.NewestVersion).DefaultIfEmpty(ClusterVersions.Newest).Max());

@@ -38,7 +38,7 @@ internal static class IdentityFile
                 ?? throw new IdentityFileException(
                     path, "is damaged or does not contain an Ed25519 key. Restore it from a backup, or use another file.");
         }
-        catch (NotSupportedException error) when (bytes is not null)
+        catch (NotSupportedException error) when (bytes is not null && error is not PlatformNotSupportedException)
         {
             throw new IdentityFileException(
                 path,
@@ -152,8 +152,19 @@ internal static class IdentityFile
         }
         finally
         {
-            if (Directory.Exists(directory))
-                File.Delete(temporary);
+            TryDelete(temporary);
+        }
+    }
+
+    private static void TryDelete(string temporary)
+    {
+        try
+        {
+            File.Delete(temporary);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // Its folder is missing, or a virus scanner reads it on Windows. There it has a key that nobody uses.
         }
     }
 

@@ -52,9 +52,21 @@ public sealed class PeerIdentity : IDisposable
     public static PeerIdentity FromSeed(ReadOnlySpan<byte> seed)
     {
         var exportable = new KeyCreationParameters { ExportPolicy = KeyExportPolicies.AllowPlaintextExport };
-        return Key.TryImport(SignatureAlgorithm.Ed25519, seed, KeyBlobFormat.RawPrivateKey, out var key, exportable)
-            ? new PeerIdentity(key!)
-            : throw new FormatException($"An Ed25519 seed has {SeedBytes} bytes.");
+        try
+        {
+            return Key.TryImport(SignatureAlgorithm.Ed25519, seed, KeyBlobFormat.RawPrivateKey, out var key, exportable)
+                ? new PeerIdentity(key!)
+                : throw new FormatException($"An Ed25519 seed has {SeedBytes} bytes.");
+        }
+        catch (PlatformNotSupportedException error)
+        {
+            // Each peer needs an identity first, so this is the first use of the library.
+            var needs = OperatingSystem.IsWindows() ? "Install the Microsoft Visual C++ Redistributable (VCRUNTIME140.dll). " : "";
+            throw new PlatformNotSupportedException(
+                $"The native library libsodium cannot be loaded. {needs}Check that the application was published for this "
+                + "system, and was copied with all its files.",
+                error);
+        }
     }
 
     /// <summary>

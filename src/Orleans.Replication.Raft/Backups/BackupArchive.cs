@@ -154,7 +154,8 @@ internal sealed class BackupArchive
     private static async Task<RaftVerification> InScratchAsync(
         string? scratch, Action<RaftVerification, string>? inspect, Func<string, Task<BackupFile.Unpacked>> unpack)
     {
-        var folder = Path.Combine(scratch ?? Path.GetTempPath(), "orleans-replication-verify-" + Guid.NewGuid().ToString("N"));
+        // The name is short, because RocksDB cannot open a path of more than 259 characters on Windows.
+        var folder = Path.Combine(scratch ?? Path.GetTempPath(), $"verify-{Guid.NewGuid().ToString("N")[^12..]}");
         PrivateFile.CreateFolder(folder);
         try
         {
@@ -164,7 +165,7 @@ internal sealed class BackupArchive
         }
         finally
         {
-            Directory.Delete(folder, recursive: true);
+            HeldFiles.DeleteFolder(folder);
         }
     }
 

@@ -50,7 +50,7 @@ internal static class BackupFile
         }
         catch
         {
-            File.Delete(unfinished);
+            HeldFiles.Delete(unfinished);
             throw;
         }
     }
@@ -78,7 +78,7 @@ internal static class BackupFile
         }
         finally
         {
-            File.Delete(unfinished);
+            HeldFiles.Delete(unfinished);
         }
     }
 

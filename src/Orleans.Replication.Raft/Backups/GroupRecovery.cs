@@ -50,7 +50,7 @@ internal sealed class GroupRecovery(HeldFolder folder, IReadOnlyList<string> clu
         }
         finally
         {
-            Directory.Delete(making, recursive: true);
+            HeldFiles.DeleteFolder(making);
         }
     }
 

@@ -37,7 +37,7 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
     public static void DeleteWorkFolders(string dataDirectory)
     {
         foreach (var folder in Directory.GetDirectories(dataDirectory, WorkPrefix + "*"))
-            Directory.Delete(folder, recursive: true);
+            HeldFiles.DeleteFolder(folder);
     }
 
     public async Task<RaftRestoreResult> RunAsync(CancellationToken cancellationToken)
@@ -67,7 +67,7 @@ internal sealed class GroupRestore(string path, RaftRestoreOptions options)
         finally
         {
             if (Directory.Exists(making))
-                Directory.Delete(making, recursive: true);
+                HeldFiles.DeleteFolder(making);
         }
     }
 

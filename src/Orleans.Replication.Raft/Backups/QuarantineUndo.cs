@@ -44,7 +44,7 @@ internal static class QuarantineUndo
             throw Refusal($"'{mark}' does not name a quarantine folder.");
         if (StoredPath.Exists(quarantine))
             MoveBack(quarantine, folder);
-        File.Delete(mark);
+        HeldFiles.Delete(mark);
         DurableFile.SyncFolder(folder.Path);
         return quarantine;
     }
@@ -112,9 +112,9 @@ internal static class QuarantineUndo
     private static void DeleteUnused(HeldFolder folder)
     {
         foreach (var path in new[] { folder.State, folder.Snapshots }.Where(Directory.Exists))
-            Directory.Delete(path, recursive: true);
+            HeldFiles.DeleteFolder(path);
         DurableFile.SyncFolder(folder.Path);
-        File.Delete(folder.Members);
+        HeldFiles.Delete(folder.Members);
     }
 
     private static void MoveBack(string quarantine, HeldFolder folder)
@@ -134,8 +134,8 @@ internal static class QuarantineUndo
             DurableFile.SyncFolder(folder.Path);
         }
 
-        File.Delete(Path.Combine(quarantine, Quarantine.ReasonName));
-        Directory.Delete(quarantine);
+        HeldFiles.Delete(Path.Combine(quarantine, Quarantine.ReasonName));
+        HeldFiles.DeleteFolder(quarantine, recursive: false);
     }
 
     private static RaftStorageException Refusal(string reason) => new($"Nothing was changed. {reason}");

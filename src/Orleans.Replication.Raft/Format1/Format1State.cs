@@ -43,7 +43,7 @@ internal static class Format1State
             foreach (var file in Directory.GetFiles(folder))
                 Renames.MoveFile(file, Path.Combine(old, Path.GetFileName(file)));
             Convert(old, position, folder, cancellationToken);
-            Directory.Delete(old, recursive: true);
+            HeldFiles.DeleteFolder(old);
             return null;
         }
         catch (RaftStorageException e)

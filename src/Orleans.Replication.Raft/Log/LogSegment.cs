@@ -200,7 +200,7 @@ internal sealed class LogDisk(string folder) : ILogDisk
 
     public void Delete(long number)
     {
-        File.Delete(PathOf(number));
+        HeldFiles.Delete(PathOf(number));
         DurableFile.SyncFolder(folder);
     }
 

@@ -103,7 +103,7 @@ internal sealed record MembershipFacts
     /// <inheritdoc cref="RaftOptions.MaxMembers"/>
     public int MaxMembers { get; init; } = RaftOptions.DefaultMaxMembers;
 
-    /// <summary>The id of the leader. It keeps its vote if another voter can give it up as well.</summary>
+    /// <summary>The id of the leader. If one of several voters must become a learner, another one is chosen.</summary>
     public string? Leader { get; init; }
 
     public ZoneRule Zones { get; init; } = ZoneRule.None;

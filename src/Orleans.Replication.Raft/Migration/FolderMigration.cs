@@ -46,7 +46,7 @@ internal static class FolderMigration
         catch
         {
             // A part of the backups could be mistaken for all of them.
-            written.ForEach(group => File.Delete(group.File));
+            written.ForEach(group => HeldFiles.Delete(group.File));
             throw;
         }
         finally

@@ -97,7 +97,7 @@ internal sealed class GroupMigration
         }
         finally
         {
-            Directory.Delete(scratch, recursive: true);
+            HeldFiles.DeleteFolder(scratch);
         }
     }
 

@@ -131,6 +131,7 @@ internal sealed partial class GroupReplica : IAsyncDisposable
             ("disk space", new DiskWatch(options, Disk, State, _snapshotTaker, retention, Loan, Engine, logger, checks).RunAsync),
             ("return of space", _space.RunAsync),
             ("flush of deletions", new DeletionFlush(State, time).RunAsync),
+            ("early merge", new EarlyMerge(State, time).RunAsync),
             ("divergence", _divergence.RunAsync),
             ("holds", new HoldExpiry(options, Engine, Proposer, logger, time).RunAsync),
         ];

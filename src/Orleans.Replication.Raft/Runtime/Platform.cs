@@ -13,6 +13,9 @@ internal class Platform
 
     public static Platform Current { get; set; } = new();
 
+    /// <summary>True if a timer of a millisecond can take 16.</summary>
+    public virtual bool HasCoarseTimers => OperatingSystem.IsWindows();
+
     /// <summary>Returns unpredictable bytes, for ids and salts.</summary>
     public virtual byte[] RandomBytes(int count) => RandomNumberGenerator.GetBytes(count);
 

@@ -95,7 +95,7 @@ internal sealed class ArrivingSnapshot : IDisposable
         if (partial is null)
             CloseFile();
         foreach (var file in Directory.EnumerateFiles(_folder).Where(path => !names.Contains(Path.GetFileName(path)) && Path.GetFileName(path) != partial?.Name).ToList())
-            File.Delete(file);
+            HeldFiles.Delete(file);
         foreach (var gone in _complete.Keys.Where(name => !names.Contains(name)).ToList())
             _complete.Remove(gone);
         _announced = announced;
@@ -148,7 +148,7 @@ internal sealed class ArrivingSnapshot : IDisposable
         if (_announced.Checksum != 0 && checksum != announced.Checksum)
         {
             CloseFile();
-            File.Delete(PathOf(announced));
+            HeldFiles.Delete(PathOf(announced));
             return $"after this part, the checksum of '{announced.Name}' is wrong, so the whole file must be sent again";
         }
 
@@ -160,7 +160,7 @@ internal sealed class ArrivingSnapshot : IDisposable
         {
             // A second flush would prove nothing (SAFETY 9). The whole file must be sent again.
             CloseFile();
-            File.Delete(PathOf(announced));
+            HeldFiles.Delete(PathOf(announced));
             throw;
         }
 

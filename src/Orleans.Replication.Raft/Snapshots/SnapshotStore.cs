@@ -49,7 +49,7 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
         foreach (var candidate in Directory.EnumerateDirectories(folder).ToList())
         {
             if (Path.GetFileName(candidate).StartsWith(UnfinishedPrefix, StringComparison.Ordinal))
-                Directory.Delete(candidate, recursive: true);
+                HeldFiles.DeleteFolder(candidate);
             else if (long.TryParse(Path.GetFileName(candidate), NumberStyles.None, CultureInfo.InvariantCulture, out var index))
                 Find(candidate, index);
             else if (Path.GetFileName(candidate).Split(GivenUpPrefix) is ["", var number]
@@ -104,7 +104,7 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
             var taken = Finish(unfinished, position.Index, position.Term, parts);
             Use(taken);
             foreach (var mark in Directory.GetDirectories(_folder, GivenUpPrefix + "*"))
-                Directory.Delete(mark, recursive: true);
+                HeldFiles.DeleteFolder(mark);
 
             // Delete older snapshots at once, even if the log does not use the new one yet. Their old files use disk space.
             Reclaim(taken.Index);
@@ -113,7 +113,7 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
         finally
         {
             if (Directory.Exists(unfinished))
-                Directory.Delete(unfinished, recursive: true);
+                HeldFiles.DeleteFolder(unfinished);
         }
     }
 
@@ -138,7 +138,7 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
         if (state.FlushedIndex < snapshot.Index)
             return false;
         if (Directory.Exists(mark) && !snapshot.IsDamaged)
-            Directory.Delete(mark, recursive: true);
+            HeldFiles.DeleteFolder(mark);
         lock (_gate)
         {
             if (snapshot != _current || snapshot.IsDamaged || _leases.ContainsKey(snapshot.Index))
@@ -223,7 +223,7 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
                 // A snapshot that a crash leaves half deleted would count as damage.
                 var unfinished = BeginUnfinished();
                 Renames.Move(folder, unfinished);
-                Directory.Delete(unfinished, recursive: true);
+                HeldFiles.DeleteFolder(unfinished);
             }
         }
     }
@@ -274,7 +274,7 @@ internal sealed partial class SnapshotStore : IAsyncDisposable
         SnapshotManifest.Of(_group, index, term, parts).Write(unfinished);
         var final = Path.Combine(_folder, index.ToString("D20", CultureInfo.InvariantCulture));
         if (Directory.Exists(final))
-            Directory.Delete(final, recursive: true);
+            HeldFiles.DeleteFolder(final);
         DurableFile.RenameFolder(unfinished, final);
         return new CheckpointSnapshot(final, index, term, parts);
     }

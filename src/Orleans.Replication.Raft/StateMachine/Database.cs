@@ -76,6 +76,9 @@ internal sealed class Database
     /// </summary>
     public Action<long>? Skipped { get; set; }
 
+    /// <summary>Called with the bytes that a scan has read from files, beyond what its records need.</summary>
+    public Action<long>? ReadInVain { get; set; }
+
     /// <exception cref="RaftStorageException">RocksDB cannot open the folder.</exception>
     /// <param name="folder">The path of the database.</param>
     /// <param name="failed">Called after every failed read or write.</param>
@@ -170,7 +173,7 @@ internal sealed class Database
         try
         {
             if (_isReplaced)
-                Directory.Delete(_folder, recursive: true);
+                HeldFiles.DeleteFolder(_folder);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
@@ -282,7 +285,7 @@ internal sealed class Database
         }
         finally
         {
-            File.Delete(file);
+            HeldFiles.Delete(file);
         }
     }
 
@@ -345,7 +348,8 @@ internal sealed class Database
             using var checkpoint = _rocks.Checkpoint();
             using var work = DiskWork.Begin(folder, UnwrittenBytes + FileBytes, isOfDatabase: true); // RocksDB may copy all files.
             using var path = new DatabasePath(folder);
-            Native.Instance.rocksdb_checkpoint_create(checkpoint.Handle, path.Handle, log_size_for_flush: 0);
+            HeldFiles.Outlast(
+                () => Native.Instance.rocksdb_checkpoint_create(checkpoint.Handle, path.Handle, log_size_for_flush: 0));
         }
         catch (RocksDbException e)
         {
@@ -375,18 +379,12 @@ internal sealed class Database
 
     /// <summary>Sets whether RocksDB merges files automatically. A merge needs additional disk space for its result.</summary>
     /// <returns>False if the disk is full, because RocksDB saves this option to disk.</returns>
-    public bool TryAllowCompaction(bool allowed)
-    {
-        try
-        {
-            _rocks.SetOptions([new("disable_auto_compactions", allowed ? "false" : "true")]);
-            return true;
-        }
-        catch (RocksDbException)
-        {
-            return false;
-        }
-    }
+    public bool TryAllowCompaction(bool allowed) => TrySet("disable_auto_compactions", allowed ? "false" : "true");
+
+    /// <summary>Sets whether two new files are merged already, or only <see cref="FilesBeforeMerge"/>.</summary>
+    /// <inheritdoc cref="TryAllowCompaction" path="/returns"/>
+    public bool TryMergeEarly(bool isEarly) =>
+        TrySet("level0_file_num_compaction_trigger", (isEarly ? 2 : FilesBeforeMerge).ToString(CultureInfo.InvariantCulture));
 
     /// <summary>True after <see cref="Discard"/>.</summary>
     public bool IsReplaced => _isReplaced;
@@ -440,21 +438,32 @@ internal sealed class Database
             options.SetIterateUpperBound(end);
         if (isBackwards)
             options.SetIterateLowerBound(first.ToArray());
-        var (skipped, records) = (SkippedDeletions.Begin(), 0L);
+        var (cost, records, bytes) = (ScanCost.Begin(), 0L, 0L);
         try
         {
             using var iterator = _rocks.NewIterator(readOptions: options);
             _ = isBackwards ? iterator.SeekToLast() : iterator.Seek(first.Span);
             for (; iterator.Valid(); _ = isBackwards ? iterator.Prev() : iterator.Next(), records++)
-                yield return new(iterator.Key(), iterator.Value());
+            {
+                var (key, value) = (iterator.Key(), iterator.Value());
+                bytes += key.Length + value.Length;
+                yield return new(key, value);
+            }
+
             RequireReadToEnd(iterator);
         }
         finally
         {
             // The options own the memory of the bound.
             GC.KeepAlive(options);
-            if (skipped.Count is var deletions && deletions > records)
+            var (deletions, blocks) = cost.Count;
+            if (deletions > records)
                 Skipped?.Invoke(deletions);
+
+            // Even after a merge, a scan reads a block in each of a few levels. Its records fill only a part of theirs.
+            const int Levels = 3;
+            if (((blocks - Levels) * DatabaseFiles.BlockBytes) - (2 * bytes) is > 0 and var wasted)
+                ReadInVain?.Invoke(wasted);
         }
     }
 
@@ -477,6 +486,19 @@ internal sealed class Database
         Native.Instance.rocksdb_pinnableslice_value(value, out nuint length);
         Native.Instance.rocksdb_pinnableslice_destroy(value);
         return (long)length;
+    }
+
+    private bool TrySet(string option, string value)
+    {
+        try
+        {
+            _rocks.SetOptions([new(option, value)]);
+            return true;
+        }
+        catch (RocksDbException)
+        {
+            return false;
+        }
     }
 
     private void BeginWrite(DiskAccess access)
@@ -519,7 +541,7 @@ internal sealed class Database
         try
         {
             ManifestFile.RequireWhole(folder);
-            return open();
+            return HeldFiles.Outlast(open);
         }
         catch (RocksDbException e)
         {

@@ -78,6 +78,6 @@ internal static class DatabaseCopy
         using (var copy = RocksDb.OpenReadOnly(new DbOptions().SetInfoLogLevel(InfoLogLevel.Fatal), folder, errorIfLogFileExists: false))
             used = [.. copy.GetLiveFileNames().Select(name => Path.GetFileName(name))];
         foreach (var table in Directory.GetFiles(folder, "*.sst").Where(path => !used.Contains(Path.GetFileName(path))))
-            File.Delete(table);
+            HeldFiles.Delete(table);
     }
 }

@@ -7,7 +7,7 @@ namespace Orleans.Replication.Raft.StateMachine;
 internal static unsafe class DatabaseFiles
 {
     /// <summary>RocksDB's default. It ends a file only after a whole block.</summary>
-    private const long BlockBytes = 4 << 10;
+    public const long BlockBytes = 4 << 10;
 
     private static readonly TimeSpan CheckInterval = TimeSpan.FromMilliseconds(10);
 

@@ -69,6 +69,9 @@ internal sealed class StateStore : IDisposable
     /// <inheritdoc cref="Database.Skipped"/>
     public Action<long>? Skipped { get; set; }
 
+    /// <inheritdoc cref="Database.ReadInVain"/>
+    public Action<long>? ReadInVain { get; set; }
+
     /// <summary>True if a read or a write has failed.</summary>
     public bool HasFailed { get; private set; }
 
@@ -110,7 +113,7 @@ internal sealed class StateStore : IDisposable
         }
 
         DeleteOtherGenerations(folder, generation);
-        File.Delete(Path.Combine(folder, ImportName));
+        HeldFiles.Delete(Path.Combine(folder, ImportName));
         return new StateStore(folder, generation, limits);
     }
 
@@ -281,6 +284,9 @@ internal sealed class StateStore : IDisposable
         }
     }
 
+    /// <inheritdoc cref="Database.TryMergeEarly"/>
+    public bool TryMergeEarly(bool isEarly) => Ask(database => database.TryMergeEarly(isEarly));
+
     /// <summary>Opens the database again, if it has stopped merging files, if there is enough space, and if no other thread uses it. A failure is reported to <see cref="Failed"/>.</summary>
     public void ResumeMerging()
     {
@@ -338,7 +344,7 @@ internal sealed class StateStore : IDisposable
         var next = _generation + 1;
         var target = GenerationFolder(_folder, next);
         if (Directory.Exists(target))
-            Directory.Delete(target, recursive: true);
+            HeldFiles.DeleteFolder(target);
         DurableFile.CopyFolder(checkpoint, target);
         var position = Database.ReadPosition(target);
         DurableFile.WriteText(Path.Combine(_folder, PointerName), next.ToString(CultureInfo.InvariantCulture));
@@ -396,6 +402,7 @@ internal sealed class StateStore : IDisposable
         _mayCompact = Limits.AllowsAutomatic(DiskSpace.FreeIn(_folder) ?? long.MaxValue, bytes);
         var database = Database.Open(path, OnFailed, _mayCompact, Limits);
         database.Skipped = deletions => Skipped?.Invoke(deletions);
+        database.ReadInVain = bytes => ReadInVain?.Invoke(bytes);
         return database;
     }
 
@@ -490,7 +497,7 @@ internal sealed class StateStore : IDisposable
     {
         var current = GenerationFolder(folder, generation);
         foreach (var other in Directory.EnumerateDirectories(folder).Where(path => path != current).ToList())
-            Directory.Delete(other, recursive: true);
+            HeldFiles.DeleteFolder(other);
     }
 }
 

@@ -33,7 +33,7 @@ internal static class BackupCopies
         try
         {
             if (Directory.Exists(copy))
-                Directory.Delete(copy, recursive: true);
+                HeldFiles.DeleteFolder(copy);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

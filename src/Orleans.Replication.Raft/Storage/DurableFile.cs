@@ -61,7 +61,7 @@ internal static class DurableFile
     /// <summary>Flushes the content of a file.</summary>
     public static void SyncFile(string path)
     {
-        using var file = new FileStream(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
+        using var file = HeldFiles.Outlast(() => new FileStream(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite));
         DiskWork.Flush(file);
     }
 
@@ -83,7 +83,7 @@ internal static class DurableFile
         }
         catch (IOException)
         {
-            File.Delete(target);
+            HeldFiles.Delete(target);
             throw;
         }
     }
@@ -108,12 +108,14 @@ internal static partial class PrivateFile
     /// <summary>Creates a file for writing. Deletes an existing file with this name first, because it would keep its mode.</summary>
     public static FileStream Create(string path, int bufferBytes = 4096, FileOptions options = FileOptions.None, long reservedBytes = 0)
     {
-        File.Delete(path);
+        HeldFiles.Delete(path);
         var settings = new FileStreamOptions { Mode = FileMode.CreateNew, Access = FileAccess.Write, Share = FileShare.None, BufferSize = bufferBytes, Options = options };
         settings.PreallocationSize = reservedBytes;
         if (!OperatingSystem.IsWindows())
             settings.UnixCreateMode = FileMode600;
-        return new FileStream(path, settings);
+
+        // On Windows, a deleted file can keep its name until its last reader has closed it.
+        return HeldFiles.Outlast(() => new FileStream(path, settings));
     }
 
     /// <summary>Creates a folder if it does not exist. An existing folder keeps its mode.</summary>

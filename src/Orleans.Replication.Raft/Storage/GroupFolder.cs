@@ -382,7 +382,7 @@ internal sealed class GroupFolder : IDisposable
     public static void DeleteRemoved(string dataDirectory)
     {
         foreach (var removed in Directory.EnumerateDirectories(GroupsIn(dataDirectory), PathNames.RemovedMark + "*").ToList())
-            Directory.Delete(removed, recursive: true);
+            HeldFiles.DeleteFolder(removed);
     }
 
     /// <summary>Returns the path of a group's folder.</summary>

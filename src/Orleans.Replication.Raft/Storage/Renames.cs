@@ -37,13 +37,13 @@ internal static partial class Renames
         _ => @"\\?\" + path,
     };
 
-    private static void MoveOnWindows(string source, string target, uint flags)
+    private static void MoveOnWindows(string source, string target, uint flags) => HeldFiles.Outlast(() =>
     {
         if (MoveFileEx(Extended(Path.GetFullPath(source)), Extended(Path.GetFullPath(target)), flags | WriteThrough))
             return;
         var (result, reason) = (Marshal.GetHRForLastWin32Error(), Marshal.GetLastPInvokeErrorMessage());
         throw new IOException($"'{source}' cannot be renamed to '{target}': {reason}", result);
-    }
+    });
 
     [LibraryImport("kernel32", EntryPoint = "MoveFileExW", SetLastError = true, StringMarshalling = StringMarshalling.Utf16)]
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]

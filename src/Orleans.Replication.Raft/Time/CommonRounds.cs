@@ -1,3 +1,5 @@
+using Orleans.Replication.Raft.Runtime;
+
 namespace Orleans.Replication.Raft.Time;
 
 /// <summary>
@@ -132,6 +134,10 @@ internal sealed class CommonRounds : IDisposable
     /// <summary>Sets the timer for the next round, if it is worth waiting for more commands. The last round has ended.</summary>
     private bool TryWaitForCallers()
     {
+        // The wait would cost much more than a larger entry saves.
+        if (Platform.Current.HasCoarseTimers)
+            return false;
+
         // If load makes the rounds of several groups slower, fewer and larger entries save more time than the wait costs.
         var underLoad = IsShared ? _duration - _shortest : TimeSpan.Zero;
         var normal = _withoutWait > 0 ? TimeSpan.Zero : _duration / 2;

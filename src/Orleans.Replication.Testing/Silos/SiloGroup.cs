@@ -1,6 +1,7 @@
 using System.Runtime.CompilerServices;
 using System.Security.Cryptography;
 using Orleans.Configuration;
+using Orleans.Replication.Raft.Storage;
 using Orleans.TestingHost;
 
 namespace Orleans.Replication.Testing.Silos;
@@ -172,7 +173,8 @@ internal sealed class SiloGroup(Func<int> initialSilos)
     {
         try
         {
-            _folder?.Delete(recursive: true);
+            if (_folder is not null)
+                HeldFiles.DeleteFolder(_folder.FullName);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {

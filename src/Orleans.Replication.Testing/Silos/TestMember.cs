@@ -4,6 +4,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Testing.Silos;
 
@@ -101,9 +102,9 @@ internal sealed class TestMember
     public void DeleteData()
     {
         foreach (var folder in Directory.GetDirectories(Folder))
-            Directory.Delete(folder, recursive: true);
+            HeldFiles.DeleteFolder(folder);
         foreach (var file in Directory.GetFiles(Folder).Where(file => Path.GetFileName(file) != KeyFile))
-            File.Delete(file);
+            HeldFiles.Delete(file);
     }
 
     /// <summary>Describes the member for an error message.</summary>

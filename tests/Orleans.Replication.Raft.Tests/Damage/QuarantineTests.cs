@@ -109,12 +109,13 @@ public sealed class QuarantineTests
         var bytes = File.ReadAllBytes(file);
         bytes[bytes.Length / 2] ^= 1;
         File.WriteAllBytes(file, bytes);
-        using var state = StateStore.Open(folder);
+        var state = StateStore.Open(folder);
         var failures = new List<Exception>();
         state.Failed = failures.Add;
         Assert.True(Assert.Throws<RaftStorageException>(() => state.Scan(table).Count()).IsDamage);
         Assert.Single(failures);
         Assert.True(Assert.Throws<RaftStorageException>(() => Enumerable.Range(0, 1000).Select(i => state.Get((byte[])[.. table, .. Encoding.UTF8.GetBytes(i.ToString("D4", System.Globalization.CultureInfo.InvariantCulture))])).Count(value => value is not null)).IsDamage);
+        state.Dispose();
         Directory.Delete(folder, recursive: true);
     }
 }

@@ -38,7 +38,7 @@ public sealed class DeletionFlushTests
 
     private static (int Records, long Skipped) Scan(RaftGroup group)
     {
-        var skipped = SkippedDeletions.Begin();
-        return (group.GetReader("kv").Scan(default).Count(), skipped.Count);
+        var skipped = ScanCost.Begin();
+        return (group.GetReader("kv").Scan(default).Count(), skipped.Count.Deletions);
     }
 }

@@ -10,7 +10,11 @@ public sealed class CommonRoundsTests : IDisposable
     private readonly FakeTimeProvider _time = new();
     private readonly CommonRounds _rounds;
 
-    public CommonRoundsTests() => _rounds = new CommonRounds(_time);
+    public CommonRoundsTests()
+    {
+        Assert.SkipWhen(OperatingSystem.IsWindows(), "Rounds do not wait for callers there. The simulator has that case.");
+        _rounds = new CommonRounds(_time);
+    }
 
     public void Dispose() => _rounds.Dispose();
 

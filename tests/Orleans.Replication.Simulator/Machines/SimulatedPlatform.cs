@@ -17,6 +17,8 @@ internal sealed class SimulatedPlatform(Simulation sim) : Platform
 
     private Scheduler Scheduler => sim.Scheduler;
 
+    public override bool HasCoarseTimers => Scheduler.Running.TimerNanoseconds > 1_000_000;
+
     public override byte[] RandomBytes(int count)
     {
         var bytes = new byte[count];

@@ -35,7 +35,11 @@ internal sealed class SimProcess(Scheduler scheduler, int number, Clock clock, M
     public bool IsPaused { get; private set; }
 
     /// <summary>The virtual time of the next timer, in nanoseconds.</summary>
-    public long? NextTimer => IsDead || IsPaused || RuntimeHooks.NextTimer(timers) is not { } due ? null : clock.When(due);
+    public long? NextTimer => IsDead || IsPaused || RuntimeHooks.NextTimer(timers) is not { } due ? null
+        : (clock.When(due) + TimerNanoseconds - 1) / TimerNanoseconds * TimerNanoseconds;
+
+    /// <summary>Timers fire only at multiples of this time. Windows has 15.625 ms.</summary>
+    public long TimerNanoseconds { get; set; } = 1;
 
     /// <summary>Runs a function in this process. The caller continues in its own process.</summary>
     /// <exception cref="ProcessKilledException">This process was killed before the function ended.</exception>

@@ -56,6 +56,43 @@ internal static class RoundTrips
         int Depth() => follower.Read(group => group.Started!.Reads.Overlap.Depth);
     }
 
+    /// <summary>A leader waits a millisecond or two for more commands. With such timers, that lasts up to 16.</summary>
+    [Scenario]
+    public static async Task The_coarse_timers_of_Windows_slow_down_no_writes(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim);
+        sim.Network.RoundTrip = Ms(0.5);
+        List<string> slower = [];
+        foreach (var (callers, pause) in new[] { (1, 0.0), (2, 2), (4, 1), (4, 8), (16, 0), (16, 2), (16, 30), (32, 8) })
+        {
+            var (fine, coarse) = (await MeanAsync(1), await MeanAsync(15_625_000));
+            var text = $"{callers} callers with pauses up to {pause} ms: {fine:F2} ms, and {coarse:F2} ms with coarse timers.";
+            sim.Note(text);
+            if (coarse > 1.25 * fine)
+                slower.Add(text);
+
+            async Task<double> MeanAsync(long timerNanoseconds)
+            {
+                foreach (var member in cluster.Members)
+                    member.Machine.Process!.TimerNanoseconds = timerNanoseconds;
+                var (waits, end) = (new List<double>(), sim.Now + Ms(500));
+                await Task.WhenAll(Enumerable.Range(0, callers).Select(async _ =>
+                {
+                    while (sim.Now < end)
+                    {
+                        var began = sim.Now;
+                        sim.Require(await cluster.Leader.Client().WriteAsync(), "A write has failed.");
+                        waits.Add((sim.Now - began).TotalMilliseconds);
+                        await sim.Delay(Ms(pause * sim.Dice.NextDouble()));
+                    }
+                }));
+                return waits.Average();
+            }
+        }
+
+        sim.Require(slower.Count == 0, string.Join(' ', slower));
+    }
+
     /// <summary>Starts a cluster whose members have measured long links.</summary>
     public static async Task<Cluster> StartAsync(Simulation sim, Layout? layout = null)
     {
