@@ -1,1 +1,1 @@
-return await new Orleans.Replication.Cli.Tool().RunAsync(args);
+return await Orleans.Replication.Cli.StandardOutput.CreateTool().RunAsync(args);

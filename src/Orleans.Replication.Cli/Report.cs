@@ -6,7 +6,7 @@ using Spectre.Console;
 namespace Orleans.Replication.Cli;
 
 /// <summary>Writes the output of a command: text and tables for people, or JSON for scripts.</summary>
-internal sealed class Report(TextWriter output, bool json)
+internal sealed class Report(TextWriter output, bool json, bool escapes)
 {
     private const int WidthOfNoTerminal = 220;
 
@@ -28,13 +28,17 @@ internal sealed class Report(TextWriter output, bool json)
     public void Write(object result, Action<Report> tell)
     {
         if (json)
-            output.WriteLine(JsonSerializer.Serialize(result, Indented));
+            output.WriteLine(Escape(JsonSerializer.Serialize(result, Indented)));
         else
             tell(this);
     }
 
     /// <summary>Writes one of many results. As JSON, each result is one line.</summary>
-    public void WriteLine(object result, Func<string> tell) => output.WriteLine(json ? JsonSerializer.Serialize(result, OneLine) : tell());
+    public void WriteLine(object result, Func<string> tell) =>
+        output.WriteLine(json ? Escape(JsonSerializer.Serialize(result, OneLine)) : tell());
+
+    /// <summary>Returns JSON as the output needs it (<see cref="Tool.EscapesJson"/>).</summary>
+    public string Escape(string text) => escapes ? AsciiJson.Escape(text) : text;
 
     public void Line(string text) => output.WriteLine(text);
 

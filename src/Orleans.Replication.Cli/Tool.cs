@@ -10,6 +10,15 @@ internal sealed class Tool : InvocationConfiguration
     /// <summary>Opens the standard output for bytes.</summary>
     public Func<Stream> OpenOutput { get; init; } = Console.OpenStandardOutput;
 
+    /// <summary>True if JSON must be ASCII, because a shell may decode the output with any code page.</summary>
+    public bool EscapesJson { get; init; }
+
+    /// <summary>Cancelled when nobody reads the output any more.</summary>
+    public CancellationToken OutputClosed { get; init; }
+
+    /// <summary>Opens the standard output for JSON Lines in UTF-8.</summary>
+    public Stream OpenLines() => EscapesJson ? new AsciiLines(OpenOutput()) : OpenOutput();
+
     public static Tool Of(ParseResult arguments) => (Tool)arguments.InvocationConfiguration;
 
     /// <returns>The exit code.</returns>

@@ -1,12 +1,8 @@
-using System.Reflection;
-
 namespace Orleans.Replication.Releases.Tests;
 
 /// <summary>Runs the command line tool of the current code. It runs in this process, because fifty starts would take too long.</summary>
 internal static class Tool
 {
-    private static readonly MethodInfo EntryPoint = Assembly.Load("orleans-replication").EntryPoint!;
-
     /// <summary>The process has only one console.</summary>
     private static readonly SemaphoreSlim OneAtATime = new(1);
 
@@ -21,7 +17,8 @@ internal static class Tool
             Console.SetOut(printed);
             Console.SetError(printed);
             var exitCode = await Task.Factory.StartNew(
-                () => (int)EntryPoint.Invoke(null, [arguments])!, default, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+                () => new Cli.Tool { EscapesJson = true }.RunAsync(arguments), default, TaskCreationOptions.LongRunning,
+                TaskScheduler.Default).Unwrap();
             return (exitCode, printed.ToString());
         }
         finally

@@ -19,7 +19,7 @@ internal sealed class ExportCommand : ReadingCommand
         var path = DataFiles.Resolve(arguments.GetRequiredValue(_path));
         if (path == DataFiles.Standard)
         {
-            var output = Tool.Of(arguments).OpenOutput();
+            var output = Tool.Of(arguments).OpenLines();
             await using (output.ConfigureAwait(false))
                 await WriteAsync(source, arguments, output, showsBar: Console.IsOutputRedirected).ConfigureAwait(false);
             return ExitCodes.Done;
@@ -44,7 +44,7 @@ internal sealed class ExportCommand : ReadingCommand
         }
         finally
         {
-            File.Delete(unfinished);
+            HeldFiles.Delete(unfinished);
         }
 
         var bytes = new FileInfo(path).Length;

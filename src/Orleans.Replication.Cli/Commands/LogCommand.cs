@@ -27,12 +27,17 @@ internal sealed class LogDumpCommand : OperatorCommand
             Options.Add(option);
     }
 
+    protected override bool OnlyPrints => true;
+
     protected override Task<int> RunAsync(ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         var damaged = false;
         foreach (var entry in RaftGroupFolder.ReadLog(
             arguments.GetRequiredValue(_data).FullName, arguments.GetRequiredValue(_group), arguments.GetValue(_from), arguments.GetValue(_to)))
         {
+            // Damage that was found stays in the exit code, also if nobody reads on.
+            if (damaged && Tool.Of(arguments).OutputClosed.IsCancellationRequested)
+                break;
             cancellationToken.ThrowIfCancellationRequested();
             damaged |= entry.Problem is not null;
             report.WriteLine(Describe(entry), () => Tell(entry));

@@ -29,6 +29,8 @@ internal sealed class MigrateCommand : OperatorCommand
 
         It converts the most advanced state of each group. If a log has operations after that state, only the old build can run them.
         Then the command writes nothing, and prints the steps that lose no data.
+
+        For a migration from or to Redis, SQL or Azure, see 'stores'. To move data to shards, see 'move'.
         """)
     {
         Arguments.Add(_path);

@@ -14,6 +14,8 @@ internal sealed class MoveCommand : RemoteCommand
 
         With --shards or --to, starts a move and shows its progress. With only a NAME, shows the progress of its move. Without a NAME,
         lists all moves. A move goes on when the tool ends.
+
+        For a migration from or to Redis, SQL or Azure, see 'stores'. To convert the data of the preview, see 'migrate'.
         """;
 
     private static readonly TimeSpan PollInterval = TimeSpan.FromMilliseconds(250);

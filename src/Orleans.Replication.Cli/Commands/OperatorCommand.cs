@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Runtime;
 
 namespace Orleans.Replication.Cli;
 
@@ -15,15 +16,26 @@ internal abstract class OperatorCommand : System.CommandLine.Command
         SetAction(RunAsync);
     }
 
+    /// <summary>True if the output is all that the command does. It then ends when its pipe is closed, as after <c>| head</c>.</summary>
+    protected virtual bool OnlyPrints => false;
+
     /// <returns>The exit code.</returns>
     protected abstract Task<int> RunAsync(ParseResult arguments, Report report, CancellationToken cancellationToken);
 
     private async Task<int> RunAsync(ParseResult arguments, CancellationToken cancellationToken)
     {
         var errors = arguments.InvocationConfiguration.Error;
+        var tool = Tool.Of(arguments);
+        var closed = OnlyPrints ? tool.OutputClosed : CancellationToken.None;
+        using var either = CancellationTokenSource.CreateLinkedTokenSource(closed, cancellationToken);
         try
         {
-            return await RunAsync(arguments, new Report(arguments.InvocationConfiguration.Output, arguments.GetValue(_json)), cancellationToken).ConfigureAwait(false);
+            var report = new Report(tool.Output, arguments.GetValue(_json), tool.EscapesJson);
+            return await RunAsync(arguments, report, either.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (closed.IsCancellationRequested)
+        {
+            return ExitCodes.Done;
         }
         catch (AdminException error)
         {
@@ -40,9 +52,15 @@ internal abstract class OperatorCommand : System.CommandLine.Command
             await errors.WriteLineAsync("Interrupted. A change that a silo has received may still have an effect.").ConfigureAwait(false);
             return ExitCodes.NotDone;
         }
-        catch (Exception error) when (error is RaftException or IOException or UnauthorizedAccessException)
+        catch (Exception error) when (error
+            is RaftException or IOException or UnauthorizedAccessException or PlatformNotSupportedException)
         {
             await errors.WriteLineAsync(error.Message).ConfigureAwait(false);
+            return ExitCodes.NotDone;
+        }
+        catch (TypeInitializationException) when (RocksDbLibrary.FindProblem() is not null)
+        {
+            await errors.WriteLineAsync(RocksDbLibrary.FindProblem()!.Message).ConfigureAwait(false);
             return ExitCodes.NotDone;
         }
     }

@@ -51,7 +51,7 @@ internal sealed class StateListCommand : ReadingCommand
             (arguments.InvocationConfiguration.Output, arguments.GetValue<bool>("--json"), new StringBuilder());
         var lines = new LineSink(line =>
         {
-            text.Append(isJson ? Encoding.UTF8.GetString(line.Span) : Format((RecordLine)DataLine.Parse(line)!));
+            text.Append(isJson ? report.Escape(Encoding.UTF8.GetString(line.Span)) : Format((RecordLine)DataLine.Parse(line)!));
 
             // The console is flushed at each write.
             if (text.Length < 8 << 10)
@@ -97,8 +97,7 @@ internal sealed class StateGetCommand : ReadingCommand
         if (arguments.GetValue(_name) is { } name)
             request.Name = ListedText.Parse(name);
 
-        // The bytes of the values must not depend on the encoding of the console.
-        var output = Tool.Of(arguments).OpenOutput();
+        var output = Tool.Of(arguments).OpenLines();
         await using var closing = output.ConfigureAwait(false);
         if (await source(request, output).ConfigureAwait(false) > 0)
             return ExitCodes.Done;

@@ -9,7 +9,14 @@ internal sealed class StoresCommand : RemoteCommand
 {
     private readonly Option<bool> _check = new("--check") { Description = "Exits with 1 unless there are moves, and all are complete." };
 
-    public StoresCommand() : base("stores", "Shows the moves of states and reminders from and to other stores, and whether those can go.")
+    public StoresCommand() : base(
+        "stores",
+        """
+        Shows the migrations of states and reminders from and to other stores, and whether those can go.
+
+        The silos start them with MoveStatesFrom… and MoveStatesTo. To move data to shards, see 'move'. To convert the data of
+        the preview, see 'migrate'.
+        """)
     {
         Options.Add(_check);
         Subcommands.Add(new StoresCompareCommand(accepts: false));

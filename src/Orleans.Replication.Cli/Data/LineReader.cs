@@ -100,10 +100,11 @@ internal sealed class LineReader(Stream source)
 
         // Most files have an object on each line. The caller checks the rest.
         if (!_isInArray && Unread.IndexOf((byte)'\n') is > 0 and var end && Unread[..end].TrimEnd((byte)'\r') is [.., (byte)'}'])
-            return Take(end);
+            return AsciiJson.Restore(Take(end));
         var text = Take(await FindEndAsync(cancellationToken).ConfigureAwait(false));
-        _owedLines += text.Span.Count((byte)'\n');
-        return text[..Join(text.Span)];
+        var lineEnds = text.Span.Count((byte)'\n');
+        _owedLines += lineEnds;
+        return lineEnds == 0 ? AsciiJson.Restore(text) : text[..Join(text.Span)];
     }
 
     /// <summary>Returns the length of the object. An invalid one ends with the input, or with a line end in a text.</summary>

@@ -30,6 +30,9 @@ internal abstract class ReadingCommand : DataCommand
     /// <returns>The number of entries.</returns>
     protected delegate Task<long> Source(ReadDataRequest request, Stream destination);
 
+    /// <remarks>An export to a file prints nothing before its end.</remarks>
+    protected sealed override bool OnlyPrints => true;
+
     protected sealed override async Task<int> RunAsync(ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
         if (arguments.GetValue(_from) is not { } file)

@@ -47,7 +47,7 @@ internal sealed class BackupDeposit(string path, string data)
         }
         finally
         {
-            Directory.Delete(work, recursive: true);
+            HeldFiles.DeleteFolder(work);
         }
     }
 
@@ -76,7 +76,7 @@ internal sealed class BackupDeposit(string path, string data)
         // A silo that has only waited for others leaves its id, and no data.
         if (names is [] or ["new-disk"])
         {
-            names.ForEach(name => File.Delete(Path.Combine(data, name)));
+            names.ForEach(name => HeldFiles.Delete(Path.Combine(data, name)));
             return null;
         }
 

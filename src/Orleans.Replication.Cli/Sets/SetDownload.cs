@@ -41,7 +41,7 @@ internal sealed class SetDownload(AdminClient first, AdminRequest request) : IAs
         finally
         {
             if (Directory.Exists(unfinished))
-                Directory.Delete(unfinished, recursive: true);
+                HeldFiles.DeleteFolder(unfinished);
         }
     }
 
@@ -64,7 +64,7 @@ internal sealed class SetDownload(AdminClient first, AdminRequest request) : IAs
                 var verified = await BackupCommand.FetchAsync(client, request, shard.Name, file, cancellationToken).ConfigureAwait(false);
                 if (verified.Backup!.Index > 0)
                     return verified;
-                File.Delete(file);
+                HeldFiles.Delete(file);
                 lines.Add($"{silo.PeerId}: Its replica has not received the data yet.");
             }
             catch (AdminException error)

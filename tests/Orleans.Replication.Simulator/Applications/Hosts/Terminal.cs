@@ -39,6 +39,7 @@ internal sealed class Terminal(Deployment deployment) : Peer(deployment.Sim, dep
             Output = text,
             Error = errors,
             OpenOutput = () => bytes,
+            EscapesJson = true,
             Dial = (settings, cancellationToken) => DialAsync(process, settings, cancellationToken),
             EnableDefaultExceptionHandler = false,
             ProcessTerminationTimeout = null,
