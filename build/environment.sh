@@ -11,6 +11,6 @@ export DOTNET_gcServer=0 DOTNET_ThreadPool_UnfairSemaphoreSpinLimit=0
 # Each program has 150 MB of libraries beside it. Copies of them would be 3 GB, which the flushes of the tests then wait for.
 export CreateHardLinksForCopyLocalIfPossible=true
 
-# build/install-tools.sh puts the server for the test of backups in S3 here.
+# build/install-tools.sh puts the server for the test of backups in S3 here, and Azurite into build/azurite.
 seaweed="${XDG_CACHE_HOME:-$HOME/.cache}/orleans-replication/seaweedfs"
-export PATH="$PATH:$seaweed/bin"
+export PATH="$PATH:$seaweed/bin:$PWD/build/azurite/node_modules/.bin"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the programs that tests need (docs/internals/testing.md), on Debian or Ubuntu. Uses sudo unless it runs as root.
 #   build/install-tools.sh [--all]      (--all: also those of the longest tests)
-# SeaweedFS needs micromamba. It goes into a folder that build/environment.sh adds to the PATH.
+# SeaweedFS needs micromamba, and Azurite needs npm. They go into folders that build/environment.sh adds to the PATH.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 source build/environment.sh
@@ -45,5 +45,10 @@ fi
 if ! command -v weed > /dev/null; then
   micromamba create --quiet --yes --prefix "$seaweed" --channel conda-forge seaweedfs ||
     { echo "Could not install SeaweedFS with micromamba. The test of backups in S3 is skipped."; status=1; }
+fi
+
+if ! command -v azurite > /dev/null; then
+  npm ci --ignore-scripts --no-audit --no-fund --loglevel error --prefix build/azurite ||
+    { echo "Could not install Azurite with npm. The tests of Azure Storage are skipped."; status=1; }
 fi
 exit "$status"

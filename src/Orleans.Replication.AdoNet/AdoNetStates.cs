@@ -93,12 +93,21 @@ internal sealed class AdoNetStates : IOldStates, IDisposable
         {
             return Convert.ToInt64(await command.ExecuteScalarAsync(cancellationToken).ConfigureAwait(false), CultureInfo.InvariantCulture);
         }
-        catch (DbException error) when (!error.IsTransient && connection.State == System.Data.ConnectionState.Open)
+        catch (DbException error) when (!error.IsTransient && connection.State == System.Data.ConnectionState.Open
+            && MeansNoReminders(error))
         {
-            // The database has no such table. Drivers share no code for that.
             return 0;
         }
     }
+
+    /// <summary>
+    /// True if the table is missing, or is not for this user. Drivers share no code for that, and that of SQL Server
+    /// never sets <see cref="DbException.IsTransient"/>. But each database names the table then, or uses an SQLSTATE of
+    /// class 42. A time-out, a deadlock or a cancelled query does neither. Oracle only has its own number.
+    /// </summary>
+    public static bool MeansNoReminders(DbException error) => error.SqlState is ['4', '2', ..]
+        || error.Message.Contains("OrleansRemindersTable", StringComparison.OrdinalIgnoreCase)
+        || error.Message.Contains("ORA-00942", StringComparison.Ordinal);
 
     public void Dispose()
     {

@@ -33,10 +33,11 @@ public sealed partial class NethermindTransport : ISiloTransport
         ArgumentNullException.ThrowIfNull(options);
         ArgumentNullException.ThrowIfNull(loggers);
         (_replication, _options, _logger) = (replication, options, loggers.CreateLogger<NethermindTransport>());
+        LibraryFit.RequireTypesOf(typeof(NethermindTransport).Assembly);
         _node = new(() =>
         {
             using var identity = Libp2pTransport.LoadIdentity(Path.GetFullPath(replication.Value.DataDirectory));
-            var node = new Node(identity, HostSettings.Create(replication.Value), loggers);
+            var node = LibraryFit.Use(() => new Node(identity, HostSettings.Create(replication.Value), loggers));
             node.Peers.Changed += (peer, isConnected) => (isConnected ? PeerConnected : PeerDisconnected)?.Invoke(peer.ToString());
             return node;
         });
@@ -75,7 +76,7 @@ public sealed partial class NethermindTransport : ISiloTransport
                 + "or remove UseNethermindLibp2p().");
         }
 
-        if (!await PeerVerification.IsDoneAsync(cancellationToken).ConfigureAwait(false))
+        if (!await LibraryFit.UseAsync(() => PeerVerification.IsDoneAsync(cancellationToken)).ConfigureAwait(false))
             RequireTrustedNetwork();
         try
         {

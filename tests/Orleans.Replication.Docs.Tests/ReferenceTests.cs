@@ -11,7 +11,7 @@ public sealed partial class ReferenceTests
         [.. new[]
         {
             typeof(IReplicatedState<>), typeof(IReplicationHost), typeof(Configuration.RaftJournalStorageOptions),
-            typeof(Configuration.RaftS3BackupOptions),
+            typeof(Configuration.RaftS3BackupOptions), typeof(Configuration.RaftAzureBackupOptions),
         }
             .SelectMany(type => type.Assembly.GetExportedTypes())];
 

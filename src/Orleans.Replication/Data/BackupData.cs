@@ -40,7 +40,7 @@ internal sealed class BackupData(BackupArchive archive, string scratch) : IDispo
         _open?.State.Dispose();
         _open = null;
         if (Directory.Exists(scratch))
-            Directory.Delete(scratch, recursive: true);
+            HeldFiles.DeleteFolder(scratch);
     }
 
     /// <summary>The backup of one group may have no catalog, so the providers are taken from its keys.</summary>

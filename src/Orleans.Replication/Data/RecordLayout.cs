@@ -93,7 +93,10 @@ internal abstract class RecordLayout(string kind, string table, params Type[] fa
     /// <summary>Returns the key that the application knows a part by, as JSON; empty if its name says all.</summary>
     public virtual ReadOnlyMemory<byte> ShowKey(ReadOnlyMemory<byte> head, string part) => default;
 
-    /// <summary>Returns the head that an import stores, for a kind whose readers must know of the import.</summary>
+    /// <summary>
+    /// Returns the head that an import stores in place of the exported one. A kind can change it, so that its readers notice
+    /// that the entry was replaced.
+    /// </summary>
     public virtual ReadOnlyMemory<byte> AsImported(ReadOnlyMemory<byte> head) => head;
 
     /// <summary>The inverse of <see cref="AsImported"/>. Returns any other head as it is.</summary>

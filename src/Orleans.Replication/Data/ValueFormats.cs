@@ -17,7 +17,10 @@ internal enum Fidelity
     /// <summary>Something would be lost if the JSON were stored.</summary>
     Partial,
 
-    /// <summary>It gives an equal value with today's classes. Only the bytes outlast a change of the classes.</summary>
+    /// <summary>
+    /// Storing the JSON gives an equal value, but other bytes. After a member is renamed, for example, only the bytes
+    /// would still be read right.
+    /// </summary>
     Equal,
     Exact,
 }

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Cluster.Restores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Model;
@@ -30,7 +31,9 @@ internal sealed class RaftReplicationOptionsValidator(IOptions<RaftReplicationOp
     {
         var value = options.Value;
         RequireDataDirectory(value);
-        if (!string.IsNullOrWhiteSpace(value.RestoreFrom))
+        if (value.RestoreFrom is { } address && BackupAddress.Is(address))
+            BackupAddress.Validate(address);
+        else if (!string.IsNullOrWhiteSpace(value.RestoreFrom))
             Parse($"{nameof(value.RestoreFrom)} is {SettingText.Show(value.RestoreFrom)}", () => TypedPath.Resolve(value.RestoreFrom));
         ValidateAddresses(value);
         ValidateDiscovery(value);

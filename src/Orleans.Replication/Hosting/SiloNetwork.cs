@@ -13,6 +13,7 @@ using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Runtime;
 
 namespace Orleans.Replication.Hosting;
 
@@ -49,6 +50,7 @@ internal sealed class SiloNetwork(
     /// <exception cref="ReplicationConfigurationException">The identity, an address or the list of peers is invalid.</exception>
     public async Task<ReplicationEndpoints> StartAsync(CancellationToken cancellationToken)
     {
+        RocksDbLibrary.Require();
         var self = transport.PeerId;
         var joins = options.Value.JoinAddresses.Count > 0;
         var peers = ClusterPeers.Of(options.Value);

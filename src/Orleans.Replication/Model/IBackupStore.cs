@@ -2,7 +2,7 @@ namespace Orleans.Replication;
 
 /// <summary>
 /// Stores scheduled backups (<see cref="Configuration.RaftBackupOptions"/>). Register one as a singleton service of each silo with
-/// replicas. The package <c>Orleans.Replication.S3</c> has one.
+/// replicas. The packages <c>Orleans.Replication.S3</c> and <c>Orleans.Replication.AzureStorage</c> have one.
 /// </summary>
 /// <remarks>
 /// A name is unique, and consists of ASCII letters, digits, <c>-</c>, <c>_</c> and <c>.</c>. Any exception fails the backup, and its

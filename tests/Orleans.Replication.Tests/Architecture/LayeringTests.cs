@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using System.Xml.Linq;
 using Orleans.Replication.Raft.Tests.Architecture;
 
@@ -17,6 +18,7 @@ public sealed class LayeringTests
     [InlineData("Orleans.Replication.Raft", "")]
     [InlineData("Orleans.Replication", "Orleans.Replication.Abstractions,Orleans.Replication.Libp2p,Orleans.Replication.Raft")]
     [InlineData("Orleans.Replication.AdoNet", "Orleans.Replication")]
+    [InlineData("Orleans.Replication.AzureStorage", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Redis", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Dashboard", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Cli", "Orleans.Replication")]
@@ -45,6 +47,14 @@ public sealed class LayeringTests
     [InlineData("Protobuf")]
     public void The_tool_compiles_no_file_of_another_project(string kind) =>
         Assert.DoesNotContain(References("Orleans.Replication.Cli", kind), path => path.Contains("..", StringComparison.Ordinal));
+
+    /// <summary>On Windows, a plain rename or deletion fails while another program reads the file.</summary>
+    [Fact]
+    public void Files_are_renamed_and_deleted_only_by_the_classes_that_outlast_a_reader() => PackageLayers.AssertOnly(
+        from file in Directory.EnumerateFiles(Path.Combine(Root, "src"), "*.cs", SearchOption.AllDirectories)
+        where Regex.IsMatch(File.ReadAllText(file), @"\b(File|Directory)\.(Delete|Move|Replace)\(|\.Delete\(recursive|\.MoveTo\(")
+        select Path.GetFileName(file),
+        "HeldFiles.cs", "Renames.cs", "IdentityFile.cs");
 
     [Fact]
     public void Only_the_Raft_package_references_the_consensus_engine()

@@ -31,7 +31,8 @@ internal sealed class BackupSettings(IOptions<RaftReplicationOptions> options, I
         {
             throw ScheduleRules.Invalid(
                 nameof(Options.Schedule),
-                $"is set, but the backups have no place. Set {nameof(Options.Folder)}, or call AddRaftS3Backups() of Orleans.Replication.S3.");
+                $"is set, but the backups have no place. Set {nameof(Options.Folder)}, or call AddRaftS3Backups() of "
+                + "Orleans.Replication.S3 or AddRaftAzureBackups() of Orleans.Replication.AzureStorage.");
         }
     }
 

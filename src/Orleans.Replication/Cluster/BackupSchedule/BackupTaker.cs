@@ -12,8 +12,8 @@ internal sealed class BackupTaker(IClusterBackup cluster, BackupSettings setting
     private static readonly PipeOptions Buffering = new(
         pauseWriterThreshold: 4 << 20, resumeWriterThreshold: 2 << 20, minimumSegmentSize: 64 << 10, useSynchronizationContext: false);
 
-    /// <summary>Silos may share the <see cref="BackupSettings.ScratchFolder"/>.</summary>
-    private string Scratch => Path.Combine(settings.ScratchFolder, $"verify-{host.PeerId}");
+    /// <summary>Silos may share the <see cref="BackupSettings.ScratchFolder"/>. Windows needs a short path.</summary>
+    private string Scratch => Path.Combine(settings.ScratchFolder, $"verify-{string.Concat(host.PeerId.TakeLast(12))}");
 
     /// <returns>The size, and true if there was no room to unpack the backup.</returns>
     /// <exception cref="InvalidDataException">The stored backup is damaged.</exception>
@@ -46,8 +46,10 @@ internal sealed class BackupTaker(IClusterBackup cluster, BackupSettings setting
     /// <summary>Deletes what a verification has unpacked, also one that a crash has ended.</summary>
     public void DeleteScratch()
     {
-        if (Directory.Exists(Scratch))
-            Directory.Delete(Scratch, recursive: true);
+        // Release 0.3.0 has the whole peer id in the name.
+        string[] folders = [Scratch, Path.Combine(settings.ScratchFolder, $"verify-{host.PeerId}")];
+        foreach (var folder in folders.Where(Directory.Exists))
+            HeldFiles.DeleteFolder(folder);
     }
 
     /// <summary>Runs a producer and a consumer of bytes at the same time. The first failure cancels the other one, and is thrown.</summary>

@@ -51,8 +51,8 @@ internal sealed class FolderBackupStore(string folder, Func<string, long, bool> 
     {
         if (Directory.Exists(folder))
         {
-            File.Delete(PartialPathOf(name));
-            File.Delete(PathOf(name));
+            HeldFiles.Delete(PartialPathOf(name));
+            HeldFiles.Delete(PathOf(name));
         }
 
         return Task.CompletedTask;

@@ -45,7 +45,7 @@ internal sealed class NewDisk(string dataDirectory, string peer)
         // An older release keeps the file. It may have run the groups since.
         foreach (var group in Directory.Exists(LogHolder.PathOf(dataDirectory)) ? [] : groups)
             GroupFolder.Create(dataDirectory, cluster, group, FounderOf(disk, group));
-        File.Delete(FilePath);
+        HeldFiles.Delete(FilePath);
         DurableFile.SyncFolder(dataDirectory);
     }
 

@@ -23,7 +23,8 @@ internal static class RivalRules
         if (one.Former.Contains(other.Incarnation))
             return true;
 
-        // A clock may have jumped since the founding. A cluster that has run for longer does not give way to a date.
+        // The date of a founding may come from a wrong clock. So the cluster that has clearly run for longer never stops,
+        // whatever the dates say.
         if (one.RunTicks - other.RunTicks > RunTimeTolerance.Ticks)
             return false;
 

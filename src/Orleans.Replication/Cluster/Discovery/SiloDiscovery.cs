@@ -188,7 +188,7 @@ internal sealed partial class SiloDiscovery(
     }
 
     /// <summary>Lets the next start look for a cluster anew. Only for a silo without data that is about to stop.</summary>
-    public void ForgetFounders() => File.Delete(Path.Combine(options.Value.DataDirectory, FileName));
+    public void ForgetFounders() => HeldFiles.Delete(Path.Combine(options.Value.DataDirectory, FileName));
 
     /// <summary>Starts to search for members that are not connected.</summary>
     /// <param name="missing">Returns the number of these members.</param>

@@ -116,7 +116,7 @@ internal sealed partial class Newcomer(
         {
             if (isOver)
             {
-                File.Delete(FilePath);
+                HeldFiles.Delete(FilePath);
                 DurableFile.SyncFolder(options.Value.DataDirectory);
                 _waitsFor = null;
             }

@@ -22,8 +22,11 @@ internal sealed partial class FoundingRestore(
     IOptions<RaftReplicationOptions> options,
     IOptions<ClusterOptions> cluster,
     TimeProvider time,
-    ILoggerFactory loggers)
+    ILoggerFactory loggers,
+    IBackupStore? store = null)
 {
+    private const string Fetching = "This silo fetches its backup from the store.";
+
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan TimeBeforeLogging = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan LoggingInterval = TimeSpan.FromMinutes(1);
@@ -41,7 +44,7 @@ internal sealed partial class FoundingRestore(
     private volatile RestoreProgress? _progress;
     private volatile GivenBackup? _backup;
 
-    /// <summary>The path of the backup while a restore is due; null otherwise.</summary>
+    /// <summary>The path or the address of the backup while a restore is due; null otherwise.</summary>
     private volatile string? _path;
 
     private string ClusterId => options.Value.ClusterId ?? cluster.Value.ClusterId;
@@ -60,8 +63,10 @@ internal sealed partial class FoundingRestore(
             throw new ReplicationConfigurationException("The command 'orleans-replication restore' was interrupted on this silo. Repeat it.");
         PartialRestore.RequireAllGroups(options.Value);
         _progress = _files.ReadProgress();
+        _files.Delete(_files.Download);
         var path = File.Exists(_files.Backup) ? _files.Backup
             : string.IsNullOrWhiteSpace(options.Value.RestoreFrom) ? null
+            : BackupAddress.Is(options.Value.RestoreFrom) ? SettingText.Clean(options.Value.RestoreFrom)
             : TypedPath.Resolve(options.Value.RestoreFrom);
         if (_progress is { IsStarted: false })
         {
@@ -100,12 +105,15 @@ internal sealed partial class FoundingRestore(
     {
         var founders = peers.Contains(transport.PeerId) ? peers.Order(StringComparer.Ordinal).ToList() : [];
         var (began, reason, loggedAt) = (time.GetTimestamp(), string.Empty, 0L);
-        var share = new Share();
+        var (share, download) = (new Share(), new Share());
+        var unfetched = BackupAddress.Is(_path!) ? Fetching : null;
+        if (unfetched is not null)
+            download.Start(async stop => unfetched = await FetchAsync(_path!, stop).ConfigureAwait(false));
         try
         {
             for (; ; await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false))
             {
-                var problem = await OpenBackupAsync(cancellationToken).ConfigureAwait(false);
+                var problem = Volatile.Read(ref unfetched) ?? await OpenBackupAsync(cancellationToken).ConfigureAwait(false);
                 if (await share.IsDoneAsync().ConfigureAwait(false))
                     Save(new() { Plan = _progress!.Plan, IsDone = true });
                 var facts = await AskAllAsync(peers, founders, began, cancellationToken).ConfigureAwait(false);
@@ -127,7 +135,8 @@ internal sealed partial class FoundingRestore(
         }
         finally
         {
-            await share.StopAsync().ConfigureAwait(false);
+            await Task.WhenAll(share.StopAsync(), download.StopAsync()).ConfigureAwait(false);
+            _files.Delete(_files.Download);
         }
 
         _path = null;
@@ -152,7 +161,7 @@ internal sealed partial class FoundingRestore(
             case RestoreAction.Found:
                 Join(step.Cluster.Silo, step.Cluster.Incarnation);
                 return true;
-            case RestoreAction.Fail:
+            case RestoreAction.Fail when problem != Fetching:
                 throw new ReplicationConfigurationException($"No cluster was founded. {problem}");
             default:
                 return false;
@@ -203,12 +212,29 @@ internal sealed partial class FoundingRestore(
     {
         try
         {
-            _backup ??= await GivenBackup.OpenAsync(_path!, options.Value, cancellationToken).ConfigureAwait(false);
+            var file = BackupAddress.Is(_path!) ? _files.Download : _path!;
+            _backup ??= await GivenBackup.OpenAsync(file, options.Value, cancellationToken).ConfigureAwait(false);
             return null;
         }
         catch (Exception error) when (error is RaftStorageException or IOException)
         {
             return error.Message;
+        }
+    }
+
+    /// <remarks>It runs beside the rules, so a silo whose cluster exists joins at once, also if the backup has expired.</remarks>
+    /// <returns>Why the backup was not fetched; null if it was.</returns>
+    private async Task<string?> FetchAsync(string address, CancellationToken cancellationToken)
+    {
+        try
+        {
+            await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            await BackupAddress.FetchAsync(address, store, _files.Download, cancellationToken).ConfigureAwait(false);
+            return null;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return $"The backup '{address}' cannot be fetched. {error.Message}";
         }
     }
 
@@ -290,7 +316,7 @@ internal sealed partial class FoundingRestore(
     [LoggerMessage(Level = LogLevel.Debug, Message = "Silo {Peer} did not report about the restore.")]
     private partial void LogSilent(Exception exception, string peer);
 
-    /// <summary>The task that restores the share of this silo.</summary>
+    /// <summary>The task that restores the share of this silo, or fetches its backup.</summary>
     private sealed class Share
     {
         private (Task Task, CancellationTokenSource Stopping)? _running;

@@ -22,7 +22,7 @@ internal static class PartialRestore
         if (GroupFolder.FindRestored(data, ReplicationGroups.Default) is not { IsUnopened: true } restored
             || restored.Incarnation != File.ReadAllText(PathIn(data)))
         {
-            File.Delete(PathIn(data));
+            HeldFiles.Delete(PathIn(data));
             return;
         }
 

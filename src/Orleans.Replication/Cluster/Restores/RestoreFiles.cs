@@ -12,6 +12,9 @@ internal sealed class RestoreFiles(string dataDirectory)
     /// <summary>The copy of a backup that the command <c>restore</c> has left for the next start.</summary>
     public string Backup => Path.Combine(dataDirectory, "restore.backup");
 
+    /// <summary>The copy of a backup that this start has fetched from the store.</summary>
+    public string Download => Path.Combine(dataDirectory, "restore.download");
+
     /// <summary>Contains the <see cref="RestoreProgress"/>.</summary>
     public string Plan => Path.Combine(dataDirectory, "restore-plan");
 
@@ -68,7 +71,7 @@ internal sealed class RestoreFiles(string dataDirectory)
     {
         if (!File.Exists(file))
             return;
-        File.Delete(file);
+        HeldFiles.Delete(file);
         DurableFile.SyncFolder(dataDirectory);
     }
 

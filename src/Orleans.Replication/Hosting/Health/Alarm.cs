@@ -28,7 +28,10 @@ internal sealed record Alarm(string Name, bool IsFailure, string Title, string M
 
     public required string Remedy { get; init; }
 
-    /// <summary>Null if the check of another entry with this name raises the alarm, or only the dashboard or a rule.</summary>
+    /// <summary>
+    /// Creates the health check. Null if this entry needs none: another entry with the same name has it, or the alarm
+    /// exists only on the dashboard or as a rule of Prometheus.
+    /// </summary>
     public Func<IServiceProvider, IHealthCheck>? Check { get; init; }
 
     /// <summary>The tags of the health check. With <c>ready</c>, it is a condition of readiness.</summary>

@@ -11,7 +11,7 @@ public static partial class RaftReplicationExtensions
     /// Adds health checks. They also work in silos and clients without replicas.
     /// Each is named <c>raft-replication-NAME</c>. Those with the tag <c>live</c> fail only when a restart or a repair can help.
     /// Those with the tag <c>ready</c> fail while the silo should get no calls, or a rollout must wait. The others are for
-    /// alerts, and have their name as the tag. <c>docs/operate/monitoring.md</c> lists all of them, with their remedies.
+    /// alerts, and have their name as the tag. <c>docs/reference/metrics.md</c> lists all of them, with their remedies.
     /// A probe is answered within half a second. If other silos are slower, a check that asks them reports its previous result.
     /// </summary>
     /// <remarks>

@@ -1,11 +1,8 @@
-using System.IO.Pipelines;
 using Amazon.S3;
 using Amazon.S3.Model;
 using Orleans.Configuration;
 using Orleans.Hosting;
-using Orleans.Replication.Raft;
 using Orleans.Replication.S3;
-using Orleans.Replication.Tests.Silos;
 
 namespace Orleans.Replication.Tests.Cluster.BackupSchedule;
 
@@ -59,35 +56,17 @@ public sealed class S3BackupTests
         using var client = S3Settings.CreateClient(server.CreateOptions());
         using var store = new S3BackupStore(server.CreateOptions());
 
-        await StoreAllSizesAsync(store);
+        await BackupStoreContract.StoreAllSizesAsync(store);
         await BreakAnUploadAsync(store, client);
         await UseAnotherSecretAsync(server.CreateOptions());
-        await TakeScheduledBackupsAsync(server, store, client);
-    }
-
-    private static async Task StoreAllSizesAsync(S3BackupStore store)
-    {
-        foreach (var size in (int[])[100, 5 << 20, (10 << 20) + 1])
-        {
-            var bytes = new byte[size];
-            Random.Shared.NextBytes(bytes);
-            await store.WriteAsync("sized", new MemoryStream(bytes), Cancelled);
-            using var read = new MemoryStream();
-            await store.ReadAsync("sized", read, Cancelled);
-            Assert.True(bytes.AsSpan().SequenceEqual(read.ToArray()));
-            await store.DeleteAsync("sized", Cancelled);
-        }
-
-        await store.DeleteAsync("missing", Cancelled);
+        await BackupStoreContract.TakeAndRestoreScheduledBackupsAsync(
+            store, silo => silo.AddRaftS3Backups(server.Configure), () => ListAsync(client),
+            (key, path) => DownloadAsync(client, key, path));
     }
 
     private static async Task BreakAnUploadAsync(S3BackupStore store, AmazonS3Client client)
     {
-        var pipe = new Pipe();
-        var writing = store.WriteAsync("broken", pipe.Reader.AsStream(), Cancelled);
-        await pipe.Writer.WriteAsync(new byte[6 << 20], Cancelled);
-        await pipe.Writer.CompleteAsync(new InvalidDataException("The backup has failed."));
-        await Assert.ThrowsAsync<InvalidDataException>(() => writing);
+        await BackupStoreContract.BreakAnUploadAsync(store, "broken");
         Assert.Empty(await ListAsync(client));
         Assert.Single((await client.ListMultipartUploadsAsync("backups", Cancelled)).MultipartUploads);
         await store.DeleteAsync("broken", Cancelled);
@@ -101,24 +80,10 @@ public sealed class S3BackupTests
         await Assert.ThrowsAsync<AmazonS3Exception>(() => store.WriteAsync("refused", new MemoryStream([1]), Cancelled));
     }
 
-    private static async Task TakeScheduledBackupsAsync(SeaweedServer server, S3BackupStore store, AmazonS3Client client)
+    private static async Task DownloadAsync(AmazonS3Client client, string key, string path)
     {
-        await store.WriteAsync("foreign", new MemoryStream([1]), Cancelled);
-        using var folder = new TestFolder();
-        await using var silo = TestSilo.Create(builder => builder.UseRaftClustering().AddRaftS3Backups(server.Configure)
-            .AddRaftReplication(options =>
-                (options.DataDirectory, options.Backups.Schedule, options.Backups.KeepLast) = (folder.Sub("silo"), "* * * * * *", 1)));
-        await silo.StartAsync(Cancelled);
-        var first = (await BackupSchedulerTests.WaitAsync(silo, "there is a backup", ledger => ledger.Good.Count == 1)).Good[0];
-        await Wait.UntilAsync("it has expired", async () => !(await ListAsync(client)).Contains($"shop/{first.Name}"));
-        await silo.StopAsync();
-
-        // An object is an ordinary backup file.
-        var keys = await ListAsync(client);
-        Assert.Contains("shop/foreign", keys);
-        using (var download = await client.GetObjectAsync("backups", keys.Order(StringComparer.Ordinal).Last(), Cancelled))
-            await download.WriteResponseStreamToFileAsync(folder.Sub("download"), append: false, Cancelled);
-        Assert.True(await RaftBackup.VerifyAsync(folder.Sub("download")) is { IsWhole: true, Cluster: not null });
+        using var download = await client.GetObjectAsync("backups", key, Cancelled);
+        await download.WriteResponseStreamToFileAsync(path, append: false, Cancelled);
     }
 
     private static async Task<List<string>> ListAsync(AmazonS3Client client) =>

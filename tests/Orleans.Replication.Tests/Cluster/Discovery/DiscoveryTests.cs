@@ -208,6 +208,7 @@ public sealed class DiscoveryTests : IDisposable
     [Trait("Takes", "long")]
     public async Task Silos_with_many_addresses_found_a_cluster()
     {
+        Assert.SkipWhen(OperatingSystem.IsMacOS(), "macOS has only one loopback address of IPv4.");
         var silos = Enumerable.Range(0, 3).Select(i => Create(i, _ports[i], _ports[..3], addresses: 70)).ToList();
         await StartAsync([.. silos]);
         foreach (var silo in silos)

@@ -36,6 +36,9 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
 
     private static readonly TimeSpan BetweenLooks = TimeSpan.FromMilliseconds(250);
 
+    /// <summary>After one silo has refused, the others have this long. So a silent machine delays a vote only a little.</summary>
+    private static readonly TimeSpan AfterRefusal = TimeSpan.FromSeconds(1);
+
     private readonly RaftMembershipTable _table;
     private readonly ISiloPeers _peers;
     private readonly ClusterHandshake _connections;
@@ -197,8 +200,17 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
     /// <summary>Finds the silos whose endpoints refuse connections.</summary>
     private async Task<IReadOnlyList<SiloAddress>> FindRefusingAsync(List<SiloAddress> others, CancellationToken cancellationToken)
     {
-        var refuses = await Task.WhenAll(others.Select(silo => RefusesAsync(silo, cancellationToken))).ConfigureAwait(false);
-        return [.. others.Where((_, i) => refuses[i])];
+        var probes = others.ConvertAll(silo => RefusesAsync(silo, cancellationToken));
+        await foreach (var probe in Task.WhenEach(probes).ConfigureAwait(false))
+        {
+            if (await probe.ConfigureAwait(false))
+                break;
+        }
+
+        await Task.WhenAll((IEnumerable<Task>)probes).WaitAsync(AfterRefusal, _time, cancellationToken)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        cancellationToken.ThrowIfCancellationRequested();
+        return [.. others.Where((_, i) => probes[i] is { IsCompletedSuccessfully: true, Result: true })];
     }
 
     /// <summary>True if the machine refuses connections at each known endpoint of the silo's process.</summary>
@@ -291,7 +303,8 @@ internal delegate Task<bool> EndPointProbe(EndPoint endPoint, TimeProvider time,
 /// <summary>Checks whether a process listens at an address.</summary>
 internal static class ClosedEndPoint
 {
-    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(1);
+    /// <summary>Windows repeats a refused connection, and reports the refusal only after 2 s.</summary>
+    private static readonly TimeSpan Limit = TimeSpan.FromSeconds(4);
 
     /// <summary>True if the machine refuses the connection. False if it accepts, or does not answer.</summary>
     public static async Task<bool> RefusesAsync(EndPoint endPoint, TimeProvider time, CancellationToken cancellationToken)

@@ -50,7 +50,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
             && (await StoreMoveTable.ReadAsync(Routes, Mark.Name, cancellationToken).ConfigureAwait(false)).IsEqual)
         {
             throw new ReplicationConfigurationException(
-                $"The target of '{Mark.Name}' has the {OldRow.Describe(OldKeys.Of(OldKeys.AdoNet, state))} already. If another state "
+                $"The target of '{Mark.Name}' has the {SharedRows.Describe(Target, state)} already. If another state "
                 + "has that row, use another key or state name. If it is a leftover, delete it there. Nothing was written.");
         }
 
@@ -161,7 +161,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
                 continue;
             if (shared.IsContested(state))
             {
-                pass.AddProblem(state.ToString(), $"The database has one {OldRow.Describe(OldKeys.Of(OldKeys.AdoNet, state))} for it and "
+                pass.AddProblem(state.ToString(), $"The database has one {SharedRows.Describe(Target, state)} for it and "
                     + "another state. Store one of them under another key or state name, and remove it here with 'state delete'.");
                 continue;
             }
