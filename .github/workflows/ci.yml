@@ -83,6 +83,21 @@ jobs:
         env:
           SCOPE: ${{ github.event_name == 'schedule' && '--all' || '--long' }}
 
+  platforms:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-dotnet@v4
+        with:
+          global-json-file: global.json
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - uses: mamba-org/setup-micromamba@v2
+      - run: sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" build/platforms.sh
+
   other-systems:
     strategy:
       fail-fast: false

@@ -15,7 +15,7 @@ x-silo: &silo
     Orleans__Replication__ClusterSecret: ${CLUSTER_SECRET:?Set it in the file .env}
     Orleans__Replication__AdminToken: ${ADMIN_TOKEN:?Set it in the file .env}
     ORLEANS_REPLICATION_TOKEN: ${ADMIN_TOKEN:?Set it in the file .env} # For the tool in the container.
-  read_only: true
+  read_only: true # Each silo has a volume at /tmp, where the tool unpacks backups, for example in 'verify'.
   cap_drop: [ALL]
   restart: unless-stopped
   stop_grace_period: 40s # The silo stops within 30 seconds.
@@ -24,15 +24,15 @@ services:
   silo1:
     <<: *silo
     ports: ["8081:8080"]
-    volumes: ["silo1:/data"]
+    volumes: ["silo1:/data", "/tmp"]
   silo2:
     <<: *silo
     ports: ["8082:8080"]
-    volumes: ["silo2:/data"]
+    volumes: ["silo2:/data", "/tmp"]
   silo3:
     <<: *silo
     ports: ["8083:8080"]
-    volumes: ["silo3:/data"]
+    volumes: ["silo3:/data", "/tmp"]
 
 volumes:
   silo1:

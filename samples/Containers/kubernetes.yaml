@@ -2,6 +2,7 @@
 #   kubectl create secret generic shop --from-literal=cluster-secret=$(openssl rand -hex 32) --from-literal=admin-token=$(openssl rand -hex 32)
 #   kubectl apply -f kubernetes.yaml
 #   kubectl exec shop-0 -- orleans-replication status
+# After each later change of the pods, such as a new image: ./rollout.sh shop
 
 # The name under which the silos find each other.
 apiVersion: v1
@@ -25,7 +26,7 @@ spec:
   ports:
     - { name: http, port: 80, targetPort: http }
 ---
-# Nodes are drained one after the other.
+# Nodes are drained one after the other. rollout.sh respects it too.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -43,6 +44,8 @@ spec:
   serviceName: shop-silos
   replicas: 3
   podManagementPolicy: Parallel # The first silo is ready only when a majority runs.
+  updateStrategy:
+    type: OnDelete # rollout.sh replaces the pods. A RollingUpdate would stop a second silo while one is down.
   selector:
     matchLabels: { app: shop }
   template:

@@ -66,6 +66,15 @@ public sealed partial class RecipeTests
         Assert.Equal(StatefulSet.Spec.Template.Metadata.Labels, Manifest.OfType<V1PodDisruptionBudget>().Single().Spec.Selector.MatchLabels);
     }
 
+    /// <summary>build/platforms.sh runs the script.</summary>
+    [Fact]
+    public void Only_the_script_replaces_pods_and_it_knows_their_container_and_their_folder()
+    {
+        Assert.Equal("OnDelete", StatefulSet.Spec.UpdateStrategy.Type);
+        Assert.Contains($"--container {Container.Name} ", Read("rollout.sh"), StringComparison.Ordinal);
+        Assert.Contains($":-{Options([]).DataDirectory}}}", Read("rollout.sh"), StringComparison.Ordinal);
+    }
+
     [Fact]
     public void The_silos_know_the_zones_that_the_pods_spread_over() => Assert.Contains(
         Container.Env.Single(variable => variable.Name == "Orleans__Replication__Zone").ValueFrom.FieldRef.FieldPath,
@@ -116,7 +125,9 @@ public sealed partial class RecipeTests
             Assert.Equal(silos.Select(other => $"{other.Name}:4001"), options.Discovery);
             Assert.Equal(silos.Count, options.Voters);
             Assert.False(silo.Value.TryGetProperty("image", out _), "Several services would build the same tag.");
-            Assert.Equal($"{silo.Name}:{options.DataDirectory}", silo.Value.GetProperty("volumes").EnumerateArray().Single().GetString());
+            Assert.Equal(
+                [$"{silo.Name}:{options.DataDirectory}", "/tmp"],
+                silo.Value.GetProperty("volumes").EnumerateArray().Select(volume => volume.GetString()));
             Assert.EndsWith(":8080", silo.Value.GetProperty("ports").EnumerateArray().Single().GetString(), StringComparison.Ordinal);
         }
     }
