@@ -1,4 +1,4 @@
-# Alerts for Prometheus. Add this file to rule_files. See operations.md.
+# Alerts for Prometheus. Add this file to rule_files. See reference/metrics.md.
 # Generated from src/Orleans.Replication/Hosting/Health/Alarms.cs.
 groups:
   - name: orleans-replication
