@@ -32,10 +32,12 @@ ask() { say "$1: ${*:2}" >&2; ("$1" "$tool" "${@:2}"); }
 http() { curl --silent --fail --noproxy '*' --max-time 60 "http://127.0.0.1:808$1/$2" "${@:3}"; }
 
 await() {
-  local end=$((SECONDS + 400))
+  local end=$((SECONDS + 300)) pid
   until "$@" > /dev/null; do
     [ "$SECONDS" -lt "$end" ] || { echo "Gave up: $*"; exit 1; }
-    kill -0 "${pids[@]}" || { echo "A silo has ended."; exit 1; }
+    for pid in "${pids[@]}"; do
+      kill -0 "$pid" || { echo "A silo has ended."; exit 1; }
+    done
     sleep 0.5
   done
 }
@@ -91,12 +93,13 @@ if [ "$drill" = arm64 ]; then
 fi
 
 export Orleans__Replication__Backups__Folder=scheduled Orleans__Replication__Shards__orders__Count=2
+systems=([1]=windows [2]=windows [3]=linux)
 peers=$(for number in 1 2 3; do
-  echo "/ip4/127.0.0.1/tcp/400$number/p2p/$(ask windows keygen --data "silo$number" | tr -d '\r')"
+  echo "/ip4/127.0.0.1/tcp/400$number/p2p/$(ask "${systems[number]}" keygen --data "silo$number" | tr -d '\r')"
 done | paste -sd ,)
-start 1 windows --peers "$peers"
-start 2 windows --peers "$peers"
-start 3 linux --peers "$peers"
+for number in 1 2 3; do
+  start "$number" "${systems[number]}" --peers "$peers"
+done
 await http 1 health/ready
 write 20 100
 expect 2 "a mixed cluster"

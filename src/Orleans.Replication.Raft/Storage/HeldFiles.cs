@@ -11,6 +11,7 @@ internal static class HeldFiles
     private const int AccessDenied = unchecked((int)0x80070005);
     private const int SharingViolation = unchecked((int)0x80070020);
     private const int LockViolation = unchecked((int)0x80070021);
+    private const int NameInUse = unchecked((int)0x80070050);
     private const int FolderNotEmpty = unchecked((int)0x80070091);
     private const int DeletePending = unchecked((int)0x8007012F);
 
@@ -51,5 +52,5 @@ internal static class HeldFiles
     /// <remarks>RocksDB renames files itself, and reports only a text.</remarks>
     private static bool IsHeld(Exception error) => error is RocksDbSharp.RocksDbException
         ? error.Message.Contains("Failed to rename", StringComparison.Ordinal)
-        : error.HResult is AccessDenied or SharingViolation or LockViolation or FolderNotEmpty or DeletePending;
+        : error.HResult is AccessDenied or SharingViolation or LockViolation or NameInUse or FolderNotEmpty or DeletePending;
 }
