@@ -22,7 +22,8 @@ internal sealed class BlobBackupStore : IBackupStore
     {
         (_container, _blockBytes) = (BlobSettings.CreateClient(options), options.BlockBytes);
         Requests = new(options.RequestTimeout, time ?? TimeProvider.System);
-        _prefix = string.Concat((options.Prefix ?? "").Split('/', StringSplitOptions.RemoveEmptyEntries).Select(part => part + "/"));
+        _prefix = string.Concat(
+            (options.Prefix ?? "").Split('/', StringSplitOptions.RemoveEmptyEntries).Select(part => part + "/"));
 
         // The query may be a shared access signature.
         Location = $"{_container.Uri.GetLeftPart(UriPartial.Path)}/{_prefix}";
@@ -107,7 +108,8 @@ internal sealed class BlobBackupStore : IBackupStore
         }
         catch (RequestFailedException error) when (error.Status > 0)
         {
-            throw new IOException($"{Location} answers {error.Status} ({error.ErrorCode}).{AdviceFor(error.ErrorCode)}", error);
+            throw new IOException(
+                $"{Location} answers {error.Status} ({error.ErrorCode}).{AdviceFor(error.ErrorCode)}", error);
         }
     }
 }

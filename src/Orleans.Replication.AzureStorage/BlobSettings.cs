@@ -30,7 +30,8 @@ internal static partial class BlobSettings
         catch (Exception error) when (error is FormatException or ArgumentException)
         {
             // The error may quote the key.
-            throw Invalid(nameof(options.ConnectionString), "is invalid. Copy it from the access keys of the storage account.");
+            throw Invalid(
+                nameof(options.ConnectionString), "is invalid. Copy it from the access keys of the storage account.");
         }
     }
 
@@ -47,7 +48,8 @@ internal static partial class BlobSettings
             $"is {SettingText.Show(options.Container?.Split('?')[0] ?? "")}. Write only the name of the container: 3 to 63 "
             + $"small letters, digits and '-'. Write a folder in it as {nameof(options.Prefix)}.");
         Require(
-            options.Prefix is null || (options.Prefix.Length <= 512 && !options.Prefix.Split('/').Any(part => part is "." or "..")),
+            options.Prefix is null
+                || (options.Prefix.Length <= 512 && !options.Prefix.Split('/').Any(part => part is "." or "..")),
             nameof(options.Prefix),
             "must have at most 512 characters, and no part '.' or '..'.");
         ValidateAccess(options);
@@ -76,13 +78,15 @@ internal static partial class BlobSettings
             $"needs {nameof(options.UseManagedIdentity)}.");
         if (Has(options.ConnectionString))
         {
-            Require(!Has(options.Endpoint), nameof(options.Endpoint), "is set, but the ConnectionString has one. Remove it.");
+            Require(
+                !Has(options.Endpoint), nameof(options.Endpoint), "is set, but the ConnectionString has one. Remove it.");
             return;
         }
 
         // The URL is not shown, because it may contain a signature. A path is right only for an emulator.
         Require(
-            Uri.TryCreate(options.Endpoint, UriKind.Absolute, out var url) && url is { Scheme: "https", UserInfo: "", Query: "" }
+            Uri.TryCreate(options.Endpoint, UriKind.Absolute, out var url)
+                && url is { Scheme: "https", UserInfo: "", Query: "" }
                 && new BlobUriBuilder(url).BlobContainerName.Length == 0,
             nameof(options.Endpoint),
             "is missing or invalid. Write only the URL of the account, such as https://shop.blob.core.windows.net.");

@@ -13,11 +13,13 @@ public static class RaftAzureBackupExtensions
 {
     /// <summary>
     /// Takes scheduled backups of the cluster, and stores them in a container. Call it on every silo with replicas.
-    /// <see cref="RaftReplicationOptions.Backups"/> has the schedule and the retention. Can be called more than once; all options apply.
+    /// <see cref="RaftReplicationOptions.Backups"/> has the schedule and the retention. Can be called more than once;
+    /// all options apply.
     /// </summary>
     /// <param name="builder">The silo.</param>
     /// <param name="configure">Sets options. Runs after the configuration section <c>Orleans:AzureBackups</c> is bound.</param>
-    public static ISiloBuilder AddRaftAzureBackups(this ISiloBuilder builder, Action<RaftAzureBackupOptions>? configure = null)
+    public static ISiloBuilder AddRaftAzureBackups(
+        this ISiloBuilder builder, Action<RaftAzureBackupOptions>? configure = null)
     {
         ArgumentNullException.ThrowIfNull(builder);
         var services = builder.Services;

@@ -3,8 +3,9 @@ using Azure.Core;
 namespace Orleans.Configuration;
 
 /// <summary>
-/// Options of backups in Azure Blob Storage. Bound from the configuration section <c>Orleans:AzureBackups</c>. Set either
-/// <see cref="ConnectionString"/>, or <see cref="Endpoint"/> with <see cref="UseManagedIdentity"/> or <see cref="Credential"/>.
+/// Options of backups in Azure Blob Storage. Bound from the configuration section <c>Orleans:AzureBackups</c>. Set
+/// either <see cref="ConnectionString"/>, or <see cref="Endpoint"/> with <see cref="UseManagedIdentity"/> or
+/// <see cref="Credential"/>.
 /// </summary>
 public sealed class RaftAzureBackupOptions
 {
@@ -16,7 +17,9 @@ public sealed class RaftAzureBackupOptions
     /// <summary>The folder in the container, such as <c>shop/production</c>. Default: none.</summary>
     public string? Prefix { get; set; }
 
-    /// <summary>The connection string of the storage account, with its key or a shared access signature. Default: none.</summary>
+    /// <summary>
+    /// The connection string of the storage account, with its key or a shared access signature. Default: none.
+    /// </summary>
     [Redact]
     public string? ConnectionString { get; set; }
 
@@ -29,7 +32,9 @@ public sealed class RaftAzureBackupOptions
     /// </summary>
     public bool UseManagedIdentity { get; set; }
 
-    /// <summary>The client id of a user-assigned managed identity. Default: none, for that of the system or the pod.</summary>
+    /// <summary>
+    /// The client id of a user-assigned managed identity. Default: none, for that of the system or the pod.
+    /// </summary>
     public string? ManagedIdentityClientId { get; set; }
 
     /// <summary>Another way to sign in at the <see cref="Endpoint"/>. It can be set only in code. Default: none.</summary>
@@ -41,6 +46,8 @@ public sealed class RaftAzureBackupOptions
     /// </summary>
     public int BlockBytes { get; set; } = 16 << 20;
 
-    /// <summary>Maximum time for a request of <see cref="BlockBytes"/>, with its retries. Default: 10 minutes; 1 s to 1 day.</summary>
+    /// <summary>
+    /// Maximum time for a request of <see cref="BlockBytes"/>, with its retries. Default: 10 minutes; 1 s to 1 day.
+    /// </summary>
     public TimeSpan RequestTimeout { get; set; } = TimeSpan.FromMinutes(10);
 }

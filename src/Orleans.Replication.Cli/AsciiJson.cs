@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Buffers.Text;
 using System.Globalization;
 using System.Text;
@@ -25,7 +26,8 @@ internal static class AsciiJson
             return json;
         var text = new StringBuilder(2 * json.Length);
         foreach (var character in json)
-            _ = char.IsAscii(character) ? text.Append(character) : text.Append(CultureInfo.InvariantCulture, $"\\u{(int)character:x4}");
+            _ = char.IsAscii(character)
+                ? text.Append(character) : text.Append(CultureInfo.InvariantCulture, $"\\u{(int)character:x4}");
         return text.ToString();
     }
 
@@ -68,12 +70,18 @@ internal static class AsciiJson
 
     private static char? ReadUnit(ReadOnlySpan<byte> text) => text is [(byte)'\\', (byte)'u', _, _, _, _, ..]
         && !text[2..EscapeBytes].ContainsAnyInRange((byte)'A', (byte)'F')
-        && Utf8Parser.TryParse(text[2..EscapeBytes], out ushort unit, out var digits, 'x') && digits == 4 ? (char)unit : null;
+        && Utf8Parser.TryParse(text[2..EscapeBytes], out ushort unit, out var digits, 'x') && digits == 4
+            ? (char)unit : null;
 }
 
 /// <summary>Writes JSON Lines as <see cref="AsciiJson"/>. A write may end within a line, or within a character.</summary>
 internal sealed class AsciiLines(Stream destination) : OutputStream
 {
+    private static readonly byte[] AllAscii = [.. Enumerable.Range(0, 128).Select(code => (byte)code)];
+    private static readonly SearchValues<byte> Plain = SearchValues.Create(AllAscii);
+    private static readonly SearchValues<byte> PlainInEscapedLine =
+        SearchValues.Create([.. AllAscii.Except("}\n"u8.ToArray())]);
+
     private readonly Decoder _decoder = Encoding.UTF8.GetDecoder();
     private readonly MemoryStream _text = new();
     private bool _isEscaped;
@@ -83,23 +91,29 @@ internal sealed class AsciiLines(Stream destination) : OutputStream
 
     public override void Write(ReadOnlySpan<byte> buffer)
     {
-        Span<char> characters = stackalloc char[1024];
+        Span<char> characters = stackalloc char[2];
         while (!buffer.IsEmpty)
         {
-            _decoder.Convert(buffer, characters, flush: false, out var read, out var written, out _);
-            buffer = buffer[read..];
-            foreach (var character in characters[..written])
+            // Most bytes are copied in runs. Only in a line with escapes does a brace need a look.
+            var end = _holdsBrace ? 0 : buffer.IndexOfAnyExcept(_isEscaped ? PlainInEscapedLine : Plain);
+            var plain = end < 0 ? buffer : buffer[..end];
+            _text.Write(plain);
+            buffer = buffer[plain.Length..];
+            if (buffer.IsEmpty)
+                break;
+            foreach (var character in characters[.._decoder.GetChars(buffer[..1], characters, flush: false)])
                 Add(character);
-            if (buffer.IsEmpty || _text.Length >= 64 << 10)
-                Pass();
+            buffer = buffer[1..];
         }
+
+        destination.Write(_text.GetBuffer().AsSpan(0, (int)_text.Length));
+        _text.SetLength(0);
     }
 
     protected override void Dispose(bool disposing)
     {
         if (disposing)
         {
-            // An answer that was cut off stays so.
             _text.Dispose();
             destination.Dispose();
         }
@@ -116,11 +130,5 @@ internal sealed class AsciiLines(Stream destination) : OutputStream
             _text.Write(Encoding.ASCII.GetBytes(AsciiJson.Escape($"{character}")));
         else if (!_holdsBrace)
             _text.WriteByte((byte)character);
-    }
-
-    private void Pass()
-    {
-        destination.Write(_text.GetBuffer().AsSpan(0, (int)_text.Length));
-        _text.SetLength(0);
     }
 }

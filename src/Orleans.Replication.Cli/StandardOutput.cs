@@ -27,7 +27,8 @@ internal static class StandardOutput
         Console.OutputEncoding = Encoding.Unicode;
         return new()
         {
-            OpenOutput = () => Encoding.CreateTranscodingStream(Console.OpenStandardOutput(), Encoding.Unicode, Encoding.UTF8),
+            OpenOutput = () =>
+                Encoding.CreateTranscodingStream(Console.OpenStandardOutput(), Encoding.Unicode, Encoding.UTF8),
         };
     }
 
@@ -38,7 +39,8 @@ internal static class StandardOutput
         const int OnWindows = -11;
         try
         {
-            var handle = new SafePipeHandle(OperatingSystem.IsWindows() ? GetStdHandle(OnWindows) : OnUnix, ownsHandle: false);
+            var handle = new SafePipeHandle(
+                OperatingSystem.IsWindows() ? GetStdHandle(OnWindows) : OnUnix, ownsHandle: false);
             return new(new AnonymousPipeClientStream(PipeDirection.Out, handle));
         }
         catch (Exception error) when (error is IOException or ArgumentException)
@@ -51,7 +53,9 @@ internal static class StandardOutput
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]
     private static extern nint GetStdHandle(int which);
 
-    /// <summary>Notices that the reader has gone. The streams of <see cref="Console"/> hide that. It is never closed.</summary>
+    /// <summary>
+    /// Notices that the reader has gone. The streams of <see cref="Console"/> hide that. It is never closed.
+    /// </summary>
     private sealed class WatchedPipe(PipeStream pipe) : OutputStream
     {
         private static readonly CancellationTokenSource Closing = new();

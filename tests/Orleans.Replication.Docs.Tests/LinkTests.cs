@@ -28,7 +28,10 @@ public sealed partial class LinkTests
         Assert.True(!relative.Any(), $"Write {Repository}… instead of relative links:\n{string.Join('\n', relative)}");
     }
 
-    /// <summary>The messages and alert rules of a release keep their links. Leave a page that forwards when you rename one of these.</summary>
+    /// <summary>
+    /// The messages and alert rules of a release keep their links. Leave a page that forwards when you rename one of
+    /// these.
+    /// </summary>
     [Fact]
     public void The_links_of_released_packages_lead_somewhere() => Assert.Empty(
         Page.Read("tests/Orleans.Replication.Docs.Tests/released-links.txt").Lines

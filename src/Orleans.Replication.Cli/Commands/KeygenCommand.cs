@@ -33,7 +33,7 @@ internal sealed class KeygenCommand : Command
             arguments.InvocationConfiguration.Output.WriteLine(identity.PeerId);
             return 0;
         }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException or PlatformNotSupportedException)
         {
             arguments.InvocationConfiguration.Error.WriteLine(error.Message);
             return 1;

@@ -16,7 +16,9 @@ internal abstract class OperatorCommand : System.CommandLine.Command
         SetAction(RunAsync);
     }
 
-    /// <summary>True if the output is all that the command does. It then ends when its pipe is closed, as after <c>| head</c>.</summary>
+    /// <summary>
+    /// True if the output is all that the command does. It then ends when its pipe is closed, as after <c>| head</c>.
+    /// </summary>
     protected virtual bool OnlyPrints => false;
 
     /// <returns>The exit code.</returns>

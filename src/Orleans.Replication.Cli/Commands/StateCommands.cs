@@ -51,7 +51,8 @@ internal sealed class StateListCommand : ReadingCommand
             (arguments.InvocationConfiguration.Output, arguments.GetValue<bool>("--json"), new StringBuilder());
         var lines = new LineSink(line =>
         {
-            text.Append(isJson ? report.Escape(Encoding.UTF8.GetString(line.Span)) : Format((RecordLine)DataLine.Parse(line)!));
+            text.Append(
+                isJson ? report.Escape(Encoding.UTF8.GetString(line.Span)) : Format((RecordLine)DataLine.Parse(line)!));
 
             // The console is flushed at each write.
             if (text.Length < 8 << 10)

@@ -61,7 +61,8 @@ public sealed class PeerIdentity : IDisposable
         catch (PlatformNotSupportedException error)
         {
             // Each peer needs an identity first, so this is the first use of the library.
-            var needs = OperatingSystem.IsWindows() ? "Install the Microsoft Visual C++ Redistributable (VCRUNTIME140.dll). " : "";
+            var needs = OperatingSystem.IsWindows()
+                ? "Install the Microsoft Visual C++ Redistributable (VCRUNTIME140.dll). " : "";
             throw new PlatformNotSupportedException(
                 $"The native library libsodium cannot be loaded. {needs}Check that the application was published for this "
                 + "system, and was copied with all its files.",

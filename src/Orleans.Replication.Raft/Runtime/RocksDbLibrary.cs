@@ -3,7 +3,9 @@ using System.Runtime.InteropServices;
 
 namespace Orleans.Replication.Raft.Runtime;
 
-/// <summary>Explains why the native library of RocksDB does not load. The binding only lists the paths that it has tried.</summary>
+/// <summary>
+/// Explains why the native library of RocksDB does not load. The binding only lists the paths that it has tried.
+/// </summary>
 internal static class RocksDbLibrary
 {
     /// <exception cref="PlatformNotSupportedException">The library does not load.</exception>

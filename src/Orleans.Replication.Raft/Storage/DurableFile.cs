@@ -61,7 +61,8 @@ internal static class DurableFile
     /// <summary>Flushes the content of a file.</summary>
     public static void SyncFile(string path)
     {
-        using var file = HeldFiles.Outlast(() => new FileStream(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite));
+        using var file = HeldFiles.Outlast(
+            () => new FileStream(path, FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite));
         DiskWork.Flush(file);
     }
 

@@ -22,7 +22,19 @@ internal static class HeldFiles
     public static void Delete(string path) => Outlast(() => File.Delete(path));
 
     /// <summary>Deletes a folder that exists.</summary>
-    public static void DeleteFolder(string path, bool recursive = true) => Outlast(() => Directory.Delete(path, recursive));
+    public static void DeleteFolder(string path, bool recursive = true)
+    {
+        var attempts = 0;
+        Outlast(() =>
+        {
+            if (attempts++ == 0 || Directory.Exists(path))
+                Directory.Delete(path, recursive);
+
+            // A reader that shares deletion lets the call succeed, but the folder may stay until it has finished.
+            if (OperatingSystem.IsWindows() && Directory.Exists(path))
+                throw new IOException($"'{path}' cannot be deleted, because another program uses it.", DeletePending);
+        });
+    }
 
     /// <summary>Repeats a change while a file is held. A failed attempt must leave nothing that disturbs the next.</summary>
     public static void Outlast(Action change) => Outlast(() =>

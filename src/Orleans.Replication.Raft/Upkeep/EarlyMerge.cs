@@ -37,7 +37,8 @@ internal sealed class EarlyMerge(StateStore state, TimeProvider time)
                 continue;
 
             // On a disk that is short of space, SpaceReturn does the merges.
-            if (state.MayCompact && await Platform.Current.RunBlockingAsync(() => state.TryMergeEarly(true)).ConfigureAwait(false))
+            if (state.MayCompact
+                && await Platform.Current.RunBlockingAsync(() => state.TryMergeEarly(true)).ConfigureAwait(false))
             {
                 await Task.Delay(Chance, time, cancellationToken).ConfigureAwait(false);
                 await Platform.Current.RunBlockingAsync(() => state.TryMergeEarly(false)).ConfigureAwait(false);

@@ -192,10 +192,11 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     public bool StrictGrains { get; set; }
 
     /// <summary>
-    /// The path of a backup with which new silos found their cluster, or its address in the silo's <see cref="Replication.IBackupStore"/>,
-    /// such as <c>s3://bucket/shop/NAME</c>. Give every silo the same backup. The setting acts only
-    /// at the founding: a silo with data ignores it, and a silo that loses its disk gets the current data from its peers. A
-    /// new silo does not start if it reaches a cluster that was founded otherwise. Default: none; an empty text is none too.
+    /// The path of a backup with which new silos found their cluster, or its address in the silo's
+    /// <see cref="Replication.IBackupStore"/>, such as <c>s3://bucket/shop/NAME</c>. Give every silo the same backup.
+    /// The setting acts only at the founding: a silo with data ignores it, and a silo that loses its disk gets the
+    /// current data from its peers. A new silo does not start if it reaches a cluster that was founded otherwise.
+    /// Default: none; an empty text is none too.
     /// </summary>
     public string? RestoreFrom { get; set; }
 

@@ -43,7 +43,8 @@ public sealed class EarlyMergeTests : IDisposable
         state.ReadInVain(16 << 20);
         await Eventually.TrueAsync("the merge", () => database.ListFiles().Count == 1);
         await stop.CancelAsync();
-        await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        await running.ConfigureAwait(
+            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         database.Release();
     }
 }

@@ -1,6 +1,8 @@
 namespace Orleans.Replication.Raft.Tests.Disk;
 
-/// <summary>Another program reads a file for a moment. Only Windows minds that; build/platforms.sh runs these under Wine.</summary>
+/// <summary>
+/// Another program reads a file for a moment. Only Windows minds that; build/platforms.sh runs these under Wine.
+/// </summary>
 public sealed class HeldFileTests : IDisposable
 {
     private readonly string _folder = Directory.CreateTempSubdirectory("held-").FullName;

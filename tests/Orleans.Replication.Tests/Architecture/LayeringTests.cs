@@ -52,7 +52,8 @@ public sealed class LayeringTests
     [Fact]
     public void Files_are_renamed_and_deleted_only_by_the_classes_that_outlast_a_reader() => PackageLayers.AssertOnly(
         from file in Directory.EnumerateFiles(Path.Combine(Root, "src"), "*.cs", SearchOption.AllDirectories)
-        where Regex.IsMatch(File.ReadAllText(file), @"\b(File|Directory)\.(Delete|Move|Replace)\(|\.Delete\(recursive|\.MoveTo\(")
+        where Regex.IsMatch(
+            File.ReadAllText(file), @"\b(File|Directory)\.(Delete|Move|Replace)\(|\.Delete\(recursive|\.MoveTo\(")
         select Path.GetFileName(file),
         "HeldFiles.cs", "Renames.cs", "IdentityFile.cs");
 

@@ -5,6 +5,7 @@ using Orleans.Providers.Streams.Common;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Providers.Streams;
 using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Replication.Tests.Cluster.Stores;
 using Orleans.Runtime;
 using Orleans.Storage;
 
@@ -23,7 +24,10 @@ public sealed class DashboardPageTests
     {
         await using var browser = await Browser.StartAsync();
         await using var silos = new WebSilos(1);
-        silos.Configure = silo => silo.AddRaftStreams("events").AddRaftGrainStorage("PubSubStore");
+        silos.Configure = silo => silo.AddRaftStreams("events").AddRaftGrainStorage("PubSubStore")
+            .AddRaftGrainStorage(Notes.Provider)
+            .AddStateIndex(new StateIndex<Note, string>("by-text", "textnote", "note", note => $"{note.Text}"))
+            .ExpireState<TextNoteGrain>("note", afterLastWrite: TimeSpan.FromDays(30));
         await silos.StartAsync(Markup);
         await WriteAsync(silos, Markup, count: 3, bytes: 10);
         await browser.Page.SetViewportSizeAsync(360, 700);
@@ -32,6 +36,8 @@ public sealed class DashboardPageTests
         await browser.WaitForAsync("#silos", Markup);
         await browser.WaitForAsync("#usage", Markup);
         await browser.WaitForAsync("#writes", "flush");
+        await browser.WaitForAsync("#indexes", "ready");
+        await browser.WaitForAsync("#expiries", "textnote");
         await browser.WaitForAsync("#verdict", "Healthy");
         Assert.Equal(0, await browser.Page.Locator("img").CountAsync());
         Assert.Equal(360, await browser.Page.EvaluateAsync<int>("document.documentElement.scrollWidth"));

@@ -11,7 +11,8 @@ public sealed class LibraryFitTests
     [Fact]
     public void A_library_whose_interface_has_a_new_member_is_refused_with_advice()
     {
-        var package = Build("Package", module => module.DefineType("Channel", TypeAttributes.Public, null, [Load(hasNewMember: false).Channel]));
+        var package = Build("Package", module =>
+            module.DefineType("Channel", TypeAttributes.Public, null, [Load(hasNewMember: false).Channel]));
 
         LibraryFit.RequireTypesOf(Load(hasNewMember: false).Context.LoadFromStream(new MemoryStream(package)));
         var misfit = Load(hasNewMember: true).Context.LoadFromStream(new MemoryStream(package));
@@ -33,9 +34,11 @@ public sealed class LibraryFitTests
     {
         var library = Build("Library", module =>
         {
-            var type = module.DefineType("IChannel", TypeAttributes.Public | TypeAttributes.Interface | TypeAttributes.Abstract);
+            var type = module.DefineType(
+                "IChannel", TypeAttributes.Public | TypeAttributes.Interface | TypeAttributes.Abstract);
             if (hasNewMember)
-                type.DefineMethod("WritePooled", MethodAttributes.Public | MethodAttributes.Abstract | MethodAttributes.Virtual);
+                type.DefineMethod(
+                    "WritePooled", MethodAttributes.Public | MethodAttributes.Abstract | MethodAttributes.Virtual);
             return type;
         });
         var context = new AssemblyLoadContext(name: null);

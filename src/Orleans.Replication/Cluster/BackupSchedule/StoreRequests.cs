@@ -34,7 +34,8 @@ internal abstract class StoreRequests(TimeSpan timeout, TimeProvider time)
             {
                 throw new TimeoutException($"The storage has not answered within {limit} (RequestTimeout).", error);
             }
-            catch (Exception error) when (MayPass(error) && attempt < MaxAttempts && time.GetElapsedTime(began) + pause < limit)
+            catch (Exception error)
+                when (MayPass(error) && attempt < MaxAttempts && time.GetElapsedTime(began) + pause < limit)
             {
                 await Task.Delay(pause, time, cancellationToken).ConfigureAwait(false);
             }
@@ -49,5 +50,6 @@ internal abstract class StoreRequests(TimeSpan timeout, TimeProvider time)
     protected abstract bool? JudgeAnswer(Exception error);
 
     private bool MayPass(Exception? error) => error is not null && (JudgeAnswer(error)
-        ?? (error is HttpRequestException or IOException or SocketException or TimeoutException || MayPass(error.InnerException)));
+        ?? (error is HttpRequestException or IOException or SocketException or TimeoutException
+            || MayPass(error.InnerException)));
 }

@@ -25,7 +25,8 @@ internal static class BackupAddress
 
     /// <summary>Copies the backup into a file.</summary>
     /// <exception cref="ReplicationConfigurationException">The address is not in the store.</exception>
-    public static async Task FetchAsync(string address, IBackupStore? store, string path, CancellationToken cancellationToken)
+    public static async Task FetchAsync(
+        string address, IBackupStore? store, string path, CancellationToken cancellationToken)
     {
         if (store is null)
         {

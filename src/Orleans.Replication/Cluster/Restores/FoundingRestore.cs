@@ -222,7 +222,9 @@ internal sealed partial class FoundingRestore(
         }
     }
 
-    /// <remarks>It runs beside the rules, so a silo whose cluster exists joins at once, also if the backup has expired.</remarks>
+    /// <remarks>
+    /// It runs beside the rules, so a silo whose cluster exists joins at once, also if the backup has expired.
+    /// </remarks>
     /// <returns>Why the backup was not fetched; null if it was.</returns>
     private async Task<string?> FetchAsync(string address, CancellationToken cancellationToken)
     {

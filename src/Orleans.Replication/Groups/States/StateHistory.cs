@@ -24,7 +24,9 @@ internal sealed class StateHistory
     /// <summary>Maximum number of changes in one view. A view can have a few more, because changes with the same version are never separated.</summary>
     public const int MaxChangesInView = 256;
 
-    /// <summary>A view takes no further change once its states have this size, because a slow watcher keeps it in memory.</summary>
+    /// <summary>
+    /// A view takes no further change once its states have this size, because a slow watcher keeps it in memory.
+    /// </summary>
     public const int MaxBytesInView = 4 << 20;
 
     /// <summary>Approximate memory for a change, without its state.</summary>

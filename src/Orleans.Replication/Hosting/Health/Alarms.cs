@@ -12,7 +12,8 @@ namespace Orleans.Replication.Hosting.Health;
 
 /// <summary>
 /// All alarms. The health checks, <c>status</c>, the dashboard, <c>docs/alerts.yml</c> and the table in
-/// <c>docs/reference/metrics.md</c> derive from this list. <c>AlarmListTests</c> with <c>UPDATE_DOCS=1</c> rewrites the two files.
+/// <c>docs/reference/metrics.md</c> derive from this list. <c>AlarmListTests</c> with <c>UPDATE_DOCS=1</c> rewrites the
+/// two files.
 /// </summary>
 /// <remarks>
 /// Use the tag <c>live</c> only if a restart helps, and <c>ready</c> only if calls or a rollout must wait. A problem of one

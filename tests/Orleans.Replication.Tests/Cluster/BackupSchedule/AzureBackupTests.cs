@@ -101,7 +101,9 @@ public sealed class AzureBackupTests
         }
     }
 
-    /// <summary>A proxy lets each request fail three times: it refuses it, loses it, and loses a part of its answer.</summary>
+    /// <summary>
+    /// A proxy lets each request fail three times: it refuses it, loses it, and loses a part of its answer.
+    /// </summary>
     private static async Task OutlastOutagesAsync(AzuriteServer server)
     {
         var builder = WebApplication.CreateEmptyBuilder(new());
@@ -114,8 +116,8 @@ public sealed class AzureBackupTests
         var options = server.CreateOptions();
         options.ConnectionString = server.ConnectionString(new Uri(proxy.Urls.Single()).Port);
 
-        await BackupStoreContract.StoreAllSizesAsync(
-            new BlobBackupStore(options) { Requests = new(options.RequestTimeout, TimeProvider.System) { FirstPause = default } });
+        var withoutPauses = new BlobRequests(options.RequestTimeout, TimeProvider.System) { FirstPause = default };
+        await BackupStoreContract.StoreAllSizesAsync(new BlobBackupStore(options) { Requests = withoutPauses });
         Assert.Equal(
             ["DELETE", "GET", "HEAD", "PUT"],
             attempts.Where(request => request.Value >= 4).Select(request => request.Key.Split(' ')[0]).Distinct().Order());
@@ -130,7 +132,8 @@ public sealed class AzureBackupTests
             using var body = new MemoryStream();
             await request.Body.CopyToAsync(body);
             var target = $"{request.Path}{request.QueryString}";
-            var attempt = attempts.AddOrUpdate($"{request.Method} {target} {request.Headers["x-ms-range"]}", 1, (_, n) => n + 1) % 4;
+            var attempt = attempts.AddOrUpdate(
+                $"{request.Method} {target} {request.Headers["x-ms-range"]}", 1, (_, n) => n + 1) % 4;
             response.StatusCode = StatusCodes.Status503ServiceUnavailable;
             if (attempt == 2)
                 context.Abort();
@@ -140,11 +143,13 @@ public sealed class AzureBackupTests
             using var passed = new HttpRequestMessage(new(request.Method), $"http://127.0.0.1:{server.BlobPort}{target}");
             passed.Content = HttpMethods.IsPut(request.Method) ? new ByteArrayContent(body.ToArray()) : null;
             foreach (var (name, value) in request.Headers.Where(header => header.Key != "Host"))
-                _ = passed.Headers.TryAddWithoutValidation(name, $"{value}") || passed.Content!.Headers.TryAddWithoutValidation(name, $"{value}");
+                _ = passed.Headers.TryAddWithoutValidation(name, $"{value}")
+                    || passed.Content!.Headers.TryAddWithoutValidation(name, $"{value}");
             using var answer = await client.SendAsync(passed);
             var bytes = await answer.Content.ReadAsByteArrayAsync();
             response.StatusCode = (int)answer.StatusCode;
-            foreach (var (name, values) in answer.Headers.Concat(answer.Content.Headers).Where(header => header.Key != "Transfer-Encoding"))
+            foreach (var (name, values) in answer.Headers.Concat(answer.Content.Headers)
+                .Where(header => header.Key != "Transfer-Encoding"))
                 response.Headers[name] = string.Join(',', values);
             if (attempt == 0)
                 await response.Body.WriteAsync(bytes);

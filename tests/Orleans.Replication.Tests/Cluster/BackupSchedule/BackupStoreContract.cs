@@ -7,7 +7,9 @@ using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Cluster.BackupSchedule;
 
-/// <summary>What each store of backups does on its real server. It has parts of 5 MiB, and the prefix <c>shop/</c>.</summary>
+/// <summary>
+/// What each store of backups does on its real server. It has parts of 5 MiB, and the prefix <c>shop/</c>.
+/// </summary>
 internal static class BackupStoreContract
 {
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
@@ -55,7 +57,8 @@ internal static class BackupStoreContract
             // The first two may have begun before the write.
             for (var expired = 0; expired < 2; expired++)
             {
-                var last = (await BackupSchedulerTests.WaitAsync(silo, "there is a backup", ledger => ledger.Good.Count == 1)).Good[0];
+                var last = (await BackupSchedulerTests.WaitAsync(
+                    silo, "there is a backup", ledger => ledger.Good.Count == 1)).Good[0];
                 await Wait.UntilAsync("it has expired", async () => !(await list()).Contains($"shop/{last.Name}"));
             }
 
@@ -73,7 +76,8 @@ internal static class BackupStoreContract
         {
             await using var refused = Create("new", schedule: null, wrong);
             var error = await Assert.ThrowsAsync<ReplicationConfigurationException>(() => refused.StartAsync(Cancelled));
-            Assert.Contains($"No cluster was founded. The backup '{wrong}' cannot be fetched.", error.Message, StringComparison.Ordinal);
+            Assert.Contains(
+                $"No cluster was founded. The backup '{wrong}' cannot be fetched.", error.Message, StringComparison.Ordinal);
         }
 
         await using var restored = Create("new", schedule: null, store.Location + newest["shop/".Length..]);

@@ -25,15 +25,22 @@ public sealed class AzureMoveTests
         await using (var old = TestSilo.CreateAlone(silo => UseAzureReminders(AddRaft(silo))))
         {
             await old.StartAsync(Cancelled);
-            await old.Services.GetRequiredService<IReminderTable>().UpsertRow(
-                new() { GrainId = slash.Grain, ReminderName = "due", StartAt = DateTime.UtcNow.AddDays(1), Period = TimeSpan.FromDays(1) });
-            foreach (var (provider, state) in new[] { ToBlobs, ToTable }.SelectMany(_ => new[] { slash, twin, other }, ValueTuple.Create))
+            await old.Services.GetRequiredService<IReminderTable>().UpsertRow(new()
+            {
+                GrainId = slash.Grain,
+                ReminderName = "due",
+                StartAt = DateTime.UtcNow.AddDays(1),
+                Period = TimeSpan.FromDays(1),
+            });
+            foreach (var (provider, state) in new[] { ToBlobs, ToTable }
+                .SelectMany(_ => new[] { slash, twin, other }, ValueTuple.Create))
                 await old.Services.Storage(provider).WriteNoteAsync(state, $"{state.Grain.Key}");
         }
 
         await using var silo = TestSilo.CreateAlone(builder => AddRaft(builder)
             .AddAzureBlobGrainStorage("blobs", (AzureBlobStorageOptions options) => options.BlobServiceClient = server.Blobs)
-            .AddAzureTableGrainStorage("table", (AzureTableStorageOptions options) => options.TableServiceClient = server.Tables)
+            .AddAzureTableGrainStorage(
+                "table", (AzureTableStorageOptions options) => options.TableServiceClient = server.Tables)
             .MoveStatesTo(ToBlobs, "blobs").MoveStatesTo(ToTable, "table")
             .UseRaftReminderService().MoveRemindersFrom(UseAzureReminders));
         await silo.StartAsync(Cancelled);
@@ -41,7 +48,8 @@ public sealed class AzureMoveTests
 
         // The operator confirms that no states move in.
         await WaitAsync("move-in/reminders", StoreMovePhase.NeedsAttention);
-        await silo.Services.GetRequiredService<IStoreMoves>().CompareAsync("move-in/reminders", acceptConflicts: true, Cancelled);
+        await silo.Services.GetRequiredService<IStoreMoves>()
+            .CompareAsync("move-in/reminders", acceptConflicts: true, Cancelled);
         await WaitAsync("move-in/reminders", StoreMovePhase.Complete);
         foreach (var state in new[] { slash, twin, other })
             Assert.Equal($"{state.Grain.Key}", await silo.Services.Storage("blobs").ReadNoteAsync(state));
@@ -50,18 +58,22 @@ public sealed class AzureMoveTests
         // Neither of the two overwrites the other.
         var contested = await WaitAsync($"move-out/storage/{ToTable}", StoreMovePhase.NeedsAttention);
         Assert.Equal(2, contested.Problems);
-        Assert.All(contested.Examples, text => Assert.Contains("Azure Table Storage writes _ for", text, StringComparison.Ordinal));
+        Assert.All(contested.Examples, text =>
+            Assert.Contains("Azure Table Storage writes _ for", text, StringComparison.Ordinal));
         Assert.Null(await silo.Services.Storage("table").ReadNoteAsync(slash));
 
         await silo.Services.Storage(ToTable).WriteNoteAsync(twin, text: null);
-        await silo.Services.GetRequiredService<IStoreMoves>().CompareAsync($"move-out/storage/{ToTable}", acceptConflicts: false, Cancelled);
+        await silo.Services.GetRequiredService<IStoreMoves>()
+            .CompareAsync($"move-out/storage/{ToTable}", acceptConflicts: false, Cancelled);
         await WaitAsync($"move-out/storage/{ToTable}", StoreMovePhase.Complete);
-        var refusal = await Assert.ThrowsAnyAsync<Exception>(() => silo.Services.Storage(ToTable).WriteNoteAsync(State("eu?7"), "new"));
+        var refusal = await Assert.ThrowsAnyAsync<Exception>(
+            () => silo.Services.Storage(ToTable).WriteNoteAsync(State("eu?7"), "new"));
         Assert.Contains("Azure Table Storage writes _ for", refusal.Message, StringComparison.Ordinal);
         Assert.Equal("eu/7", await silo.Services.Storage("table").ReadNoteAsync(slash));
 
         ISiloBuilder AddRaft(ISiloBuilder builder) => builder
-            .AddRaftReplication(options => options.DataDirectory = folder.Path).AddRaftGrainStorage(ToBlobs).AddRaftGrainStorage(ToTable);
+            .AddRaftReplication(options => options.DataDirectory = folder.Path)
+            .AddRaftGrainStorage(ToBlobs).AddRaftGrainStorage(ToTable);
 
         void UseAzureReminders(ISiloBuilder builder) =>
             builder.UseAzureTableReminderService(options => options.TableServiceClient = server.Tables);

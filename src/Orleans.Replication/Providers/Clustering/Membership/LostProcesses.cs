@@ -36,7 +36,9 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
 
     private static readonly TimeSpan BetweenLooks = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>After one silo has refused, the others have this long. So a silent machine delays a vote only a little.</summary>
+    /// <summary>
+    /// After one silo has refused, the others have this long. So a silent machine delays a vote only a little.
+    /// </summary>
     private static readonly TimeSpan AfterRefusal = TimeSpan.FromSeconds(1);
 
     private readonly RaftMembershipTable _table;

@@ -7,8 +7,9 @@ using Orleans.Storage;
 namespace Orleans.Replication.Providers.Storage.Moves;
 
 /// <summary>
-/// Finds the states that would overwrite each other in Orleans' providers for ADO.NET (<see cref="OldKeys.AdoNet"/>) and
-/// for Azure Table Storage. The latter writes <c>_</c> for each of <c>/ \ # ?</c>, so <c>eu/7</c> has the row of <c>eu_7</c>.
+/// Finds the states that would overwrite each other in Orleans' providers for ADO.NET (<see cref="OldKeys.AdoNet"/>)
+/// and for Azure Table Storage. The latter writes <c>_</c> for each of <c>/ \ # ?</c>, so <c>eu/7</c> has the row of
+/// <c>eu_7</c>.
 /// </summary>
 internal sealed class SharedRows(IGrainStorage target)
 {
@@ -49,7 +50,8 @@ internal sealed class SharedRows(IGrainStorage target)
     /// <summary>True if several states have the row of this one. Equal values would differ after the next write.</summary>
     public bool IsContested(StateId state) => IsUsed(state) && _values[RowOf(state)];
 
-    private static string InTable(string key) => key.Replace('/', '_').Replace('\\', '_').Replace('#', '_').Replace('?', '_');
+    private static string InTable(string key) =>
+        key.Replace('/', '_').Replace('\\', '_').Replace('#', '_').Replace('?', '_');
 
     private ulong RowOf(StateId state) => XxHash3.HashToUInt64(target.GetType().Name == AzureTable
         ? Encoding.UTF8.GetBytes($"{InTable($"{state.Grain}")}/{InTable(state.Name)}")
