@@ -33,9 +33,13 @@ function bytes(value) {
   return `${(value / 1024 ** power).toFixed(power ? 1 : 0)} ${["B", "KiB", "MiB", "GiB", "TiB", "PiB"][power]}`;
 }
 
-function age(seconds) {
+function duration(seconds) {
   const [unit, size] = [["day", 86400], ["hour", 3600], ["minute", 60]].find(([, size]) => seconds >= 2 * size) ?? ["second", 1];
-  return `${plural(Math.max(0, Math.floor(seconds / size)), unit)} ago`;
+  return plural(Math.max(0, Math.floor(seconds / size)), unit);
+}
+
+function age(seconds) {
+  return `${duration(seconds)} ago`;
 }
 
 function sized(className, share) {
@@ -105,7 +109,7 @@ const sections = {
   expiries: view => view.expiries?.length > 0 && [
     heading("States that expire"),
     table(["Grain type", "State", "After the last write", "Deleted"], 2, view.expiries.map(rule => [
-      rule.grainType, rule.state, age(rule.periodSeconds), count(rule.deleted)])),
+      rule.grainType, rule.state, duration(rule.periodSeconds), count(rule.deleted)])),
     view.expiries.map(rule => rule.problem && quiet(`${rule.grainType}, ${rule.state}: ${rule.problem}`))],
 
   writes: view => view.self && [

@@ -37,7 +37,8 @@ public sealed class DashboardPageTests
         await browser.WaitForAsync("#usage", Markup);
         await browser.WaitForAsync("#writes", "flush");
         await browser.WaitForAsync("#indexes", "ready");
-        await browser.WaitForAsync("#expiries", "textnote");
+        await browser.WaitForAsync("#expiries", "30 days");
+        Assert.DoesNotContain("ago", await browser.Page.InnerTextAsync("#expiries"), StringComparison.Ordinal);
         await browser.WaitForAsync("#verdict", "Healthy");
         Assert.Equal(0, await browser.Page.Locator("img").CountAsync());
         Assert.Equal(360, await browser.Page.EvaluateAsync<int>("document.documentElement.scrollWidth"));
