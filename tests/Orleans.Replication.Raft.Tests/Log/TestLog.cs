@@ -32,9 +32,11 @@ internal sealed class TestLog : IAsyncDisposable
     /// <param name="term">The term of a new log. By default, it is later than all entries of the tests.</param>
     /// <param name="tail">Returns the entries to keep behind a snapshot; null keeps none.</param>
     /// <param name="snapshot">The last entry of the snapshot at the start.</param>
+    /// <param name="begin">Saves that a new log has its first vote, or its first entry.</param>
     /// <exception cref="DamagedLogException">The log is damaged.</exception>
     public static async Task<TestLog> OpenAsync(
-        string? folder = null, long term = 100, Func<LogTail>? tail = null, (long Index, long Term) snapshot = default)
+        string? folder = null, long term = 100, Func<LogTail>? tail = null, (long Index, long Term) snapshot = default,
+        Action? begin = null)
     {
         var isNew = folder is null;
         folder ??= Directory.CreateTempSubdirectory("raft-log-").FullName;
@@ -47,8 +49,8 @@ internal sealed class TestLog : IAsyncDisposable
             var log = GroupLog.Create(new GroupLogOptions(node, node.Find(1), state, Format, new ConfigurationHistory(new LoggedConfiguration(0, Bootstrap), applied: null))
             {
                 Tail = tail ?? (() => default),
-                Begun = isNew ? () => { } : null,
-                VoteBegun = isNew ? () => { } : null,
+                Begun = isNew ? begin ?? (() => { }) : null,
+                VoteBegun = isNew ? begin ?? (() => { }) : null,
             }, owner);
             await log.InitializeAsync();
             if (isNew)
