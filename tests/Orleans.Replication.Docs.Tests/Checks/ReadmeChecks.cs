@@ -4,7 +4,7 @@ internal sealed class ReadmeChecks : Checks
     public async Task A_reservation_needs_enough_stock_and_a_count_that_is_not_negative()
     {
         var apples = Grains.GetGrain<IStockGrain>("apples");
-        Assert.Equal(10, await apples.Restock(10));
+        Assert.Equal(10, await apples.Add(10));
 
         Assert.True(await apples.Reserve(3));
         Assert.False(await apples.Reserve(8));
