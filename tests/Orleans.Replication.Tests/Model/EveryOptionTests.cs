@@ -31,7 +31,9 @@ public sealed class EveryOptionTests
         Assert.Contains(All, option => option.Path == ":Limits:MaxConnections");
         Assert.Contains(All, option => option.Path == ":Shards:orders:Count");
         Assert.Contains(All, option => option.Root.Name == "RaftGatewayListOptions");
-        foreach (var option in All.Where(option => option.Type != typeof(IGrainStorageSerializer)))
+
+        // A serializer and a credential of Azure can be set only in code.
+        foreach (var option in All.Where(option => option.Type.Name is not (nameof(IGrainStorageSerializer) or "TokenCredential")))
         {
             Gen.Select(Spellings(option), Surroundings).Sample(
                 (spelling, around) =>
