@@ -24,16 +24,23 @@ internal static class HeldFiles
     /// <summary>Deletes a folder that exists.</summary>
     public static void DeleteFolder(string path, bool recursive = true)
     {
-        var attempts = 0;
-        Outlast(() =>
-        {
-            if (attempts++ == 0 || Directory.Exists(path))
-                Directory.Delete(path, recursive);
+        var began = Stopwatch.GetTimestamp();
+        Outlast(() => Directory.Delete(path, recursive));
 
-            // A reader that shares deletion lets the call succeed, but the folder may stay until it has finished.
-            if (OperatingSystem.IsWindows() && Directory.Exists(path))
-                throw new IOException($"'{path}' cannot be deleted, because another program uses it.", DeletePending);
-        });
+        // A reader that shares deletion lets the call succeed, but the folder may stay until it has finished. That is no
+        // error: it also stays while the database has one of its files open under another name.
+        while (OperatingSystem.IsWindows() && Directory.Exists(path) && Stopwatch.GetElapsedTime(began) < Patience)
+        {
+            Thread.Sleep(Pause);
+            try
+            {
+                Directory.Delete(path, recursive);
+            }
+            catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+            {
+                // It is gone by now, or is still held.
+            }
+        }
     }
 
     /// <summary>Repeats a change while a file is held. A failed attempt must leave nothing that disturbs the next.</summary>
