@@ -28,6 +28,7 @@ internal sealed partial class FoundingRestore(
     private const string Fetching = "This silo fetches its backup from the store.";
 
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
+    private static readonly TimeSpan FetchPause = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan TimeBeforeLogging = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan LoggingInterval = TimeSpan.FromMinutes(1);
 
@@ -108,7 +109,15 @@ internal sealed partial class FoundingRestore(
         var (share, download) = (new Share(), new Share());
         var unfetched = BackupAddress.Is(_path!) ? Fetching : null;
         if (unfetched is not null)
-            download.Start(async stop => unfetched = await FetchAsync(_path!, stop).ConfigureAwait(false));
+        {
+            download.Start(async stop =>
+            {
+                // Only a founder ends with a failure. The others would wait for this silo for good.
+                while ((unfetched = await FetchAsync(_path!, stop).ConfigureAwait(false)) is not null)
+                    await Task.Delay(FetchPause, time, stop).ConfigureAwait(false);
+            });
+        }
+
         try
         {
             for (; ; await Task.Delay(Interval, time, cancellationToken).ConfigureAwait(false))
