@@ -169,6 +169,44 @@ public sealed class LeadershipTransferTests
         Assert.Null(Engine(successor).HandleSharedHeartbeat(leader.Id, new() { Term = term }, new(TimeProvider.System)));
     }
 
+    /// <summary>The successor's thread stalls in a heartbeat that it has accepted, and goes on during its election.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    [Trait("Takes", "long")]
+    public async Task A_heartbeat_that_is_under_way_does_not_stop_the_election_of_the_successor(bool isShared)
+    {
+        var clock = new StallingClock();
+        await using var cluster = new TestCluster(3, WithLongTimeouts);
+        foreach (var member in cluster.Members)
+            member.Time = clock;
+        await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
+        await cluster.WaitForSettingsAsync();
+        var (leader, successor) = (await cluster.WaitForLeaderAsync(), cluster.Followers.First());
+        var term = Engine(leader).Term;
+        var hasStalled = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        // After a shorter stall, a follower would not pass the heartbeat on to its election timer.
+        var heartbeat = clock.RunAsync(BeatAsync, stall: () =>
+        {
+            hasStalled.SetResult();
+            Thread.Sleep(Election / 5);
+        });
+        cluster.Network.Delivering = (connection, _) => connection.From == successor.Id ? heartbeat : Task.CompletedTask;
+        await Eventually.EndsAsync("the heartbeat to stall", hasStalled.Task);
+        var next = await ReplaceAsync(cluster, leader, () => leader.Group.TransferLeadershipAsync(successor.Id));
+        Assert.Equal(successor, next);
+        await heartbeat;
+
+        async Task BeatAsync()
+        {
+            if (isShared)
+                Engine(successor).HandleSharedHeartbeat(leader.Id, new() { Term = term }, new(TimeProvider.System));
+            else
+                await SendAsync(successor, leader, new() { Append = new() { Term = term, ClockTicks = DateTime.UtcNow.Ticks } });
+        }
+    }
+
     [Fact]
     public void A_promise_to_a_later_leader_ends_the_reservation_for_a_successor()
     {
@@ -193,13 +231,15 @@ public sealed class LeadershipTransferTests
 
     private static IConsensusEngine Engine(TestMember member) => member.Group.Replica!.Engine;
 
-    private static Task<TestCluster> StartWithLongTimeoutsAsync() => TestCluster.StartAsync(3, options => options with
+    private static Task<TestCluster> StartWithLongTimeoutsAsync() => TestCluster.StartAsync(3, WithLongTimeouts);
+
+    private static RaftGroupOptions WithLongTimeouts(RaftGroupOptions options) => options with
     {
         MinElectionTimeout = Election,
         MaxElectionTimeout = Election * 1.5,
         VoteTimeout = Election * 0.8,
         AppendTimeout = Election * 2,
-    });
+    };
 
     private static async Task<TestCluster> StartWithStoppedClocksAsync()
     {

@@ -33,6 +33,7 @@ internal sealed class Candidacy(EngineContext engine, MemberSet members) : ICand
     private readonly DotNextCluster _cluster = engine.Cluster;
     private Task _enteringTerm = Task.CompletedTask;
     private Votes _votes = Votes.None;
+    private int _leaderMessages;
 
     public bool MayStand => engine.Health.Fault is null && IsVoterOf(members.Engaged);
 
@@ -110,9 +111,25 @@ internal sealed class Candidacy(EngineContext engine, MemberSet members) : ICand
         return RestartTimerAsync(cancellationToken);
     }
 
+    /// <summary>
+    /// Announces a message of a leader, which may restart or pause the election timer. Call this before the check of
+    /// <see cref="VotePromise.HasEnded"/>, and <see cref="EndLeaderMessage"/> when the message is done with the timer.
+    /// </summary>
+    public void BeginLeaderMessage() => Interlocked.Increment(ref _leaderMessages);
+
+    public void EndLeaderMessage() => Interlocked.Decrement(ref _leaderMessages);
+
     /// <summary>Starts an election now. The engine has no method for that. So its election timer gets a very short time, once.</summary>
-    public async Task StartElectionAsync()
+    /// <param name="endedTerm">The term of the leader that has stepped down for this member.</param>
+    public async Task StartElectionAsync(long endedTerm)
     {
+        // If a message of that leader touched the timer later, the engine would drop the election, and wait a whole timeout.
+        engine.Promise.EndTerm(endedTerm);
+        while (Volatile.Read(ref _leaderMessages) > 0)
+            await Task.Delay(TimeSpan.FromMilliseconds(1), engine.Setup.Time, engine.Stopping).ConfigureAwait(false);
+        if (engine.Term != endedTerm)
+            return;
+
         EngineTimeouts.Set(_cluster, new ElectionTimeout { LowerValue = 1, UpperValue = 1 });
         try
         {

@@ -53,22 +53,25 @@ internal sealed partial class Following(EngineContext engine, MemberSet members,
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     public async ValueTask<RaftResponse> HandleAppendAsync(string sender, Append append, CancellationToken cancellationToken)
     {
-        if (engine.Promise.HasEnded(append.Term))
-            return new RaftResponse { Refused = "this leader has stepped down" };
         var arrivedAt = _freshness.Now;
-        var promise = append.Term >= engine.Term ? engine.Promise.Renew(append.Term) : TimeSpan.Zero;
-        TimeSpan? clockOffset = append.ClockTicks > 0 ? new TimeSpan(_time.GetUtcNow().UtcTicks - append.ClockTicks) : null;
-        var isAccepted = IsSettled(sender, append.Term)
-            || await AcceptLeaderAsync(sender, append.Term, cancellationToken).ConfigureAwait(false);
-        if (isAccepted && append.ClockTicks > 0)
+        TimeSpan promise;
+        TimeSpan? clockOffset;
+        bool isAccepted;
+        candidacy.BeginLeaderMessage();
+        try
         {
-            engine.Silence.Learn(append);
-            Volatile.Write(ref _linkTicks, append.LinkTicks);
-
-            // The heartbeats of a learner share the channel of its entries, so they also wait for its disk.
-            var disk = engine.Role == RaftRole.Learner ? _log.FlushTime : TimeSpan.Zero;
-            if (engine.Elections.OnLeader(ElectionPace.Reported(append.RoundTripTicks) + disk))
-                await candidacy.UpdateTimerAsync(engine.Stopping).ConfigureAwait(false);
+            if (engine.Promise.HasEnded(append.Term))
+                return new RaftResponse { Refused = "this leader has stepped down" };
+            promise = append.Term >= engine.Term ? engine.Promise.Renew(append.Term) : TimeSpan.Zero;
+            clockOffset = append.ClockTicks > 0 ? new TimeSpan(_time.GetUtcNow().UtcTicks - append.ClockTicks) : null;
+            isAccepted = IsSettled(sender, append.Term)
+                || await AcceptLeaderAsync(sender, append.Term, cancellationToken).ConfigureAwait(false);
+            if (isAccepted && append.ClockTicks > 0)
+                await LearnFromHeartbeatAsync(append).ConfigureAwait(false);
+        }
+        finally
+        {
+            candidacy.EndLeaderMessage();
         }
 
         if (isAccepted && (append.PreviousIndex > 0 || append.Entries.Count > 0))
@@ -100,14 +103,7 @@ internal sealed partial class Following(EngineContext engine, MemberSet members,
     /// <inheritdoc cref="IConsensusEngine.HandleSharedHeartbeat"/>
     public TimeSpan? HandleSharedHeartbeat(string leader, Heartbeat heartbeat, HeartbeatSeries series)
     {
-        var follows = engine.Health.Fault is null && engine.Participation.MayFollow && !engine.Stopping.IsCancellationRequested
-            && engine.Term == heartbeat.Term && _cluster.LeaderId == leader && !engine.Promise.HasEnded(heartbeat.Term);
-        if (!follows || engine.Promise.NeedsDisk)
-            return null;
-
-        // The engine does not see these heartbeats. So its election timer is paused, until there are no more of them.
-        if (!engine.Setup.Heartbeats.TryPause(_cluster.Timer, series, engine.Options.MinElectionTimeout)
-            || engine.Promise.TryRenew(heartbeat.Term, series) is not { } promise)
+        if (!TryPauseTimer(leader, heartbeat.Term, series) || engine.Promise.TryRenew(heartbeat.Term, series) is not { } promise)
             return null;
         engine.Silence.Learn(null);
         _freshness.Heard(series, heartbeat.CommitIndex, _log.LastAppliedIndex);
@@ -139,6 +135,35 @@ internal sealed partial class Following(EngineContext engine, MemberSet members,
             LogSnapshotRefused(engine.Setup.DetailLogger, engine.Options.Name, e.Message);
             return new RaftResponse { Term = engine.Term, Result = Refused };
         }
+    }
+
+    /// <summary>The engine does not see shared heartbeats. So its election timer is paused, until there are no more of them.</summary>
+    private bool TryPauseTimer(string leader, long term, HeartbeatSeries series)
+    {
+        candidacy.BeginLeaderMessage();
+        try
+        {
+            var follows = engine.Health.Fault is null && engine.Participation.MayFollow && !engine.Stopping.IsCancellationRequested
+                && engine.Term == term && _cluster.LeaderId == leader && !engine.Promise.HasEnded(term);
+            return follows && !engine.Promise.NeedsDisk
+                && engine.Setup.Heartbeats.TryPause(_cluster.Timer, series, engine.Options.MinElectionTimeout);
+        }
+        finally
+        {
+            candidacy.EndLeaderMessage();
+        }
+    }
+
+    private Task LearnFromHeartbeatAsync(Append heartbeat)
+    {
+        engine.Silence.Learn(heartbeat);
+        Volatile.Write(ref _linkTicks, heartbeat.LinkTicks);
+
+        // The heartbeats of a learner share the channel of its entries, so they also wait for its disk.
+        var disk = engine.Role == RaftRole.Learner ? _log.FlushTime : TimeSpan.Zero;
+        return engine.Elections.OnLeader(ElectionPace.Reported(heartbeat.RoundTripTicks) + disk)
+            ? candidacy.UpdateTimerAsync(engine.Stopping)
+            : Task.CompletedTask;
     }
 
     private RaftResponse Answer(Append append, bool isAccepted, TimeSpan promise)
