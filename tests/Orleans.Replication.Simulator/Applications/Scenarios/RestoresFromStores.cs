@@ -35,9 +35,33 @@ internal static class RestoresFromStores
         await world.Users.CheckAsync(wakesAll: true);
     }
 
+    /// <summary>A founder ends with the failure, and is started again. The other silos keep running, and must try again.</summary>
+    [Scenario]
+    public static async Task A_restore_goes_on_after_an_outage_of_the_store(Simulation sim)
+    {
+        var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 5 }, [Kind.Named("stored")]);
+        await world.StartAsync();
+        var backup = world.Terminal.NewFile();
+        await world.Users.CopyAsync(() => world.Terminal.RequireAsync($"backup {backup}"));
+        var back = sim.Now + Seconds(20);
+        var store = new SlowStore(new() { [Name] = File.ReadAllBytes(backup) }, new(Enumerable.Repeat(Seconds(1), 5)))
+        {
+            IsDown = () => sim.Now < back,
+        };
+
+        await world.Deployment.ReplaceAllAsync(world.Settings with
+        {
+            RestoreFrom = $"{store.Location}{Name}",
+            More = silo => silo.Services.AddSingleton<IBackupStore>(store),
+        });
+        await world.Users.CheckAsync(wakesAll: true);
+    }
+
     private sealed class SlowStore(Dictionary<string, byte[]> backups, Queue<TimeSpan> delays) : IBackupStore
     {
         public string Location => "slow://backups/";
+
+        public Func<bool> IsDown { get; init; } = () => false;
 
         public async Task WriteAsync(string name, Stream source, CancellationToken cancellationToken)
         {
@@ -48,6 +72,8 @@ internal static class RestoresFromStores
 
         public async Task ReadAsync(string name, Stream destination, CancellationToken cancellationToken)
         {
+            if (IsDown())
+                throw new IOException("The store is down.");
             if (name == Name)
                 await Task.Delay(delays.TryDequeue(out var delay) ? delay : Timeout.InfiniteTimeSpan, cancellationToken);
             await destination.WriteAsync(backups[name], cancellationToken);
