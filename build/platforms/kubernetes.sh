@@ -50,13 +50,16 @@ play_nodes() {
   done
 }
 
-# rollout SECONDS: runs the sample's script, with this patience.
-rollout() { : > history; PATH=$work/bin:$PATH PATIENCE=$1 "$sample/rollout.sh" shop; }
+# rollout SECONDS [OPTION...]: runs the sample's script, with this patience.
+rollout() { : > history; PATH=$work/bin:$PATH PATIENCE=$1 "$sample/rollout.sh" shop "${@:2}"; }
 
 # Stands in for kubectl, and answers in place of the tool in a pod. can-stop says no while the file "no" exists.
+# Each request fails that contains the text of the file "fails".
 mkdir bin
 cat > bin/kubectl << END
 #!/usr/bin/env bash
+[ ! -e "\$WORK/fails" ] || [[ "\$*" != *"\$(cat "\$WORK/fails")"* ]] || { echo "TLS handshake timeout" >&2; exit 1; }
+[ "\$1 \$3" != "--namespace exec" ] || shift 2
 [ "\$1" = exec ] || exec $(command -v kubectl) "\$@"
 [ "\$7" != keygen ] || exec echo "peer-of-\$2"
 [ ! -e "\$WORK/no" ] || { echo "No, do not stop \$8 now."; exit 1; }
@@ -88,6 +91,7 @@ for i in 0 1 2; do
   kubectl create --filename - <<< "{\"apiVersion\":\"v1\",\"kind\":\"Node\",\"metadata\":{\"name\":\"node$i\"}}"
 done
 kubectl apply --validate=strict --warnings-as-errors --filename "$sample/kubernetes.yaml"
+kubectl apply --validate=strict --warnings-as-errors --dry-run=server --filename "$sample/repair.yaml"
 (set +e; play_nodes) &> nodes.log &
 rollout 60
 
@@ -100,9 +104,20 @@ touch no
 if rollout 6; then fail "the rollout has ignored can-stop"; fi
 [ "$(stops)" = 0 ] || fail "a pod was stopped although can-stop said no"
 
+echo "== A mistake or a failed request stops no pod, and is no success."
+refused() { if "$@" || [ "$(stops)" != 0 ]; then fail "the rollout went on: $*"; fi; }
+for text in state.running spec.replicas; do
+  echo "$text" > fails
+  refused rollout 2
+done
+rm fails no
+CONTAINER=other refused rollout 60
+refused rollout 15m
+refused rollout 60 --namespace other
+refused rollout 60 --no-such-option
+
 echo "== The rollout asks before each silo, takes the one that is down first, and waits for each."
-rm no
-rollout 60
+rollout 60 --namespace default
 
 # It asks again if the budget has not caught up with the last pod.
 [ "$(uniq history | paste -sd ' ')" = "$(for i in 0 2 1; do

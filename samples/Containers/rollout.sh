@@ -1,20 +1,44 @@
 #!/usr/bin/env bash
 # Replaces the pods of kubernetes.yaml that have an older template, one after the other. Run it after
 # 'kubectl apply' or 'kubectl rollout restart'. You can interrupt it, and run it again.
-#   rollout.sh [STATEFULSET]      (default: shop, in the namespace of your kubectl context)
 # Kubernetes' own rollout ignores the disruption budget, and does not know whether the other silos are up to date.
 set -euo pipefail
-set_name=${1:-shop}
-patience=${PATIENCE:-900} # The seconds for each step. Raise it if a new silo needs longer to catch up.
+export MSYS_NO_PATHCONV=1 # Git Bash would turn arguments such as /data into paths of Windows.
+patience=${PATIENCE:-900}
+container=${CONTAINER:-silo}
 data=${DATA_DIRECTORY:-/data}
 
+refuse() {
+  cat >&2 << END
+$1
+usage: rollout.sh [STATEFULSET] [--namespace NAME] [--context NAME]     (default: shop, as kubectl finds it)
+  PATIENCE         the seconds for each step (900). Raise it if a new silo needs longer to catch up
+  CONTAINER        the container of the silo (silo)
+  DATA_DIRECTORY   its data folder (/data)
+END
+  exit 2
+}
+
+set_name="" options=()
+while [ $# -gt 0 ]; do
+  case $1 in
+    -n | --namespace | --context) [ -n "${2:-}" ] || refuse "$1 needs a name."; options+=("$1" "$2"); shift ;;
+    --namespace=?* | --context=?*) options+=("$1") ;;
+    -* | "") refuse "'$1' is no option." ;;
+    *) [ -z "$set_name" ] || refuse "Name only one StatefulSet."; set_name=$1 ;;
+  esac
+  shift
+done
+set_name=${set_name:-shop}
+[[ $patience =~ ^[1-9][0-9]{0,8}$ ]] || refuse "PATIENCE is '$patience'. Write a number of seconds."
+
+kubectl() { command kubectl ${options[@]+"${options[@]}"} "$@"; }
 get() { kubectl get "$1" --output "jsonpath=$2"; }
 is_ready() { [ "$(get "pod/$1" '{.status.conditions[?(@.type=="Ready")].status}' 2> /dev/null)" = True ]; }
-is_running() { [ -n "$(get "pod/$1" '{.status.containerStatuses[?(@.name=="silo")].state.running}')" ]; }
 is_current() { [ "$(get "pod/$1" '{.metadata.labels.controller-revision-hash}' 2> /dev/null)" = "$revision" ]; }
 is_observed() { [ "$(get "statefulset/$set_name" '{.status.observedGeneration}')" = "$generation" ]; }
 serves_current() { is_current "$1" && is_ready "$1"; }
-tool() { kubectl exec "$1" --container silo -- orleans-replication "${@:2}"; }
+tool() { kubectl exec "$1" --container "$container" -- orleans-replication "${@:2}"; }
 
 # await TEXT COMMAND...: repeats the command until it succeeds, and shows its output when that changes.
 await() {
@@ -32,9 +56,11 @@ await() {
 
 # A pod whose silo does not run is deleted at once: the cluster does without it already.
 stop() {
-  local pod=$1 peer judge
-  get "pod/$pod" '{.metadata.name}' > /dev/null || return 1
-  if ! is_running "$pod"; then
+  local pod=$1 silo="[?(@.name==\"$container\")]" found peer judge
+
+  # Only a pod that has the container can prove this. A failed request or another name proves nothing.
+  found=$(get "pod/$pod" "{.spec.containers$silo.name} {.status.containerStatuses$silo.state.running}") || return 1
+  if [ "$found" = "$container " ]; then
     kubectl delete "pod/$pod" --wait=false
     return
   fi
@@ -55,8 +81,15 @@ generation=$(get "statefulset/$set_name" '{.metadata.generation}')
 await "Kubernetes has not seen the change" is_observed
 namespace=$(get "statefulset/$set_name" '{.metadata.namespace}')
 revision=$(get "statefulset/$set_name" '{.status.updateRevision}')
+replicas=$(get "statefulset/$set_name" '{.spec.replicas}')
+strategy=$(get "statefulset/$set_name" '{.spec.updateStrategy.type}')
+containers=$(get "statefulset/$set_name" '{.spec.template.spec.containers[*].name}')
+[ "$strategy" = OnDelete ] || refuse "$set_name has the updateStrategy $strategy, so Kubernetes stops its pods too. Set OnDelete."
+[[ " $containers " == *" $container "* ]] || refuse "$set_name has no container '$container'. Set CONTAINER to one of: $containers."
+[ "$replicas" -gt 0 ] || refuse "$set_name has no replicas."
+echo "Rolling out $set_name in the namespace $namespace."
 pods=()
-for ((i = $(get "statefulset/$set_name" '{.spec.replicas}') - 1; i >= 0; i--)); do
+for ((i = replicas - 1; i >= 0; i--)); do
   pods+=("$set_name-$i")
 done
 
