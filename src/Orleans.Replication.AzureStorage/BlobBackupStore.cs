@@ -91,8 +91,9 @@ internal sealed class BlobBackupStore : IBackupStore
 
     private static string AdviceFor(string? code) => code switch
     {
-        "ContainerNotFound" => " Create the container.",
-        "AuthorizationPermissionMismatch" => " Give the identity the role 'Storage Blob Data Contributor'.",
+        "ContainerNotFound" => " Check the name. Create the container if it is new.",
+        "AuthorizationPermissionMismatch" =>
+            " An identity needs the role 'Storage Blob Data Contributor', and a signature the rights to read, write and delete.",
         "AuthenticationFailed" or "AuthorizationFailure" => " Check the credentials, and the network rules of the account.",
         _ => "",
     };

@@ -1,14 +1,20 @@
+using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 using Orleans.Replication.Cluster.BackupSchedule;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Hosting;
 
 /// <summary>Runs the <see cref="BackupScheduler"/> while the silo is active, if its backups have a place.</summary>
-internal sealed class ScheduledBackups(IServiceProvider services) : ILifecycleParticipant<ISiloLifecycle>
+internal sealed partial class ScheduledBackups(IServiceProvider services) : ILifecycleParticipant<ISiloLifecycle>
 {
+    private static readonly (string Section, string Method)[] OptionalStores =
+        [("Orleans:S3Backups", "AddRaftS3Backups"), ("Orleans:AzureBackups", "AddRaftAzureBackups")];
+
     public static void AddTo(IServiceCollection services)
     {
         services.AddKeyedSingleton<IReplicatedTable, BackupLedgerTable>(ReplicationGroups.Default);
@@ -25,6 +31,22 @@ internal sealed class ScheduledBackups(IServiceProvider services) : ILifecyclePa
         "scheduled backups",
         ServiceLifecycleStage.Active,
         stopping => services.GetRequiredService<BackupSettings>().Store is null
-            ? Task.CompletedTask
+            ? WarnOfUnusedSettingsAsync()
             : services.GetRequiredService<BackupScheduler>().RunAsync(stopping));
+
+    private Task WarnOfUnusedSettingsAsync()
+    {
+        foreach (var (section, method) in OptionalStores)
+        {
+            if (services.GetService<IConfiguration>()?.GetSection(section).Exists() == true)
+                LogNoStore(services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.Backups), section, method);
+        }
+
+        return Task.CompletedTask;
+    }
+
+    [LoggerMessage(
+        Level = LogLevel.Warning,
+        Message = "This silo takes no backups, although it has the settings '{Section}'. Call {Method}() on the silo builder.")]
+    private static partial void LogNoStore(ILogger logger, string section, string method);
 }

@@ -20,8 +20,11 @@ internal static class Inflicted
         // Write a new file, so that a hard link to the old file is not damaged.
         var bytes = File.ReadAllBytes(path);
         var used = LogEnd.In(path) is > 0 and var end ? end : bytes.AsSpan().LastIndexOfAnyExcept((byte)0) + 1;
-        File.Delete(path);
+
+        // On Windows, a deleted file can keep its name while it is open.
+        File.Move(path, $"{path}.intact");
         File.WriteAllBytes(path, Damaged(bytes, used, kind, path));
+        File.Delete($"{path}.intact");
     }
 
     private static byte[] Damaged(byte[] bytes, int used, DamageKind kind, string path)

@@ -62,7 +62,8 @@ internal sealed class BackupSettings(IOptions<RaftReplicationOptions> options, I
         }
         catch (Exception error) when (error is FormatException or ArgumentException)
         {
-            throw ScheduleRules.Invalid(option, $"is {SettingText.Show(path!)}. {error.Message}");
+            // The query of an address may be a signature.
+            throw ScheduleRules.Invalid(option, $"is {SettingText.Show(path!.Split('?')[0])}. {error.Message}");
         }
     }
 }

@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using Orleans.Configuration;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft.Storage;
@@ -8,9 +9,11 @@ namespace Orleans.Replication.Cluster.Restores;
 /// A <see cref="RaftReplicationOptions.RestoreFrom"/> that names a backup in the silo's store: its
 /// <see cref="IBackupStore.Location"/>, followed by the name of the backup.
 /// </summary>
-internal static class BackupAddress
+internal static partial class BackupAddress
 {
-    public static bool Is(string setting) => setting.Contains("://", StringComparison.Ordinal) && !Path.Exists(setting);
+    /// <remarks>A signature marks an address whose start is mistyped. As a path, it would be logged.</remarks>
+    public static bool Is(string setting) =>
+        (setting.Contains("://", StringComparison.Ordinal) || Signature().IsMatch(setting)) && !Path.Exists(setting);
 
     /// <exception cref="ReplicationConfigurationException">The address may have a secret, which logs would show.</exception>
     public static void Validate(string address)
@@ -36,10 +39,17 @@ internal static class BackupAddress
 
         var (place, name) = ($"{store.Location.TrimEnd('/')}/", address[(address.LastIndexOf('/') + 1)..]);
         if (name.Length == 0 || Uri.UnescapeDataString(place + name) != Uri.UnescapeDataString(address))
-            throw new ReplicationConfigurationException($"The store of this silo has only addresses such as {place}NAME.");
+        {
+            throw new ReplicationConfigurationException(
+                $"The store of this silo has only addresses such as {place}NAME. Copy the backup there, or write a path.");
+        }
+
         PrivateFile.CreateFolder(Path.GetDirectoryName(Path.GetFullPath(path))!);
         var file = PrivateFile.Create(path);
         await using (file.ConfigureAwait(false))
             await store.ReadAsync(name, file, cancellationToken).ConfigureAwait(false);
     }
+
+    [GeneratedRegex("[?&](sig|X-Amz-Signature)=")]
+    private static partial Regex Signature();
 }

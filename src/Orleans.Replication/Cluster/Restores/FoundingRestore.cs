@@ -318,7 +318,7 @@ internal sealed partial class FoundingRestore(
 
     [LoggerMessage(Level = LogLevel.Warning,
         Message = "The backup '{Backup}' is not restored, because this silo has data. To replace the data, stop all silos, and run "
-            + "'orleans-replication restore --replace' on each.")]
+            + "'orleans-replication restore --replace' on each, or give each an empty data folder.")]
     private partial void LogIgnored(string backup);
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "{Reason}")]

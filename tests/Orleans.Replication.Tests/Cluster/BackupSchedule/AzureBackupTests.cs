@@ -84,7 +84,7 @@ public sealed class AzureBackupTests
 
     private static async Task ExplainRefusalsAsync(AzuriteServer server)
     {
-        await RefuseAsync("Create the container.", options => options.Container = "missing");
+        await RefuseAsync("Create the container if it is new.", options => options.Container = "missing");
         await RefuseAsync("Check the credentials", options =>
             options.ConnectionString = Regex.Replace(options.ConnectionString!, "AccountKey=[^;]+", "AccountKey=AAAA"));
         await RefuseAsync("Raise BlockBytes.", options => options.BlockBytes = 1 << 20);

@@ -28,6 +28,20 @@ public sealed class BackupSchedulerTests : IDisposable
 
     public void Dispose() => _folder.Dispose();
 
+    [Theory]
+    [InlineData("Orleans:AzureBackups:Container", "Call AddRaftAzureBackups()")]
+    [InlineData("Orleans:S3Backups:Bucket", "Call AddRaftS3Backups()")]
+    public async Task A_silo_with_the_settings_of_a_store_that_it_lacks_starts_with_a_warning(string key, string remedy)
+    {
+        await using var silo = TestSilo.Create(
+            builder => builder.UseRaftClustering().AddRaftReplication(),
+            ("Orleans:Replication:DataDirectory", _folder.Sub("silo")),
+            (key, "backups"));
+        await silo.StartAsync(Cancelled);
+        await Wait.UntilAsync("the warning is logged", () =>
+            Task.FromResult(TestContext.Current.TestOutputHelper!.Output.Contains(remedy, StringComparison.Ordinal)));
+    }
+
     [Fact]
     public async Task Settings_alone_take_verified_backups_and_delete_only_their_own()
     {

@@ -102,6 +102,7 @@ public sealed class ScheduleRulesTests
             ("KeepDaily is -1.", new() { Folder = "b", KeepDaily = -1 }),
             ("MaxAge is 00:00:00.", new() { Folder = "b", MaxAge = TimeSpan.Zero }),
             ("Folder is 's3://bucket'. Write a path of this machine", new() { Folder = "s3://bucket" }),
+            ("Folder is 'https://store.invalid/a'. Write", new() { Folder = "https://store.invalid/a?sig=secret" }),
         })
         {
             var settings = new BackupSettings(Options.Create(new RaftReplicationOptions { Backups = backups }));

@@ -89,6 +89,18 @@ public sealed class RestoreFromTests : IDisposable
             (await Assert.ThrowsAsync<ReplicationConfigurationException>(() => StartAsync(without))).Message;
     }
 
+    [Theory]
+    [InlineData("https://store.invalid/backups/monday.backup?sv=1&sig=secret")]
+    [InlineData("https:/store.invalid/backups/monday.backup?sv=1&sig=secret")]
+    [InlineData("store.invalid/backups/monday.backup?sv=1&sig=secret")]
+    public async Task An_address_with_a_signature_is_refused_without_showing_it(string address)
+    {
+        var refused = await Assert.ThrowsAsync<ReplicationConfigurationException>(
+            () => TestSilo.StartOneAsync(_folder.Sub("new"), options => options.RestoreFrom = address));
+        Assert.Contains("has a query", refused.Message, StringComparison.Ordinal);
+        Assert.DoesNotContain("secret", refused.ToString(), StringComparison.Ordinal);
+    }
+
     [Fact]
     [Trait("Takes", "long")]
     public async Task Peers_restore_together_and_refuse_another_backup_while_their_cluster_serves()
