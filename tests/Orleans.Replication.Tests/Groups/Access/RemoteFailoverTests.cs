@@ -225,7 +225,9 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
     {
         await using var refusing = await FakeMember.RefusingAsync((FailureKind)kind);
         var services = await cluster.ConnectAsync(
-            options => (options.Seeds, options.SilenceTimeout) = ([refusing.Address], TimeSpan.FromMinutes(1)), new OnlyPauses());
+            options => (options.Seeds, options.SilenceTimeout) = ([refusing.Address], TimeSpan.FromMinutes(1)),
+            new OnlyPauses(),
+            notesMembers: false);
         var state = services.GetRequiredService<IReplicationGroup>().GetState(_a);
         var error = await Assert.ThrowsAnyAsync<Exception>(async () => await state.WriteAsync(new Basket(), null, Cancelled));
         Assert.IsType(expected, error);
@@ -251,7 +253,8 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
                 options.Seeds = [fake.Address];
                 (options.RequestTimeout, options.SilenceTimeout) = (TimeSpan.FromSeconds(9), TimeSpan.FromMinutes(1));
             },
-            time);
+            time,
+            notesMembers: false);
         var state = services.GetRequiredService<IReplicationGroup>().GetState(_a);
 
         var error = await Assert.ThrowsAsync<ReplicationBusyException>(async () => await state.ReadAsync(cancellationToken: Cancelled));
@@ -306,6 +309,7 @@ public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<A
     }
 
     /// <summary>Time passes only in the pauses between attempts. So a slow machine cannot use up the time limit in an attempt.</summary>
+    /// <remarks>The client must send no other request. Its pauses would use up the time of a write that is under way.</remarks>
     private sealed class OnlyPauses : FakeTimeProvider
     {
         public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
