@@ -29,6 +29,11 @@ internal static class SignatureVerifier
         {
             return false;
         }
+        catch (PlatformNotSupportedException) when (type is KeyType.Secp256k1 or KeyType.Ecdsa)
+        {
+            // The peer chooses the curve, and macOS has only those of NIST.
+            return false;
+        }
     }
 
     /// <summary>Whether the key has an acceptable size: a small key is too weak, and with a huge key a verification takes seconds.</summary>

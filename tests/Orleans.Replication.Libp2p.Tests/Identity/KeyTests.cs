@@ -82,6 +82,7 @@ public sealed class KeyTests
     [Fact]
     public void Signatures_of_secp256k1_keys_are_verified()
     {
+        Assert.SkipWhen(OperatingSystem.IsMacOS(), "macOS lacks this curve.");
         for (var i = 0; i < 8; i++) // Both signs of the second coordinate.
         {
             using var ecdsa = ECDsa.Create(ECCurve.CreateFromValue("1.3.132.0.10"));

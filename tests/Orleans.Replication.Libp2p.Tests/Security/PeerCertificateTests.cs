@@ -22,6 +22,7 @@ public sealed class PeerCertificateTests : IDisposable
     [InlineData("secp256k1", nameof(KeyType.Secp256k1))]
     public void The_certificates_in_the_specs_prove_the_expected_peer_ids(string name, string type)
     {
+        Assert.SkipWhen(name == "secp256k1" && OperatingSystem.IsMacOS(), "macOS lacks this curve.");
         var vector = VectorFile.Certificates.EnumerateArray().Single(v => v.Text("name") == name);
 
         var key = PeerCertificate.Verify(vector.Hex("certificate"), Now);
