@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds and runs the quick tests and the simulator's scenarios (docs/internals/testing.md).
+# Builds and runs the quick tests, and the simulator's scenarios of deposed leaders (docs/internals/testing.md).
 #   build/test.sh [--long | --all] [--configuration Debug|Release] [--no-build]      (default: Release)
-# With --long also the long tests, and a drill for each kind of fault: real silos are killed, paused and cut off from each other.
+# With --long also the long tests, all scenarios, and a drill for each kind of fault: real silos are killed, paused and cut off from each other.
 # With --all also the other drills.
 # Needs the .NET SDK. With Node as well, the tests against independent JavaScript peers run; without it they are skipped.
 # The scenarios of the simulator need Linux and a C compiler; without these they are skipped.
@@ -76,9 +76,10 @@ run() {
 
 # Runs the simulator's scenarios, and reports them as the test runner does.
 simulate() {
-  local log="$logs/Orleans.Replication.Simulator" status=0
+  local log="$logs/Orleans.Replication.Simulator" status=0 options=(--scenarios --keep-going --workers 1)
+  [ "$all" = yes ] || options+=(--only DeposedLeaders)
   nice -n 19 dotnet "tests/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
-    --scenarios --keep-going --workers 1 > "$log.output" 2>&1 || status=$?
+    "${options[@]}" > "$log.output" 2>&1 || status=$?
   printf '\n== Orleans.Replication.Simulator\n%s\n' "$(cat "$log.output")"
   if [ "$status" -eq 3 ]; then
     printf 'Test run summary\n  skipped: 1\n' > "$log"

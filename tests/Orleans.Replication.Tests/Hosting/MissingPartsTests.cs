@@ -34,6 +34,7 @@ public sealed class MissingPartsTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Theory, MemberData(nameof(OfOtherFeatures))]
+    [Trait("Takes", "long")]
     public async Task A_silo_without_the_feature_works_and_does_not_warn(string part) =>
         Assert.Empty((await RunAsync(part)).Warnings);
 

@@ -37,6 +37,7 @@ public sealed class DiscoveryTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task Silos_with_the_same_settings_form_one_cluster_and_later_silos_join_it()
     {
         var silos = Enumerable.Range(0, 4).Select(i => Create(i, _ports[i], _ports)).ToList();

@@ -54,6 +54,7 @@ public sealed class StateStreamTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "long")]
     public async Task A_client_can_subscribe()
     {
         var client = await _cluster.ConnectClientAsync(client => client

@@ -12,9 +12,11 @@ public sealed class VersionPairTests
     private enum Place { Operation, State, Result }
 
     [Fact]
+    [Trait("Takes", "long")]
     public Task With_StrictGrains_the_meaning_of_the_caller_holds_or_nothing_is_written() => SampleAsync(isStrict: true);
 
     [Fact]
+    [Trait("Takes", "long")]
     public Task Without_it_a_lost_meaning_causes_one_warning() => SampleAsync(isStrict: false);
 
     private static Task SampleAsync(bool isStrict)
