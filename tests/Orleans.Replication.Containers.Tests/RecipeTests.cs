@@ -71,7 +71,7 @@ public sealed partial class RecipeTests
     public void Only_the_script_replaces_pods_and_it_knows_their_container_and_their_folder()
     {
         Assert.Equal("OnDelete", StatefulSet.Spec.UpdateStrategy.Type);
-        Assert.Contains($"--container {Container.Name} ", Read("rollout.sh"), StringComparison.Ordinal);
+        Assert.Contains($"CONTAINER:-{Container.Name}}}", Read("rollout.sh"), StringComparison.Ordinal);
         Assert.Contains($":-{Options([]).DataDirectory}}}", Read("rollout.sh"), StringComparison.Ordinal);
     }
 
