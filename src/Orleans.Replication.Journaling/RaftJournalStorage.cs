@@ -18,7 +18,10 @@ namespace Orleans.Replication.Journaling;
 /// <param name="format">The key of the format for new segments.</param>
 /// <param name="compactionThresholdBytes">See <see cref="Configuration.RaftJournalStorageOptions.CompactionThresholdBytes"/>.</param>
 /// <param name="group">Returns the group that stores the journal.</param>
-internal sealed class RaftJournalStorage(JournalId id, byte[] key, string format, long compactionThresholdBytes, Func<IGroupClient> group) : IJournalStorage
+/// <param name="newShards">Learns how far the creation of the journal is.</param>
+internal sealed class RaftJournalStorage(
+    JournalId id, byte[] key, string format, long compactionThresholdBytes, Func<IGroupClient> group, NewJobShards newShards)
+    : IJournalStorage
 {
     /// <summary>Number of segments at which compaction is requested. A replacement deletes all segments in one command, which would delay the group if there were many more.</summary>
     public const int MaxSegments = 4096;
@@ -46,6 +49,7 @@ internal sealed class RaftJournalStorage(JournalId id, byte[] key, string format
             consumer.Complete(null);
         else
             consumer.Read(Segments(snapshot, journal.Header, cancellationToken), journal.ToMetadata(), complete: true);
+        newShards.OnRead(id);
     }
 
     /// <inheritdoc/>
@@ -66,6 +70,7 @@ internal sealed class RaftJournalStorage(JournalId id, byte[] key, string format
     /// <inheritdoc/>
     public async ValueTask<bool> CreateIfNotExistsAsync(IReadOnlyDictionary<string, string>? metadata = null, CancellationToken cancellationToken = default)
     {
+        newShards.OnCreating(id);
         var result = await ChangeAsync(new JournalCommand.Create(Checked(metadata)), 0, cancellationToken).ConfigureAwait(true);
         if (result.Status != CommandStatus.Ok)
             return false;
@@ -103,6 +108,7 @@ internal sealed class RaftJournalStorage(JournalId id, byte[] key, string format
 
     private async ValueTask WriteAsync(bool replaces, ReadOnlySequence<byte> value, CancellationToken cancellationToken)
     {
+        newShards.End(id);
         var result = await ChangeAsync(new JournalCommand.Write(replaces, format, value), _version, cancellationToken).ConfigureAwait(true);
         Check(result);
         Know(JournalHeader.Decode(result.Payload), result.Version);

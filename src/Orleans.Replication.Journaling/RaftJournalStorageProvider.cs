@@ -19,6 +19,8 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
 {
     private static readonly Comparer<ReadOnlyMemory<byte>> ByBytes = Comparer<ReadOnlyMemory<byte>>.Create(static (one, other) => one.Span.SequenceCompareTo(other.Span));
 
+    private readonly NewJobShards _newShards = new(TimeProvider.System);
+
     /// <summary>Creates the provider with a name.</summary>
     public static RaftJournalStorageProvider Create(IServiceProvider services, string name)
     {
@@ -36,7 +38,7 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
     public IJournalStorage CreateStorage(JournalId journalId) => journalId.IsDefault
         ? throw new ArgumentException("The id of the journal is empty.", nameof(journalId))
         : new RaftJournalStorage(journalId, SegmentKeys.Header(name, journalId.Value), format,
-            options.CompactionThresholdBytes, () => groupOf(SegmentKeys.GrainOf(journalId.Value)));
+            options.CompactionThresholdBytes, () => groupOf(SegmentKeys.GrainOf(journalId.Value)), _newShards);
 
     /// <summary>Lists the journals that existed when the listing started, ordered by the bytes of their ids. Reads only the headers, and the properties if metadata is requested.</summary>
     public async IAsyncEnumerable<JournalCatalogEntry> ListAsync(
@@ -64,7 +66,10 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
                 cancellationToken.ThrowIfCancellationRequested();
                 var id = SegmentKeys.IdOf(key.Span);
                 if ((min is null || string.CompareOrdinal(id, min) >= 0) && (max is null || string.CompareOrdinal(id, max) <= 0))
+                {
+                    await _newShards.WaitAsync(id, cancellationToken).ConfigureAwait(false);
                     yield return new(new(id), withMetadata ? StoredJournal.Find(key.Span, snapshot)?.ToMetadata() : null);
+                }
             }
         }
         finally

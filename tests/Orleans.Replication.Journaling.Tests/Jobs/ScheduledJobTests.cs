@@ -22,6 +22,22 @@ public sealed class ScheduledJobTests
         await RungAsync("soon", "tea");
     }
 
+    /// <summary>Each job gets a new shard, and Orleans looks for shards all the time.</summary>
+    [Fact]
+    public async Task A_job_runs_if_Orleans_looks_for_shards_while_it_creates_that_of_the_job()
+    {
+        const int Jobs = 20;
+        using var folder = new TestFolder();
+        await using var silo = await StartAsync(
+            folder.Path, options => (options.ShardCheckInterval, options.ShardStripeCount) = (TimeSpan.FromMilliseconds(2), Jobs));
+
+        for (var i = 0; i < Jobs; i++)
+            await silo.Grains.GetGrain<IAlarmGrain>($"busy-{i}").SetAsync(DateTimeOffset.UtcNow.AddSeconds(1), "tea");
+
+        for (var i = 0; i < Jobs; i++)
+            await RungAsync($"busy-{i}", "tea");
+    }
+
     [Fact]
     public async Task A_job_that_became_due_while_all_silos_were_stopped_runs_after_the_next_start()
     {
@@ -59,9 +75,14 @@ public sealed class ScheduledJobTests
         Assert.Equal(text, AlarmGrain.Rung[key].Text);
     }
 
-    private static async Task<TestSilo> StartAsync(string folder)
+    private static async Task<TestSilo> StartAsync(string folder, Action<DurableJobsOptions>? configure = null)
     {
-        var silo = TestSilo.Create(silo => UseJobs(silo.UseRaftClustering().AddRaftReplication(options => options.DataDirectory = folder)));
+        var silo = TestSilo.Create(silo =>
+        {
+            UseJobs(silo.UseRaftClustering().AddRaftReplication(options => options.DataDirectory = folder));
+            if (configure is not null)
+                silo.Configure(configure);
+        });
         await silo.StartAsync();
         return silo;
     }
