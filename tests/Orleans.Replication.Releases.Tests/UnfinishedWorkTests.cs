@@ -121,7 +121,7 @@ public sealed class UnfinishedWorkTests(UnfinishedWorkTests.SharedClusters share
         Assert.Equal(expected.Count, await items.CountAsync(consistency));
     }
 
-    private static async Task UntilAsync(Func<Task<bool>> condition, string what)
+    internal static async Task UntilAsync(Func<Task<bool>> condition, string what)
     {
         for (var waited = Stopwatch.StartNew(); !await condition(); await Task.Delay(100))
             Assert.True(waited.Elapsed < TimeSpan.FromMinutes(2), $"Waited two minutes for {what}.");

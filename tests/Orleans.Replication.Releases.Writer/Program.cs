@@ -8,6 +8,7 @@
 //
 // Each of these folders has expected.json: the records, as the public API of the release returned them.
 // From format 4, there is also unfinished/: another cluster, with a standby, that was killed at work. See Unfinished.
+// From format 5, ruled/ is a third cluster, with indexes, expiry, a read lease and notes of members. See Ruled.
 using System.Diagnostics;
 using System.Formats.Tar;
 using System.Globalization;
@@ -35,11 +36,20 @@ if (args is [_, _, "--die", var dyingIn])
 if (args is [_, _, "--die-unfinished", var unfinishedIn])
     await new UnfinishedWriter(unfinishedIn, format, ports, tool).BeginAndDieAsync();
 #endif
+#if !FORMAT_1 && !FORMAT_2 && !FORMAT_3 && !FORMAT_4
+if (args is [_, _, "--die-ruled", var ruledIn])
+    await RuledWriter.WriteAndDieAsync(ruledIn, format, ports);
+#endif
 
 var work = Directory.CreateTempSubdirectory("release-").FullName;
 var content = Path.Combine(work, "content");
 try
 {
+    const int KilledBySignal9 = 128 + 9;
+    var ruled = Path.Combine(content, "ruled");
+    if (format >= 5)
+        await RunAsync(KilledBySignal9, typeof(Silos).Assembly.Location, args[0], tool, "--die-ruled", ruled);
+
     var stopped = Path.Combine(content, "stopped");
 #if !FORMAT_1 && !FORMAT_2
     await OldRedis.MoveInAsync(stopped, format, ports);
@@ -64,7 +74,6 @@ try
     }
 
     var killed = Copy(stopped, Path.Combine(content, "killed"));
-    const int KilledBySignal9 = 128 + 9;
     await RunAsync(KilledBySignal9, typeof(Silos).Assembly.Location, args[0], tool, "--die", killed);
 
     await using (var silos = await Silos.StartAsync(Copy(killed, Path.Combine(work, "again")), format, ports))

@@ -12,6 +12,9 @@ internal sealed class EarlierBuild(string folder)
     /// <summary>The first release with scheduled backups. An upgrade from it raises the cluster version.</summary>
     public const string OfVersion3 = "1cef55b";
 
+    /// <summary>The last release without indexes, expiry and read leases.</summary>
+    public const string OfVersion4 = "c1bf7ce";
+
     private const int NoSuchCommit = 3;
 
     private static readonly string Root = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "..", "..", "..", "..", ".."));
