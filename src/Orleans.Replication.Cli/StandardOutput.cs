@@ -10,6 +10,8 @@ internal static class StandardOutput
 {
     public static Tool CreateTool()
     {
+        if (UnixStream.ServesInput)
+            Console.SetIn(new StreamReader(new UnixStream(UnixStream.Input), Console.InputEncoding));
         if (!Console.IsOutputRedirected)
             return OperatingSystem.IsWindows() ? CreateForWindowsConsole() : new();
         if (OpenPipe() is not { } pipe)
@@ -32,15 +34,15 @@ internal static class StandardOutput
         };
     }
 
-    /// <returns>Null if the output is something else, such as a file.</returns>
+    /// <returns>Null on Windows if the output is something else, such as a file.</returns>
     private static WatchedPipe? OpenPipe()
     {
-        const int OnUnix = 1;
         const int OnWindows = -11;
+        if (!OperatingSystem.IsWindows())
+            return new(new UnixStream(UnixStream.Output));
         try
         {
-            var handle = new SafePipeHandle(
-                OperatingSystem.IsWindows() ? GetStdHandle(OnWindows) : OnUnix, ownsHandle: false);
+            var handle = new SafePipeHandle(GetStdHandle(OnWindows), ownsHandle: false);
             return new(new AnonymousPipeClientStream(PipeDirection.Out, handle));
         }
         catch (Exception error) when (error is IOException or ArgumentException)
@@ -56,7 +58,7 @@ internal static class StandardOutput
     /// <summary>
     /// Notices that the reader has gone. The streams of <see cref="Console"/> hide that. It is never closed.
     /// </summary>
-    private sealed class WatchedPipe(PipeStream pipe) : OutputStream
+    private sealed class WatchedPipe(Stream pipe) : OutputStream
     {
         private static readonly CancellationTokenSource Closing = new();
 
@@ -69,7 +71,7 @@ internal static class StandardOutput
                 if (!Closed.IsCancellationRequested)
                     pipe.Write(buffer);
             }
-            catch (IOException)
+            catch (IOException error) when (pipe is PipeStream known ? !known.IsConnected : UnixStream.IsBrokenPipe(error))
             {
                 _ = Closing.CancelAsync();
             }

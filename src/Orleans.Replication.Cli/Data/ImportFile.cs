@@ -44,7 +44,8 @@ internal sealed class ImportFile(FileStream file) : IAsyncDisposable
     {
         if (path != DataFiles.Standard && !File.Exists(path))
             throw new ArgumentException($"There is no file '{path}'.");
-        var source = path == DataFiles.Standard ? Console.OpenStandardInput() : File.OpenRead(path);
+        var source = path != DataFiles.Standard ? File.OpenRead(path)
+            : UnixStream.ServesInput ? new UnixStream(UnixStream.Input) : Console.OpenStandardInput();
         if (source is FileStream { CanSeek: true } seekable)
             return new(seekable);
         await using var closing = source.ConfigureAwait(false);
