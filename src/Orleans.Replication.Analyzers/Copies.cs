@@ -5,93 +5,89 @@ namespace Orleans.Replication.Analyzers;
 
 /// <summary>
 /// Finds the values that come from <c>Value</c> or from a read of a replicated state. It follows local variables, and the
-/// methods and properties in the same file. Use one object for one question.
+/// methods and properties in the same file. Not thread-safe.
 /// </summary>
-internal sealed class Copies
+internal sealed class Copies(SourceFile file)
 {
-    private readonly List<ISymbol> _followed = [];
+    /// <summary>Calls come first: a variable that may hold their result counts as the caller's own object.</summary>
+    public IReadOnlyList<IOperation> Reads { get; } =
+        [.. file.All<IOperation>().Where(IsRead).OrderBy(read => read is not IInvocationOperation)];
 
-    public static IEnumerable<IOperation> Ancestors(IOperation operation)
-    {
-        for (var next = operation; next is not null; next = next.Parent)
-            yield return next;
-    }
+    /// <summary>Leads from an expression, a variable or a member to those that get its value, or a part of it.</summary>
+    private ILookup<object?, object> Flows => field ??= file.All<IOperation>()
+        .SelectMany(step => Assignments(step).Append((From: SourceOf(step), To: step)))
+        .ToLookup(flow => flow.From, flow => flow.To);
+
+    private ILookup<object, IOperation> Origins => field ??=
+        Graph.Spread(Reads.Select(read => ((object)read, read)), node => Flows[node]);
+
+    private ILookup<object, ISymbol> States => field ??= Graph.Spread(
+        from read in Reads
+        let state = StateOf(read).SymbolOf()
+        where state is not null
+        select ((object)read, state),
+        node => node is IOperation part ? Flows[node].Concat(SourceFile.ParentOf(part)) : Flows[node],
+        SourceFile.MaxOrigins);
+
+    private Dictionary<(Body, ISymbol), int> FirstReads => field ??=
+        FirstEnds(file.All<IOperation>().Where(value => ReadOf(value) is not null));
+
+    private Dictionary<(Body, ISymbol), int> FirstConditions => field ??=
+        FirstEnds(file.All<IConditionalOperation>().Select(choice => choice.Condition));
+
+    public static IOperation? StateOf(IOperation read) => read.ChildOperations.FirstOrDefault();
 
     /// <summary>Returns the read of which a value is the result, or a part of it; null if there is none.</summary>
-    public IOperation? ReadOf(IOperation? value) => value switch
+    public IOperation? ReadOf(IOperation? value) => value is null ? null : Origins[value].FirstOrDefault();
+
+    /// <summary>True if a value is computed from a read of the state in this parameter, variable or member.</summary>
+    public bool DependsOn(IOperation value, ISymbol state) => States[value].Any(state.IsSame);
+
+    /// <summary>True if the same method has read the state before this place.</summary>
+    public bool IsAfterRead(IOperation place, ISymbol state) => IsAfter(FirstReads, place, state);
+
+    /// <summary>True if an earlier condition of the same method depends on a read of the state.</summary>
+    public bool IsAfterCondition(IOperation place, ISymbol state) => IsAfter(FirstConditions, place, state);
+
+    private static bool IsRead(IOperation value) => value switch
     {
-        ILocalReferenceOperation => First(Sources(value), ReadOf),
-        IPropertyReferenceOperation { Property: { Name: "Value" } property } when property.IsMemberOfState() => value,
-        IInvocationOperation { TargetMethod: var method } when method.IsMemberOfState() =>
-            method.Name.StartsWith("Read", StringComparison.Ordinal) ? value : null,
-        IInvocationOperation { TargetMethod.Name: "ConfigureAwait" or "AsTask" } call => ReadOf(call.Instance),
-        IInvocationOperation or IPropertyReferenceOperation { Instance: IInstanceReferenceOperation } =>
-            First(Sources(value), ReadOf),
-        IMemberReferenceOperation member => ReadOf(member.Instance),
-        IArrayElementReferenceOperation item => ReadOf(item.ArrayReference),
-        IAwaitOperation or IConversionOperation => ReadOf(value.ChildOperations.First()),
-        IConditionalAccessInstanceOperation => ReadOf(Ancestors(value).OfType<IConditionalAccessOperation>().First().Operation),
-        _ => null,
+        IPropertyReferenceOperation { Property: { Name: "Value" } property } => property.IsMemberOfState(),
+        IInvocationOperation { TargetMethod: var method } =>
+            method.Name.StartsWith("Read", StringComparison.Ordinal) && method.IsMemberOfState(),
+        _ => false,
     };
 
-    /// <summary>True if a value is computed from a read of this state.</summary>
-    /// <param name="value">The value.</param>
-    /// <param name="state">The parameter, field or property that has the state.</param>
-    public bool DependsOn(IOperation value, ISymbol state) => value.DescendantsAndSelf().Any(part =>
-        (new Copies().ReadOf(part) is { } read && state.IsSame(SymbolOf(read.ChildOperations.First())))
-        || Sources(part).Any(source => DependsOn(source, state)));
-
-    public static ISymbol? SymbolOf(IOperation? value) => value switch
+    private object? SourceOf(IOperation value) => value switch
     {
-        IParameterReferenceOperation parameter => parameter.Parameter,
-        IMemberReferenceOperation member => member.Member,
+        _ when IsRead(value) => null,
         ILocalReferenceOperation local => local.Local,
-        IConversionOperation conversion => SymbolOf(conversion.Operand),
-        _ => null,
+        IInvocationOperation { TargetMethod.Name: "ConfigureAwait" or "AsTask" } call => call.Instance,
+        IInvocationOperation { Instance: IInstanceReferenceOperation, TargetMethod: var method } =>
+            method.IsMemberOfState() ? null : method.OriginalDefinition,
+        IPropertyReferenceOperation { Instance: IInstanceReferenceOperation } own => own.Property.OriginalDefinition,
+        IAwaitOperation wait => wait.Operation,
+        IConversionOperation conversion => conversion.Operand,
+        IConditionalAccessInstanceOperation owner => file.ValueOf(owner),
+        _ => value.Owner(),
     };
 
-    /// <summary>Returns the bodies of a method or property, if they are in the same file as an operation.</summary>
-    public static IEnumerable<IOperation> BodiesOf(ISymbol member, IOperation user) =>
-        from source in member.DeclaringSyntaxReferences
-        where source.SyntaxTree == user.Syntax.SyntaxTree
-        from node in source.GetSyntax().DescendantNodesAndSelf()
-        let body = user.SemanticModel!.GetOperation(node)
-        where body is { Parent: null }
-        select body;
-
-    private static IOperation? First(IEnumerable<IOperation> values, Func<IOperation, IOperation?> find) =>
-        values.Select(find).FirstOrDefault(found => found is not null);
-
-    private static IOperation? ValueAssigned(IOperation step, ILocalSymbol local) => step switch
+    private IEnumerable<(object? From, object To)> Assignments(IOperation step) => step switch
     {
-        IVariableDeclaratorOperation declarator when declarator.Symbol.IsSame(local) => declarator.Initializer?.Value,
-        ISimpleAssignmentOperation { Target: ILocalReferenceOperation target } simple when target.Local.IsSame(local) =>
-            simple.Value,
-        IDeconstructionAssignmentOperation parts
-            when parts.Target.Descendants()
-                .Any(part => part is ILocalReferenceOperation target && target.Local.IsSame(local)) => parts.Value,
-        _ => null,
+        IVariableDeclaratorOperation declarator => [(declarator.Initializer?.Value, declarator.Symbol)],
+        ISimpleAssignmentOperation { Target: ILocalReferenceOperation target } simple => [(simple.Value, target.Local)],
+        IDeconstructionAssignmentOperation parts => parts.Target.Elements().OfType<ILocalReferenceOperation>()
+            .Select(target => ((object?)parts.Value, (object)target.Local)),
+        IReturnOperation result when file.LambdaAround(step) is null && file.BodyOf(step).Member is { } member =>
+            [(result.ReturnedValue, member)],
+        _ => [],
     };
 
-    /// <summary>
-    /// Returns what was assigned to a local variable, or what a member of the same class returns. Each only once.
-    /// </summary>
-    private IEnumerable<IOperation> Sources(IOperation value)
-    {
-        ISymbol? symbol = value switch
-        {
-            ILocalReferenceOperation local => local.Local,
-            IInvocationOperation { Instance: IInstanceReferenceOperation } call => call.TargetMethod,
-            IPropertyReferenceOperation { Instance: IInstanceReferenceOperation } property => property.Property,
-            _ => null,
-        };
-        if (symbol is null || _followed.Any(symbol.IsSame))
-            return [];
-        _followed.Add(symbol);
-        var sources = symbol is ILocalSymbol variable
-            ? Ancestors(value).Last().Descendants().Select(step => ValueAssigned(step, variable))
-            : BodiesOf(symbol, value).SelectMany(body => body.Descendants().OfType<IReturnOperation>())
-                .Where(step => !Ancestors(step).OfType<IAnonymousFunctionOperation>().Any()).Select(step => step.ReturnedValue);
-        return sources.OfType<IOperation>();
-    }
+    /// <summary>Returns where the first of these values ends, for each method and each state that they depend on.</summary>
+    private Dictionary<(Body, ISymbol), int> FirstEnds(IEnumerable<IOperation> values) => (
+        from value in values
+        from state in States[value]
+        group value.Syntax.FullSpan.End by (file.BodyOf(value), state)).ToDictionary(ends => ends.Key, ends => ends.Min());
+
+    private bool IsAfter(Dictionary<(Body, ISymbol), int> ends, IOperation place, ISymbol state) =>
+        ends.TryGetValue((file.BodyOf(place), state), out var end) && end <= place.Syntax.FullSpan.Start;
 }

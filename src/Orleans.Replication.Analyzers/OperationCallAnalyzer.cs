@@ -18,28 +18,40 @@ public sealed class OperationCallAnalyzer : DiagnosticAnalyzer
     {
         context.ConfigureGeneratedCodeAnalysis(GeneratedCodeAnalysisFlags.None);
         context.EnableConcurrentExecution();
-        context.RegisterOperationAction(CheckCall, OperationKind.Invocation);
-        context.RegisterOperationAction(CheckLambda, OperationKind.AnonymousFunction);
+        context.RegisterSemanticModelAction(model =>
+        {
+            var file = new SourceFile(model.SemanticModel, model.CancellationToken);
+            CheckCalls(model, file);
+            foreach (var lambda in file.All<IAnonymousFunctionOperation>())
+                CheckLambda(model, file, lambda);
+        });
     }
 
-    private static void CheckCall(OperationAnalysisContext context)
+    private static void CheckCalls(SemanticModelAnalysisContext context, SourceFile file)
     {
-        var call = (IInvocationOperation)context.Operation;
-        if (!call.TargetMethod.IsOperation())
+        var calls = file.All<IInvocationOperation>().Where(call => call.TargetMethod.IsOperation()).ToList();
+        if (calls.Count == 0)
             return;
-        var body = Copies.Ancestors(call).Last();
-        var receivers = Copies.Ancestors(call).OfType<IAnonymousFunctionOperation>().Select(ReceiverOf);
-        if (receivers.Any(method => method?.Name == "ReadAsync" && method.IsMemberOfState()))
-            context.ReportDiagnostic(Diagnostic.Create(Rules.CallInRead, call.Syntax.GetLocation(), call.TargetMethod.Name));
-        else if (new Copies().ReadOf(call.Instance) is not null
-            && !body.Descendants().OfType<IInvocationOperation>().Any(IsWrite))
-            context.ReportDiagnostic(Diagnostic.Create(Rules.CallOnCopy, call.Syntax.GetLocation(), call.TargetMethod.Name));
+        var copies = new Copies(file);
+        var writes = file.All<IInvocationOperation>().Where(IsWrite).ToLookup(file.BodyOf);
+        var inReads = Graph.Spread(
+            from lambda in file.All<IAnonymousFunctionOperation>()
+            where lambda.Receiver() is { Name: "ReadAsync" } method && method.IsMemberOfState()
+            select ((IOperation)lambda, true),
+            part => part.ChildOperations);
+        foreach (var call in calls)
+        {
+            var rule = inReads.Contains(call) ? Rules.CallInRead
+                : copies.ReadOf(call.Instance) is not null && !writes.Contains(file.BodyOf(call)) ? Rules.CallOnCopy
+                : null;
+            if (rule is not null)
+                context.ReportDiagnostic(Diagnostic.Create(rule, call.Syntax.GetLocation(), call.TargetMethod.Name));
+        }
     }
 
-    private static void CheckLambda(OperationAnalysisContext context)
+    private static void CheckLambda(SemanticModelAnalysisContext context, SourceFile file, IAnonymousFunctionOperation lambda)
     {
-        var lambda = (IAnonymousFunctionOperation)context.Operation;
-        if (ReceiverOf(lambda)?.ContainingType.Is(Symbols.Library, "OperationExtensions") != true
+        if (lambda.Receiver()?.ContainingType.Is(Symbols.Library, "OperationExtensions") != true
             || lambda.Symbol.Parameters.Length != 1)
             return;
         var body = lambda.Body.Operations.FirstOrDefault()?.ChildOperations.FirstOrDefault();
@@ -48,7 +60,8 @@ public sealed class OperationCallAnalyzer : DiagnosticAnalyzer
                 + "and move other code into the method");
         else if (!call.TargetMethod.IsOperation())
             Report(call, $"Add [Operation] to '{call.TargetMethod.Name}', because the leader runs no other methods");
-        else if (call.Arguments.FirstOrDefault(argument => argument.Descendants().Any(IsState)) is { } argument)
+        else if (file.Uses[lambda.Symbol.Parameters[0]].FirstOrDefault(use => use != call.Instance) is { } inner
+            && call.Arguments.FirstOrDefault(one => one.Syntax.FullSpan.Contains(inner.Syntax.FullSpan)) is { } argument)
             Report(argument,
                 "Move this code into the method, because the caller evaluates the arguments and does not have the state");
 
@@ -58,12 +71,6 @@ public sealed class OperationCallAnalyzer : DiagnosticAnalyzer
         void Report(IOperation place, string advice) =>
             context.ReportDiagnostic(Diagnostic.Create(Rules.WrongLambda, place.Syntax.GetLocation(), advice));
     }
-
-    /// <summary>Returns the method that gets a lambda as its argument.</summary>
-    private static IMethodSymbol? ReceiverOf(IAnonymousFunctionOperation lambda) =>
-        Copies.Ancestors(lambda).Skip(1)
-            .FirstOrDefault(parent => parent is not (IConversionOperation or IDelegateCreationOperation))
-            is IArgumentOperation { Parent: IInvocationOperation call } ? call.TargetMethod : null;
 
     private static bool IsWrite(IInvocationOperation call) => call.TargetMethod is var method
         && ((method.Name == "WriteAsync" && method.IsMemberOfState())

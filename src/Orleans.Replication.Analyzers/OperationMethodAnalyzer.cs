@@ -25,10 +25,16 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
     {
         context.ConfigureGeneratedCodeAnalysis(GeneratedCodeAnalysisFlags.None);
         context.EnableConcurrentExecution();
+        context.RegisterCompilationStartAction(start => Register(start, new()));
+    }
+
+    private static void Register(CompilationStartAnalysisContext context, Declarations declarations)
+    {
         context.RegisterSymbolAction(
             symbol =>
             {
-                if (symbol.Symbol is IMethodSymbol method && method.IsOperation() && FindProblem(method) is { } problem)
+                if (symbol.Symbol is IMethodSymbol method && method.IsOperation()
+                    && FindProblem(method, declarations) is { } problem)
                     symbol.ReportDiagnostic(Diagnostic.Create(Rules.WrongMethod, method.Locations[0], method.Name, problem));
             },
             SymbolKind.Method);
@@ -38,17 +44,17 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
                 return;
             foreach (var step in block.OperationBlocks.SelectMany(root => root.Descendants()))
             {
-                if (Check(step, method.ContainingType) is { } found)
+                if (Check(step, method.ContainingType, declarations) is { } found)
                     block.ReportDiagnostic(found);
             }
         });
     }
 
-    private static string? FindProblem(IMethodSymbol method)
+    private static string? FindProblem(IMethodSymbol method, Declarations declarations)
     {
         var (state, returned) = (method.ContainingType, method.ReturnType);
         var parts = returned.Is(Symbols.Library, "OperationResult`2") ? ((INamedTypeSymbol)returned).TypeArguments : default;
-        if (HasNamesake(method))
+        if (HasNamesake(method, declarations))
             return "shares its name with another operation; rename it, or write [Operation(\"AnotherName\")]";
         if (method.IsStatic || method.IsGenericMethod)
             return "must not be static or generic";
@@ -68,30 +74,28 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
                 + "[Immutable] and not return it";
     }
 
-    private static bool HasNamesake(IMethodSymbol method)
+    private static bool HasNamesake(IMethodSymbol method, Declarations declarations)
     {
-        for (var type = method.ContainingType; type is not null; type = type.BaseType)
-        {
-            if (type.GetMembers().OfType<IMethodSymbol>()
-                .Any(other => other.OperationName() == method.OperationName() && !First(other).IsSame(First(method))))
-                return true;
-        }
-
-        return false;
+        var (name, first) = (method.OperationName()!, First(method));
+        HashSet<ISymbol> overridden = new(method.AndOverridden(), SymbolEqualityComparer.Default);
+        return Graph.Chain(method.ContainingType, type => type.BaseType)
+            .SelectMany(type => declarations.OperationsOf(type)[name])
+            .Any(other => !overridden.Contains(other) && !First(other).IsSame(first));
 
         static IMethodSymbol First(IMethodSymbol one) =>
-            one.OverriddenMethod is { } former ? First(former) : one.PartialDefinitionPart ?? one;
+            one.AndOverridden().Select(former => former.PartialDefinitionPart ?? former).Last();
     }
 
     private static bool Yields(IMethodSymbol method) => method.DeclaringSyntaxReferences.Any(
         source => source.GetSyntax().DescendantNodes(node => node is not LocalFunctionStatementSyntax)
             .Any(node => node is YieldStatementSyntax));
 
-    private static bool Contains(ITypeSymbol result, ITypeSymbol state) => result.IsSame(state)
-        || (result is INamedTypeSymbol named && (named.IsTupleType || named.Name is nameof(Tuple) or nameof(Nullable))
-            && named.TypeArguments.Any(part => Contains(part, state)));
+    private static bool Contains(ITypeSymbol result, ITypeSymbol state) => Graph.Reach(result, part =>
+        part is INamedTypeSymbol named && (named.IsTupleType || named.Name is nameof(Tuple) or nameof(Nullable))
+            ? named.TypeArguments
+            : []).Any(state.IsSame);
 
-    private static Diagnostic? Check(IOperation step, INamedTypeSymbol state)
+    private static Diagnostic? Check(IOperation step, INamedTypeSymbol state, Declarations declarations)
     {
         var changed = MemberOf(TargetOf(step), state);
         var effect = step switch
@@ -104,12 +108,12 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
             _ => changed is { IsStatic: true } ? "change a static member" : null,
         };
         return effect is not null ? Diagnostic.Create(Rules.SideEffect, step.Syntax.GetLocation(), effect)
-            : changed is not null && IsLost(changed)
+            : changed?.ContainingType is { } owner && declarations.LostMembersOf(owner).Contains(changed.Name)
                 ? Diagnostic.Create(Rules.MemberNotStored, step.Syntax.GetLocation(), changed.Name)
             : null;
     }
 
-    private static bool IsIn(ISymbol member, string space) => member.ContainingNamespace.ToDisplayString() == space;
+    private static bool IsIn(ISymbol member, string space) => member.ContainingNamespace?.ToDisplayString() == space;
 
     private static bool Blocks(IMethodSymbol method) => method.Name switch
     {
@@ -135,36 +139,11 @@ public sealed class OperationMethodAnalyzer : DiagnosticAnalyzer
     /// Returns the static member, or the member of the state, that a target starts with: <c>Lines</c> for
     /// <c>Lines[0].Count</c>.
     /// </summary>
-    private static ISymbol? MemberOf(IOperation? target, INamedTypeSymbol state) => target switch
+    private static ISymbol? MemberOf(IOperation? target, INamedTypeSymbol state) => target.Start() switch
     {
         IMemberReferenceOperation { Instance: null } shared => shared.Member,
         IMemberReferenceOperation { Instance: IInstanceReferenceOperation owner } own =>
             owner.Type.IsSame(state) ? own.Member : null,
-        IMemberReferenceOperation inner => MemberOf(inner.Instance, state),
-        IArrayElementReferenceOperation item => MemberOf(item.ArrayReference, state),
         _ => null,
     };
-
-    /// <summary>
-    /// True for a field or an auto-property that Orleans' generated serializer skips, unless it is marked so.
-    /// </summary>
-    private static bool IsLost(ISymbol member)
-    {
-        var members = member.ContainingType.GetMembers();
-        var field = member as IFieldSymbol ?? members.OfType<IFieldSymbol>()
-            .FirstOrDefault(one => one.AssociatedSymbol.IsSame(member));
-        if (field is null || HasId(member) || HasId(field)
-            || field.FindAttribute("System", "NonSerializedAttribute") is not null
-            || member.ContainingType.FindAttribute("Orleans", "GenerateSerializerAttribute") is not { } serializer
-            || serializer.NamedArguments.Any(argument => argument.Key == "GenerateFieldIds"))
-            return false;
-
-        // The parameters of a record are stored without an attribute. So is a field behind a property that has one.
-        return !member.DeclaringSyntaxReferences.Any(source => source.GetSyntax() is ParameterSyntax)
-            && !members.OfType<IPropertySymbol>().Where(HasId).SelectMany(property => property.DeclaringSyntaxReferences)
-                .Any(source => source.GetSyntax().DescendantNodes().OfType<IdentifierNameSyntax>()
-                .Any(name => name.Identifier.Text == member.Name));
-
-        static bool HasId(ISymbol one) => one.FindAttribute("Orleans", "IdAttribute") is not null;
-    }
 }

@@ -41,13 +41,9 @@ internal sealed class ReplicatedTypes
 
     private void AddTypesOf(INamespaceOrTypeSymbol container)
     {
-        foreach (var member in container.GetMembers())
-        {
-            if (member is INamedTypeSymbol type)
-                Add(type);
-            if (member is INamespaceOrTypeSymbol inner)
-                AddTypesOf(inner);
-        }
+        var all = Graph.Reach(container, outer => outer.GetMembers().OfType<INamespaceOrTypeSymbol>());
+        foreach (var type in all.OfType<INamedTypeSymbol>())
+            Add(type);
     }
 
     private void Add(INamedTypeSymbol type)
@@ -82,12 +78,12 @@ internal sealed class ReplicatedTypes
     }
 
     /// <summary>Returns a type and its type arguments: <c>List</c> and <c>Line</c> for <c>List&lt;Line[]&gt;</c>.</summary>
-    private static IEnumerable<ISymbol> PartsOf(ITypeSymbol type) => type switch
+    private static IEnumerable<ISymbol> PartsOf(ITypeSymbol type) => Graph.Reach(type, part => part switch
     {
-        IArrayTypeSymbol array => PartsOf(array.ElementType),
-        INamedTypeSymbol named => named.TypeArguments.SelectMany(PartsOf).Append(named.OriginalDefinition),
+        IArrayTypeSymbol array => [array.ElementType],
+        INamedTypeSymbol named => named.TypeArguments,
         _ => [],
-    };
+    }).Select(part => part.OriginalDefinition);
 
     private bool IsOurs(INamedTypeSymbol type, params string[] names) =>
         names.Contains(type.MetadataName) && Same(type.ContainingNamespace, _state.ContainingNamespace);

@@ -20,9 +20,16 @@ internal static class Symbols
 
     /// <summary>Returns the name by which the leader finds an operation; null if the method is not an operation.</summary>
     public static string? OperationName(this IMethodSymbol method) =>
-        method.FindAttribute(Library, "OperationAttribute") is { } attribute
+        method.AndOverridden().Select(one => one.FindAttribute(Library, "OperationAttribute"))
+            .FirstOrDefault(found => found is not null) is { } attribute
             ? attribute.ConstructorArguments.FirstOrDefault().Value as string ?? method.Name
-            : method.OverriddenMethod?.OperationName();
+            : null;
+
+    public static IEnumerable<IMethodSymbol> AndOverridden(this IMethodSymbol method) =>
+        Graph.Chain(method, one => one.OverriddenMethod);
+
+    public static bool IsReplicatedGrain(this ITypeSymbol? type) =>
+        type?.FindAttribute(Library, "ReplicatedAttribute") is not null;
 
     public static bool IsOperation(this IMethodSymbol method) => method.OperationName() is not null;
 

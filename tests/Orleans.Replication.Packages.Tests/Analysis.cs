@@ -11,7 +11,7 @@ internal static class Analysis
         "using System; using System.Collections.Generic; using System.Threading; "
         + "using System.Threading.Tasks; using Orleans; using Orleans.Replication;\n";
 
-    private static readonly MetadataReference[] References =
+    public static readonly MetadataReference[] References =
     [
         .. ((string)AppContext.GetData("TRUSTED_PLATFORM_ASSEMBLIES")!).Split(Path.PathSeparator)
             .Select(file => MetadataReference.CreateFromFile(file)),

@@ -76,6 +76,9 @@ public sealed class OperationAnalyzerTests
     [InlineData(null, "await seat.ApplyAsync(s => s.Set(1)); if (State.Count == 0) await seat.UpdateAsync(_ => new Seat());")]
     [InlineData(null, "var (_, version) = await seat.ReadVersionedAsync(); await seat.ClearAsync(version);")]
     [InlineData(null, "await seat.ClearAsync();")]
+    [InlineData(null, "Console.WriteLine(new Exception()?.InnerException?.Message); await seat.ClearAsync();")]
+    [InlineData("ORLREP010", "Console.WriteLine(seat.Value?.Guests?.Count); await seat.ClearAsync();")]
+    [InlineData("ORLREP009", "Seat a = new(), b = a; a = b; b = State; a.Count++;")]
     public Task Habits_of_ordinary_grains(string? rule, string statements) => CheckAsync(rule, $$"""
         [GenerateSerializer]
         public sealed class Seat
