@@ -3,10 +3,13 @@ using System.Diagnostics;
 namespace Behaviours.Running;
 
 /// <summary>Runs orleans-replication as a script would, in the folder of a cluster and against its first silo.</summary>
-public sealed class Tool(string path)
+public sealed class Tool(string path, string? script = null)
 {
     /// <summary>The exit code that asks for another attempt. On a busy machine, a handshake can take too long.</summary>
     private const int TryAgain = 4;
+
+    /// <summary>Returns a tool that runs within a script of bash. There, <c>"$@"</c> is the command.</summary>
+    public Tool InScript(string text) => new(path, text);
 
     /// <summary>Returns the exit code and the standard output. Spaces separate the arguments.</summary>
     public async Task<(int Code, string Output)> RunAsync(Cluster cluster, string arguments, string? token = null)
@@ -22,7 +25,9 @@ public sealed class Tool(string path)
     /// <inheritdoc cref="RunAsync"/>
     public async Task<(int Code, string Output)> RunOnceAsync(Cluster cluster, string arguments, string? token = null)
     {
-        var start = new ProcessStartInfo("dotnet", [path, .. arguments.Split(' ')])
+        string[] shell = script is null ? [] : ["bash", "-o", "pipefail", "-c", script, "bash"];
+        string[] command = [.. shell, "dotnet", path, .. arguments.Split(' ')];
+        var start = new ProcessStartInfo(command[0], command[1..])
         {
             WorkingDirectory = cluster.Folder,
             RedirectStandardOutput = true,

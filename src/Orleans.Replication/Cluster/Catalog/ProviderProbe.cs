@@ -14,8 +14,11 @@ namespace Orleans.Replication.Cluster.Catalog;
 /// <param name="resolve">Returns what grains get. For the default provider, they ask with and without its name.</param>
 internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> resolve, TimeProvider time)
 {
-    /// <summary>The grain that a probe reads. Raft providers answer for it at once, without a group.</summary>
-    public static readonly GrainId Grain = GrainId.Create("sys.provider-probe", "probe");
+    /// <summary>The entry that a probe reads of a real grain. No grain has a state or a reminder with this name.</summary>
+    private const string EntryName = "sys.provider-probe";
+
+    /// <summary>The grain that a probe reads first. Raft providers answer for it at once, without a group.</summary>
+    private static readonly GrainId Grain = GrainId.Create("sys.provider-probe", "probe");
 
     /// <summary>How long a finding is used. A wrapper may have failed before it has passed the read on.</summary>
     public static readonly TimeSpan Interval = TimeSpan.FromMinutes(1);
@@ -27,6 +30,8 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
     private (Task<string?> Result, long At)? _finding;
     private volatile bool _isUsed;
     private volatile bool _hasArrived;
+    private volatile bool _hasStoredArrived;
+    private bool _passesStored;
 
     /// <summary>True if grains get an object of another class. It may be a wrapper.</summary>
     public bool HasOther => All.Any(provider => !provider.IsOwn);
@@ -55,10 +60,11 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
     /// <param name="provider">The provider's name in the catalog.</param>
     /// <param name="isOwn">True for the Raft provider itself.</param>
     /// <param name="read">
-    /// Reads <see cref="Grain"/>. Null if only a grain can call the provider: then its use decides.
+    /// Reads an entry of a grain. Null if only a grain can call the provider: then its use decides.
     /// </param>
     public static void Add<TService>(
-        IServiceCollection services, string provider, Func<TService, bool> isOwn, Func<TService, Task>? read = null)
+        IServiceCollection services, string provider, Func<TService, bool> isOwn,
+        Func<TService, GrainId, string, Task>? read = null)
         where TService : class
     {
         var name = DataNames.Split(provider).Name;
@@ -72,7 +78,7 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
             return
             [
                 .. from one in new[] { named, unnamed }.OfType<TService>().Distinct()
-                   select new Resolved(one.GetType(), isOwn(one), read is null ? null : () => read(one)),
+                   select new Resolved(one.GetType(), isOwn(one), read is null ? null : (grain, entry) => read(one, grain, entry)),
             ];
         }
     }
@@ -89,10 +95,19 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
 
     /// <summary>The Raft provider calls this for a read.</summary>
     /// <returns>True for the probe, which the provider answers as a missing entry.</returns>
-    public bool NoteRead(GrainId grain)
+    /// <exception cref="OperationCanceledException">
+    /// It is the probe with a real grain. That gets no answer, because a wrapper could cache it as the grain's state.
+    /// </exception>
+    public bool NoteRead(GrainId grain, string? name)
     {
         if (grain.Type == Grain.Type)
             return _hasArrived = true;
+        if (name?.Contains(EntryName, StringComparison.Ordinal) == true)
+        {
+            _hasStoredArrived = true;
+            throw new OperationCanceledException("This read only checks that calls reach the Raft provider. They do.");
+        }
+
         NoteUse();
         return false;
     }
@@ -111,13 +126,51 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
         }
     }
 
+    /// <summary>
+    /// Like <see cref="FindOtherAsync"/>, but it also tries a grain with data, because a wrapper may refuse or divert
+    /// grains that it does not know. Only one call may run at a time.
+    /// </summary>
+    /// <returns>The class, with an error if its read has failed. Such a read proves nothing.</returns>
+    public async Task<(string Class, Exception? Error)?> FindHidingAsync(GrainId stored, CancellationToken cancellationToken)
+    {
+        if (_passesStored || await FindOtherAsync(cancellationToken).ConfigureAwait(false) is null)
+            return null;
+        (string, Exception?)? doubt = null;
+        foreach (var other in All.Where(provider => !provider.IsOwn))
+        {
+            _hasStoredArrived = false;
+            var error = await TryReadAsync(other, stored, EntryName).WaitAsync(cancellationToken).ConfigureAwait(false);
+            if (_hasStoredArrived)
+                continue;
+            if (error is null)
+                return (other.Class.ToString(), null);
+            doubt = (other.Class.ToString(), error);
+        }
+
+        _passesStored = doubt is null;
+        return doubt;
+    }
+
+    private async Task<Exception?> TryReadAsync(Resolved other, GrainId grain, string name)
+    {
+        try
+        {
+            if (other.Read is { } read)
+                await Task.Run(() => read(grain, name)).WaitAsync(ReadTimeout, time).ConfigureAwait(false);
+            return null;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            return error;
+        }
+    }
+
     private async Task<string?> ProbeAsync()
     {
         foreach (var other in All.Where(provider => !provider.IsOwn))
         {
             _hasArrived = false;
-            if (other.Read is { } read)
-                await Task.Run(read).WaitAsync(ReadTimeout, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await TryReadAsync(other, Grain, "probe").ConfigureAwait(false);
             if (!(other.Read is null ? _isUsed : _hasArrived))
                 return other.Class.ToString();
         }
@@ -126,5 +179,5 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
     }
 
     /// <summary>An object that grains get as their provider.</summary>
-    internal sealed record Resolved(Type Class, bool IsOwn, Func<Task>? Read);
+    internal sealed record Resolved(Type Class, bool IsOwn, Func<GrainId, string, Task>? Read);
 }

@@ -23,6 +23,7 @@ internal sealed partial class HiddenProviders(
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Catalog);
     private readonly ConcurrentDictionary<string, string> _problems = [];
+    private readonly ConcurrentDictionary<string, bool> _doubted = [];
 
     /// <summary>Describes the hidden providers; null if there are none.</summary>
     public string? Problem => Loops.Join(_problems.Values.Order(StringComparer.Ordinal));
@@ -60,11 +61,18 @@ internal sealed partial class HiddenProviders(
     {
         var listing = services.GetRequiredService<IStateListing>();
         if (probe.IsUsedThroughOther
-            || !await listing.ListAsync(new StateFilter { Provider = provider }, stopping)
-                .AnyAsync(stopping).ConfigureAwait(false)
-            || await probe.FindOtherAsync(stopping).ConfigureAwait(false) is not { } other)
+            || await listing.ListAsync(new StateFilter { Provider = provider }, stopping)
+                .FirstOrDefaultAsync(stopping).ConfigureAwait(false) is not { } stored
+            || await probe.FindHidingAsync(stored.Grain, stopping).ConfigureAwait(false) is not var (other, error))
         {
             _problems.TryRemove(provider, out _);
+            return;
+        }
+
+        if (error is not null)
+        {
+            if (_doubted.TryAdd(provider, true))
+                LogUnchecked(error, provider, other);
             return;
         }
 
@@ -77,4 +85,9 @@ internal sealed partial class HiddenProviders(
 
     [LoggerMessage(Level = LogLevel.Error, Message = "{Problem}")]
     private partial void LogHidden(string problem);
+
+    [LoggerMessage(Level = LogLevel.Warning, Message =
+        "'{Provider}' has data, and the grains of this silo get {Class} in its place. A test read through it has failed. "
+        + "If that class does not pass its calls on to the Raft provider, the grains do not find their data.")]
+    private partial void LogUnchecked(Exception error, string provider, string @class);
 }

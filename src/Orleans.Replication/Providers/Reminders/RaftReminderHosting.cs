@@ -61,8 +61,7 @@ public static class RaftReminderServiceCollectionExtensions
         services.AddSingleton<IReminderTable>(provider => provider.GetRequiredService<RaftReminderTable>());
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, ReceiptSweeper>();
         ProviderProbe.Add<IReminderTable>(
-            services, DataNames.Reminders, table => table is RaftReminderTable, table =>
-                table.ReadRow(ProviderProbe.Grain, "probe"));
+            services, DataNames.Reminders, table => table is RaftReminderTable, (table, grain, name) => table.ReadRow(grain, name));
         return services;
     }
 

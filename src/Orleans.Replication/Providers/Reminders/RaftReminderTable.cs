@@ -89,7 +89,7 @@ internal sealed class RaftReminderTable(IOptions<ClusterOptions> cluster, Func<G
     /// <inheritdoc/>
     public async Task<ReminderEntry?> ReadRow(GrainId grainId, string reminderName, CancellationToken cancellationToken)
     {
-        if (Probe?.NoteRead(grainId) == true)
+        if (Probe?.NoteRead(grainId, reminderName) == true)
             return null;
         var key = ReminderStateTable.Key(_service, grainId, reminderName);
         await PrepareMovesAsync(grainId, isWrite: false, cancellationToken).ConfigureAwait(false);

@@ -46,6 +46,39 @@ internal static class StoreAnswers
     }
 
     [Scenario]
+    public static async Task A_wrapper_that_knows_only_real_grains_raises_an_alarm_only_if_it_hides_them(Simulation sim)
+    {
+        var world = await StartAsync(sim, Settings.Default(sim) with { Silos = 1 });
+        var row = await CreateAsync(world, "stored", "x");
+
+        await RequireAsync(hasAlarm: true, (grain, _, other) => IsReal(grain) ? other : throw new KeyNotFoundException());
+        await RequireAsync(hasAlarm: false, (grain, own, _) => IsReal(grain) ? own : throw new KeyNotFoundException());
+        await RequireAsync(hasAlarm: false, (_, own, _) => RequestContext.Keys.Any() ? own : throw new KeyNotFoundException());
+        await RequireAsync(hasAlarm: false, (grain, own, other) => IsReal(grain) ? own : other);
+        await row.CheckAsync();
+
+        static bool IsReal(GrainId grain) => $"{grain.Type}" == "stored";
+
+        async Task RequireAsync(bool hasAlarm, Func<GrainId, IGrainStorage, IGrainStorage, IGrainStorage> choose)
+        {
+            await world.Deployment.RestartAsync(world.Settings with
+            {
+                More = silo =>
+                {
+                    world.Settings.NextStore.AddStorage(silo, "other");
+                    silo.Services.AddSingleton<IGrainStorage>(all => new Wrapper(grain => choose(
+                        grain,
+                        all.GetRequiredKeyedService<IGrainStorage>("Default"),
+                        all.GetRequiredKeyedService<IGrainStorage>("other"))));
+                },
+            });
+            await sim.Delay(Seconds(10));
+            var status = await world.Terminal.RunAsync("status");
+            sim.Require(status.Says("'storage/Default' has data") == hasAlarm, $"The alarm should be {hasAlarm}: {status}");
+        }
+    }
+
+    [Scenario]
     public static async Task A_migration_waits_while_grains_still_get_the_old_provider(Simulation sim)
     {
         var world = await StartAsync(sim, Before(sim) with { HasWorker = true, StreamPlace = ReplicationGroups.Default });
@@ -272,7 +305,7 @@ internal static class StoreAnswers
     }
 
     /// <summary>Passes all calls on, as a wrapper for metrics would.</summary>
-    private sealed class Wrapper(IGrainStorage inner) : IGrainStorage
+    private sealed class Wrapper(Func<GrainId, IGrainStorage> innerOf) : IGrainStorage
     {
         public static void AddTo(ISiloBuilder silo)
         {
@@ -280,16 +313,16 @@ internal static class StoreAnswers
                 service => service.ServiceType == typeof(IGrainStorage) && "Default".Equals(service.ServiceKey))
                 .KeyedImplementationFactory!;
             silo.Services.AddKeyedSingleton<IGrainStorage>(
-                "Default", (services, key) => new Wrapper((IGrainStorage)create(services, key)));
+                "Default", (services, key) => new Wrapper(_ => (IGrainStorage)create(services, key)));
         }
 
         public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
-            inner.ReadStateAsync(stateName, grainId, grainState);
+            innerOf(grainId).ReadStateAsync(stateName, grainId, grainState);
 
         public Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
-            inner.WriteStateAsync(stateName, grainId, grainState);
+            innerOf(grainId).WriteStateAsync(stateName, grainId, grainState);
 
         public Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
-            inner.ClearStateAsync(stateName, grainId, grainState);
+            innerOf(grainId).ClearStateAsync(stateName, grainId, grainState);
     }
 }

@@ -46,7 +46,7 @@ internal sealed class MovingGrainStorage(
             services,
             DataNames.Of(DataNames.Storage, name),
             storage => storage is MovingGrainStorage own && own.Provider == DataNames.Of(DataNames.Storage, name),
-            storage => storage.ReadStateAsync("probe", ProviderProbe.Grain, new GrainState<Dictionary<string, string>>([])));
+            (storage, grain, entry) => storage.ReadStateAsync(entry, grain, new GrainState<Dictionary<string, string>>([])));
     }
 
     public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
@@ -59,7 +59,7 @@ internal sealed class MovingGrainStorage(
         ClearStateAsync(stateName, grainId, grainState, CancellationToken.None);
 
     public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
-        probe.NoteRead(grainId) ? Task.CompletedTask
+        probe.NoteRead(grainId, stateName) ? Task.CompletedTask
             : IsIdle && !guard.IsAnyMovingIn ? plain.ReadStateAsync(stateName, grainId, grainState, cancellationToken)
             : ReadAsync(new(grainId, stateName), grainState, cancellationToken);
 
