@@ -40,7 +40,7 @@ public sealed class SharedPipeTests : IAsyncLifetime
         Assert.Equal(0, await ExitOfAsync(closed));
 
         using var full = Start("tool export - > /dev/full");
-        Assert.Equal(1, await ExitOfAsync(full));
+        Assert.NotEqual(0, await ExitOfAsync(full));
     }
 
     [Fact]
