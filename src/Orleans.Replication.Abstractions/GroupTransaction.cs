@@ -1,3 +1,5 @@
+using Orleans.Serialization;
+
 namespace Orleans.Replication;
 
 /// <summary>
@@ -8,11 +10,10 @@ namespace Orleans.Replication;
 /// <example>
 /// <code>
 /// var transfer = new GroupTransaction()
-///     .Require(from, version)
-///     .Apply(from, new Withdraw(30), out var left)
-///     .Apply(to, new Deposit(30));
+///     .ApplyOrCancel(from, account => account.Withdraw(30))
+///     .Apply(to, account => account.Deposit(30));
 /// var outcome = await group.TransactAsync(transfer);
-/// return outcome.Committed ? outcome.ResultOf(left) : throw new ConflictException(outcome.Conflicts[0]);
+/// return outcome.Committed;
 /// </code>
 /// </example>
 public sealed class GroupTransaction
@@ -22,7 +23,27 @@ public sealed class GroupTransaction
 
     private readonly List<Action<ITransactionVisitor>> _conditions = [];
     private readonly List<Action<ITransactionVisitor>> _steps = [];
+    private readonly DeepCopier? _copier;
     private int _operations;
+
+    /// <summary>
+    /// Creates a transaction that keeps the objects that it gets: values, operations and their arguments. They are
+    /// serialized by <see cref="IReplicationGroup.TransactAsync"/>, with all changes that were made to them until then.
+    /// </summary>
+    public GroupTransaction()
+    {
+    }
+
+    /// <summary>
+    /// Creates a transaction that copies each object when its step is added, so later changes have no effect.
+    /// As in a grain call, an object with <see cref="ImmutableAttribute"/> is not copied.
+    /// </summary>
+    /// <param name="copier">Orleans' copier, which is a service of each silo and client.</param>
+    public GroupTransaction(DeepCopier copier)
+    {
+        ArgumentNullException.ThrowIfNull(copier);
+        _copier = copier;
+    }
 
     /// <summary>The number of conditions and steps.</summary>
     public int Parts => _conditions.Count + _steps.Count;
@@ -51,6 +72,7 @@ public sealed class GroupTransaction
     /// <summary>Adds a step that replaces the whole state.</summary>
     public GroupTransaction Write<TState>(StateReference<TState> state, TState value)
     {
+        value = Keep(value);
         _steps.Add(visitor => visitor.Write(state, value));
         return this;
     }
@@ -62,11 +84,11 @@ public sealed class GroupTransaction
         return this;
     }
 
-    /// <summary>Adds a step that runs an operation on the state. When the operation throws, the whole transaction is rejected.</summary>
+    /// <summary>Adds a step that runs an operation on the state. An exception rejects the whole transaction, but a result of false does not.</summary>
     public GroupTransaction Apply<TState, TResult>(StateReference<TState> state, IReplicatedOperation<TState, TResult> operation) =>
         Apply(state, operation, out _);
 
-    /// <summary>Adds a step that runs an operation on the state. When the operation throws, the whole transaction is rejected.</summary>
+    /// <summary>Adds a step that runs an operation on the state. An exception rejects the whole transaction, but a result of false does not.</summary>
     /// <param name="state">The state.</param>
     /// <param name="operation">The operation.</param>
     /// <param name="step">Identifies the operation's result for <see cref="TransactionResult.ResultOf"/>.</param>
@@ -74,10 +96,21 @@ public sealed class GroupTransaction
         StateReference<TState> state, IReplicatedOperation<TState, TResult> operation, out TransactionStep<TResult> step)
     {
         ArgumentNullException.ThrowIfNull(operation);
+        operation = Keep(operation);
         step = new TransactionStep<TResult>(_operations++);
         _steps.Add(visitor => visitor.Apply(state, operation));
         return this;
     }
+
+    /// <summary>
+    /// Adds a step that runs an operation on the state. If it returns false, the transaction changes nothing, and its
+    /// result has <see cref="TransactionResult.CancelledBy"/>. If it throws, the whole transaction is rejected.
+    /// </summary>
+    /// <remarks>
+    /// A leader of a release before 0.5.0 refuses the whole transaction with <see cref="OperationNotYetAvailableException"/>.
+    /// </remarks>
+    public GroupTransaction ApplyOrCancel<TState>(StateReference<TState> state, IReplicatedOperation<TState, bool> operation) =>
+        Apply(state, operation).CancelIfFalse();
 
     /// <summary>Adds a condition: before the transaction, an item of a dictionary must have this version.</summary>
     /// <param name="version">The expected version; 0 when the item must not exist.</param>
@@ -112,6 +145,7 @@ public sealed class GroupTransaction
     /// <param name="timeToLive">The item expires after this time; null for never.</param>
     public GroupTransaction Set<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, TKey key, TValue value, TimeSpan? timeToLive = null)
     {
+        value = Keep(value);
         _steps.Add(visitor => visitor.Collections.Set(dictionary, key, value, timeToLive));
         return this;
     }
@@ -130,21 +164,31 @@ public sealed class GroupTransaction
         return this;
     }
 
-    /// <summary>Adds a step that runs an operation on a dictionary. When the operation throws, the whole transaction is rejected.</summary>
+    /// <summary>Adds a step that runs an operation on a dictionary. An exception rejects the whole transaction, but a result of false does not.</summary>
     public GroupTransaction Apply<TKey, TValue, TResult>(
         DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation) =>
         Apply(dictionary, operation, out _);
 
-    /// <summary>Adds a step that runs an operation on a dictionary. When the operation throws, the whole transaction is rejected.</summary>
+    /// <summary>Adds a step that runs an operation on a dictionary. An exception rejects the whole transaction, but a result of false does not.</summary>
     /// <param name="step">Identifies the operation's result for <see cref="TransactionResult.ResultOf"/>.</param>
     public GroupTransaction Apply<TKey, TValue, TResult>(
         DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation, out TransactionStep<TResult> step)
     {
         ArgumentNullException.ThrowIfNull(operation);
+        operation = Keep(operation);
         step = new TransactionStep<TResult>(_operations++);
         _steps.Add(visitor => visitor.Collections.Apply(dictionary, operation));
         return this;
     }
+
+    /// <summary>
+    /// Adds a step that runs an operation on a dictionary. If it returns false, the transaction changes nothing, and its
+    /// result has <see cref="TransactionResult.CancelledBy"/>. If it throws, the whole transaction is rejected.
+    /// </summary>
+    /// <inheritdoc cref="ApplyOrCancel{TState}" path="/remarks"/>
+    public GroupTransaction ApplyOrCancel<TKey, TValue>(
+        DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, bool> operation) =>
+        Apply(dictionary, operation).CancelIfFalse();
 
     /// <summary>
     /// Adds a step that appends an item to a queue or a log. If that is full, the whole transaction fails with a
@@ -152,6 +196,7 @@ public sealed class GroupTransaction
     /// </summary>
     public GroupTransaction Enqueue<T>(LogReference<T> queue, T item)
     {
+        item = Keep(item);
         _steps.Add(visitor => visitor.Collections.Enqueue(queue, item));
         return this;
     }
@@ -176,6 +221,14 @@ public sealed class GroupTransaction
         foreach (var part in _steps)
             part(visitor);
     }
+
+    private GroupTransaction CancelIfFalse()
+    {
+        _steps[^1] += visitor => visitor.CancelIfFalse();
+        return this;
+    }
+
+    private T Keep<T>(T value) => _copier is null ? value : _copier.Copy(value)!;
 }
 
 /// <summary>Identifies an operation in a <see cref="GroupTransaction"/>. Pass it to <see cref="TransactionResult.ResultOf"/> to get the operation's result.</summary>
@@ -200,6 +253,9 @@ internal interface ITransactionVisitor
 
     /// <summary>An operation.</summary>
     void Apply<TState, TResult>(in StateReference<TState> state, IReplicatedOperation<TState, TResult> operation);
+
+    /// <summary>Makes the last step cancel the transaction if its operation returns false.</summary>
+    void CancelIfFalse();
 }
 
 /// <summary>The parts of a <see cref="GroupTransaction"/> that use collections. Each is described there.</summary>

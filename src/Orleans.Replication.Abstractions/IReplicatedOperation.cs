@@ -30,19 +30,31 @@ public interface IReplicatedOperation<TState, TResult>
 }
 
 /// <summary>The place of an operation in the history of its group.</summary>
+/// <remarks>
+/// An empty context, as an operation gets it when another one calls it without that argument, has the values of the running operation.
+/// </remarks>
 public readonly partial struct OperationContext
 {
+    /// <summary>False only for <c>default</c>, because <see cref="Index"/> is required.</summary>
+    private readonly bool _isFilled;
+
     /// <summary>The new version of the state. All operations of one transaction have the same version.</summary>
-    public required long Index { get; init; }
+    public required long Index
+    {
+        get => IsInner ? OperationScope.Running.Index : field;
+        init => (field, _isFilled) = (value, true);
+    }
 
     /// <summary>The group's time. It never goes back, even when another silo becomes the leader. Only an operator can set it back.</summary>
-    public required DateTimeOffset Timestamp { get; init; }
+    public required DateTimeOffset Timestamp { get => IsInner && field == default ? OperationScope.Running.Timestamp : field; init; }
 
     /// <summary>The grain that owns the state.</summary>
-    public required GrainId GrainId { get; init; }
+    public required GrainId GrainId { get => IsInner && field.IsDefault ? OperationScope.Running.GrainId : field; init; }
 
     /// <summary>Null outside a group, as when a unit test calls an operation directly.</summary>
     internal OperationScope? Scope { get; init; }
+
+    private bool IsInner => !_isFilled && OperationScope.Running._isFilled;
 
     /// <summary>
     /// Deletes the state when the operation returns, as <c>ClearAsync</c> does. The caller still gets the result, and the
@@ -58,7 +70,9 @@ public readonly partial struct OperationContext
         if (Scope == OperationScope.OfDictionary)
             throw new InvalidOperationException(
                 "An operation of a dictionary has no state to delete. Remove its items instead.");
-        if (Scope is null && OperationScope.IsRunning)
+
+        // The inner operation may belong to a part of the state, and must not delete the whole by accident.
+        if (Scope is null && OperationScope.Running.Scope is { } outer && outer != OperationScope.OfDictionary)
         {
             throw new InvalidOperationException(
                 "DeleteState was called on an empty context. An operation that calls another one must take an "
@@ -74,9 +88,9 @@ internal sealed class OperationScope
 {
     public static readonly OperationScope OfDictionary = new();
 
-    /// <summary>True while this thread runs the operation of a state for a group.</summary>
+    /// <summary>The context of the operation that this thread runs for a group; empty if it runs none.</summary>
     [field: ThreadStatic]
-    public static bool IsRunning { get; set; }
+    public static OperationContext Running { get; set; }
 
     /// <summary>False if the operation gets the initial state because no record exists.</summary>
     public bool StateExists { get; init; }

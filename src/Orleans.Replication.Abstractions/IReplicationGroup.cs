@@ -27,7 +27,7 @@ public partial interface IReplicationGroup
     /// </remarks>
     /// <param name="transaction">The transaction. It may be used again for another attempt; each call is a new command.</param>
     /// <param name="cancellationToken">Cancels the waiting, not the transaction.</param>
-    /// <returns>The versions and results. When a condition did not hold: the conflicts, and nothing was changed.</returns>
+    /// <returns>The versions and results. Or the conflicts, or the step that has cancelled it: then nothing was changed.</returns>
     /// <exception cref="TransactionRejectedException">An operation threw. Nothing was written.</exception>
     /// <exception cref="ReplicationUnavailableException">
     /// Nothing was written: no leader or quorum in time, too many queued writes, or an operation that the leader does not know (<see cref="OperationNotYetAvailableException"/>).

@@ -75,11 +75,15 @@ public static class OperationExtensions
         await Send<TState, ValueTuple>(state, call, cancellationToken).ConfigureAwait(false);
 
     /// <summary>
-    /// Adds a step that runs a method of the state. When the method throws, the whole transaction is rejected.
+    /// Adds a step that runs a method of the state. When the method throws, the whole transaction is rejected. A result of
+    /// false is ignored: use <c>ApplyOrCancel</c> for a method that can refuse.
     /// </summary>
     /// <param name="transaction">The transaction.</param>
     /// <param name="state">The state.</param>
-    /// <param name="call">One call of an operation, such as <c>s => s.Take(count)</c>. Its arguments are evaluated now.</param>
+    /// <param name="call">
+    /// One call of an operation, such as <c>s => s.Add(count)</c>. Its variables are read now. The objects that they refer to
+    /// are serialized by <see cref="IReplicationGroup.TransactAsync"/>, unless the transaction was created with a copier.
+    /// </param>
     /// <exception cref="ArgumentException">
     /// The lambda is not one call of a valid operation, or an argument uses the state.
     /// </exception>
@@ -109,6 +113,31 @@ public static class OperationExtensions
         Expression<Func<TState, OperationResult<TState, TResult>>> call,
         out TransactionStep<TResult> step) =>
         Add(transaction, state, call, out step);
+
+    /// <summary>
+    /// Adds a step that runs a method of the state. If it returns false, the transaction changes nothing, and its result
+    /// has <see cref="TransactionResult.CancelledBy"/>. If it throws, the whole transaction is rejected.
+    /// </summary>
+    /// <inheritdoc cref="GroupTransaction.ApplyOrCancel{TState}" path="/remarks"/>
+    /// <exception cref="ArgumentException">
+    /// The lambda is not one call of a valid operation, or an argument uses the state.
+    /// </exception>
+    public static GroupTransaction ApplyOrCancel<TState>(
+        this GroupTransaction transaction, StateReference<TState> state, Expression<Func<TState, bool>> call)
+    {
+        ArgumentNullException.ThrowIfNull(transaction);
+        return transaction.ApplyOrCancel(state, CallReader.Read<TState, bool>(call));
+    }
+
+    /// <inheritdoc cref="ApplyOrCancel{TState}(GroupTransaction, StateReference{TState}, Expression{Func{TState, bool}})"/>
+    public static GroupTransaction ApplyOrCancel<TState>(
+        this GroupTransaction transaction,
+        StateReference<TState> state,
+        Expression<Func<TState, OperationResult<TState, bool>>> call)
+    {
+        ArgumentNullException.ThrowIfNull(transaction);
+        return transaction.ApplyOrCancel(state, CallReader.Read<TState, bool>(call));
+    }
 
     private static ValueTask<TResult> Send<TState, TResult>(
         IReplicatedState<TState> state, LambdaExpression call, CancellationToken cancellationToken)

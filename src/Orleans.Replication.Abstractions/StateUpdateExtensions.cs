@@ -62,7 +62,9 @@ public static class StateUpdateExtensions
         {
             while (true)
             {
-                var (before, version) = await state.ReadVersionedAsync(ReadConsistency.Linearizable, cancellationToken);
+                var (before, version) = await (state is IUnsharedReads<TState> own
+                    ? own.ReadUnsharedAsync(cancellationToken)
+                    : state.ReadVersionedAsync(ReadConsistency.Linearizable, cancellationToken));
                 var after = await update(before);
                 cancellationToken.ThrowIfCancellationRequested();
                 try
@@ -92,4 +94,45 @@ public static class StateUpdateExtensions
         ArgumentNullException.ThrowIfNull(update);
         return state.UpdateAsync(before => Task.FromResult(update(before)), timeLimit, cancellationToken);
     }
+
+    /// <summary>Like <c>UpdateAsync</c>, but the lambda also returns a result: <c>return (newState, result);</c></summary>
+    /// <param name="state">The state.</param>
+    /// <param name="update">
+    /// Returns the new state and the result. It may run several times. If it throws, nothing is written.
+    /// </param>
+    /// <param name="timeLimit">No attempt starts after this time. A running one is not ended. Default: 20 seconds.</param>
+    /// <param name="cancellationToken">Cancels the waiting and further attempts, but not a write that was sent.</param>
+    /// <returns>The result of the attempt whose state was written.</returns>
+    /// <inheritdoc cref="UpdateAsync{TState}(IReplicatedState{TState}, Func{TState, Task{TState}}, TimeSpan?, CancellationToken)" path="/exception"/>
+    public static async ValueTask<TResult> UpdateWithResultAsync<TState, TResult>(
+        this IReplicatedState<TState> state,
+        Func<TState, Task<(TState State, TResult Result)>> update,
+        TimeSpan? timeLimit = null,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(update);
+        (TState State, TResult Result) last = default;
+        await state.UpdateAsync(AttemptAsync, timeLimit, cancellationToken).ConfigureAwait(false);
+        return last.Result;
+
+        async Task<TState> AttemptAsync(TState before) => (last = await update(before).ConfigureAwait(false)).State;
+    }
+
+    /// <inheritdoc cref="UpdateWithResultAsync{TState, TResult}(IReplicatedState{TState}, Func{TState, Task{ValueTuple{TState, TResult}}}, TimeSpan?, CancellationToken)"/>
+    public static ValueTask<TResult> UpdateWithResultAsync<TState, TResult>(
+        this IReplicatedState<TState> state,
+        Func<TState, (TState State, TResult Result)> update,
+        TimeSpan? timeLimit = null,
+        CancellationToken cancellationToken = default)
+    {
+        ArgumentNullException.ThrowIfNull(update);
+        return state.UpdateWithResultAsync(before => Task.FromResult(update(before)), timeLimit, cancellationToken);
+    }
+}
+
+/// <summary>A state whose ordinary reads may share one object. An update must not change that object.</summary>
+internal interface IUnsharedReads<TState>
+{
+    /// <summary>A linearizable read that always decodes a new object.</summary>
+    ValueTask<VersionedState<TState>> ReadUnsharedAsync(CancellationToken cancellationToken);
 }

@@ -15,8 +15,14 @@ public sealed class TransactionResult
         Conflicts = conflicts;
     }
 
-    /// <summary>True when the transaction was committed; false when a condition did not hold, and nothing was changed.</summary>
-    public bool Committed => Conflicts.Count == 0;
+    /// <summary>True when the transaction was committed. Otherwise nothing was changed: a condition did not hold, or a step has cancelled it.</summary>
+    public bool Committed => Conflicts.Count == 0 && CancelledBy is null;
+
+    /// <summary>
+    /// The step of <c>ApplyOrCancel</c> whose operation returned false; null if there is none. Steps run only if all
+    /// conditions hold, so a cancelled transaction has no <see cref="Conflicts"/>.
+    /// </summary>
+    public TransactionCancellation? CancelledBy { get; private init; }
 
     /// <summary>All conditions that did not hold, in the order in which they were added.</summary>
     public IReadOnlyList<TransactionConflict> Conflicts { get; }
@@ -52,9 +58,39 @@ public sealed class TransactionResult
             : throw new ArgumentException("A refused transaction needs at least one conflict.", nameof(conflicts));
     }
 
-    private InvalidOperationException NotCommitted() => new(
-        $"The transaction was not committed, so it has no results: state '{Conflicts[0].StateName}' of {Conflicts[0].Grain} had version {Conflicts[0].ActualVersion}"
+    /// <summary>Creates the result of a transaction that one of its steps has cancelled.</summary>
+    public static TransactionResult Cancelled(TransactionCancellation step)
+    {
+        ArgumentNullException.ThrowIfNull(step);
+        return new(0, [], []) { CancelledBy = step };
+    }
+
+    private InvalidOperationException NotCommitted() => new(CancelledBy is { } step
+        ? $"The transaction was not committed, so it has no results: an operation on state '{step.StateName}' of {step.Grain} "
+            + $"returned false. Check {nameof(Committed)} first."
+        : $"The transaction was not committed, so it has no results: state '{Conflicts[0].StateName}' of {Conflicts[0].Grain} had version {Conflicts[0].ActualVersion}"
         + $"{(Conflicts[0].ExpectedVersion is { } expected ? $", and {expected} was required" : ", and was required to exist")}. Check {nameof(Committed)} first.");
+}
+
+/// <summary>The step that has cancelled a transaction.</summary>
+/// <param name="grain">See <see cref="Grain"/>.</param>
+/// <param name="stateName">See <see cref="StateName"/>.</param>
+/// <param name="step">See <see cref="Step"/>.</param>
+[GenerateSerializer, Immutable]
+[Alias("Orleans.Replication.TransactionCancellation")]
+public sealed class TransactionCancellation(GrainId grain, string stateName, int step)
+{
+    /// <summary>The grain on whose state or dictionary the operation ran.</summary>
+    [Id(0)]
+    public GrainId Grain { get; } = grain;
+
+    /// <summary>The name of the state or dictionary.</summary>
+    [Id(1)]
+    public string StateName { get; } = stateName;
+
+    /// <summary>The number of the step, from 0. Conditions are not counted.</summary>
+    [Id(2)]
+    public int Step { get; } = step;
 }
 
 /// <summary>A condition of a transaction that did not hold.</summary>

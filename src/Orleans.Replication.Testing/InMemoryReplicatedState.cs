@@ -15,7 +15,7 @@ namespace Orleans.Replication.Testing;
 /// <see cref="GrainId"/>, or use a test cluster.
 /// </remarks>
 /// <typeparam name="TState">The type of the state.</typeparam>
-public sealed class InMemoryReplicatedState<TState> : IReplicatedState<TState>
+public sealed class InMemoryReplicatedState<TState> : IReplicatedState<TState>, IUnsharedReads<TState>
 {
     private readonly ReplicatedState<TState> _state;
 
@@ -109,4 +109,7 @@ public sealed class InMemoryReplicatedState<TState> : IReplicatedState<TState>
     /// <inheritdoc/>
     public ValueTask<StateChange<TState>> ReadAtAsync(long version, CancellationToken cancellationToken = default) =>
         _state.ReadAtAsync(version, cancellationToken);
+
+    ValueTask<VersionedState<TState>> IUnsharedReads<TState>.ReadUnsharedAsync(CancellationToken cancellationToken) =>
+        _state.ReadUnsharedAsync(cancellationToken);
 }

@@ -31,6 +31,41 @@ public sealed class UpdateTests
     }
 
     [Fact]
+    public async Task The_result_is_that_of_the_attempt_that_was_written()
+    {
+        var won = await State.UpdateWithResultAsync(async tally =>
+        {
+            if (tally.Total > 0)
+                return (tally, false);
+            Assert.True(await Other.UpdateWithResultAsync(same => (same with { Total = 2 }, same.Total == 0)));
+            return (tally with { Total = 1 }, true);
+        });
+
+        Assert.Equal((false, 2L), (won, State.Value.Total));
+    }
+
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public async Task A_failed_update_does_not_change_the_object_that_reads_share(bool isInGroup, bool exists)
+    {
+        var credit = isInGroup
+            ? _group.GetState(new StateReference<Credit>(Reference.Grain, "credit"))
+            : new InMemoryReplicatedState<Credit>();
+        if (exists)
+            await credit.OverwriteAsync(new());
+        var shared = await credit.ReadAsync();
+
+        await Assert.ThrowsAsync<IOException>(async () => await credit.UpdateAsync(s => s.SpendAndFail()));
+        await Assert.ThrowsAsync<IOException>(async () => await credit.UpdateWithResultAsync(s => (s.SpendAndFail(), 1)));
+
+        Assert.Same(shared, await credit.ReadAsync());
+        Assert.Equal((0, 0), (shared.Spent, (await credit.UpdateAsync(s => s)).Spent));
+    }
+
+    [Fact]
     public async Task Updates_through_one_object_take_turns_so_none_is_repeated()
     {
         var runs = 0;
@@ -144,4 +179,13 @@ public sealed class UpdateTests
                 ? throw new ReplicationOutcomeUnknownException("Timed out.") : result;
         }
     }
+}
+
+/// <summary>It has no public setter, so reads share it.</summary>
+[GenerateSerializer, Immutable, Alias("Updates.Credit")]
+public sealed class Credit
+{
+    [Id(0)] public int Spent { get; private set; }
+
+    public Credit SpendAndFail() => throw new IOException($"Shipment {++Spent} has failed.");
 }

@@ -34,11 +34,11 @@ public readonly partial struct OperationContext
 {
     /// <summary>A seed for a random number generator, different for each operation, also within a transaction.</summary>
     [EditorBrowsable(EditorBrowsableState.Never)]
-    public ulong Seed { get; init; }
+    public ulong Seed { get => IsInner && field == 0 ? OperationScope.Running.Seed : field; init; }
 
     /// <summary>The <c>RaftReplicationOptions.OperationsVersion</c> of the leader, which runs the operation. Default: 1.</summary>
     [EditorBrowsable(EditorBrowsableState.Never)]
-    public int Version { get => field == 0 ? 1 : field; init; }
+    public int Version { get => field != 0 ? field : IsInner ? OperationScope.Running.Version : 1; init; }
 }
 
 public partial interface IReplicationGroup

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Linq.Expressions;
 using System.Reflection;
 
@@ -56,13 +57,24 @@ internal static class CallReader
             argument = member.Update(Expression.Constant(null, member.Expression.Type));
         }
 
-        new StateUse(call).Visit(argument);
+        var check = new ArgumentCheck(call);
+        check.Visit(argument);
         return Expression.Lambda<Func<object?>>(Expression.Convert(argument, typeof(object)))
-            .Compile(preferInterpretation: true)();
+            .Compile(preferInterpretation: !check.HasSpan)();
     }
 
-    private sealed class StateUse(LambdaExpression call) : ExpressionVisitor
+    private sealed class ArgumentCheck(LambdaExpression call) : ExpressionVisitor
     {
+        /// <summary>C# binds calls such as <c>array.Contains(x)</c> to a span, which the interpreter cannot hold.</summary>
+        public bool HasSpan { get; private set; }
+
+        [return: NotNullIfNotNull(nameof(node))]
+        public override Expression? Visit(Expression? node)
+        {
+            HasSpan |= node is { Type.IsByRefLike: true };
+            return base.Visit(node);
+        }
+
         protected override Expression VisitParameter(ParameterExpression node) => node == call.Parameters[0]
             ? throw new ArgumentException(
                 $"An argument in '{call}' uses the state, which only the leader has. Move that code into the method.")

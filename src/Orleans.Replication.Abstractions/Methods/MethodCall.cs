@@ -15,7 +15,7 @@ internal interface IMethodCall
 /// time limits apply. The leader may run another build than the caller: it binds by names and types, and a doubt refuses
 /// the call.
 /// </summary>
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.MethodCall`2")]
+[GenerateSerializer, Alias("Orleans.Replication.MethodCall`2")]
 internal sealed class MethodCall<TState, TResult>(string name, Argument[] arguments)
     : IReplicatedOperation<TState, TResult>, IMethodCall
 {

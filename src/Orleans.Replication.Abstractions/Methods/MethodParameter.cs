@@ -64,7 +64,7 @@ internal sealed class MethodParameter
 }
 
 /// <param name="IsDefault">True if the value is the parameter's default. A leader without the parameter ignores it.</param>
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.Argument")]
+[GenerateSerializer, Alias("Orleans.Replication.Argument")]
 internal readonly record struct Argument(
     [property: Id(0)] string Name, [property: Id(1)] object? Value, [property: Id(2)] bool IsDefault);
 
@@ -81,7 +81,7 @@ internal interface ICollectionArgument
 /// Keeps the declared type, such as <c>IReadOnlyList&lt;int&gt;</c>. Without it, Orleans cannot serialize the classes that
 /// the compiler creates for collection expressions.
 /// </summary>
-[GenerateSerializer, Immutable, Alias("Orleans.Replication.CollectionArgument`1")]
+[GenerateSerializer, Alias("Orleans.Replication.CollectionArgument`1")]
 internal sealed record CollectionArgument<T>([property: Id(0)] T Value) : ICollectionArgument
 {
     public object Items => Value!;

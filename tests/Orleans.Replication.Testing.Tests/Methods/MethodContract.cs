@@ -4,7 +4,7 @@ using Orleans.TestingHost;
 namespace Orleans.Replication.Testing.Tests.Methods;
 
 /// <summary>What methods with <see cref="OperationAttribute"/> do in every <see cref="IReplicationGroup"/>.</summary>
-public abstract class MethodContract(IReplicationGroup group)
+public abstract partial class MethodContract(IReplicationGroup group)
 {
     private IReplicatedState<Stock> Apples => field ??= Create<Stock>();
 

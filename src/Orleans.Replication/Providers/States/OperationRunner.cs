@@ -81,7 +81,7 @@ internal sealed class OperationRunner(IServiceProvider services)
             var (read, length) = Read(operation, key);
             var type = _types.GetOrAdd(read.GetType(), CreateType);
             var losses = CheckBuild(operation, length, read, type.Types);
-            OperationScope.IsRunning = true;
+            OperationScope.Running = context with { Scope = scope };
             outcome = type.Run(read, key, before, large?.Take(key, version), context with { Scope = scope });
             if (!before.IsEmpty)
                 losses?.Read(before);
@@ -95,7 +95,7 @@ internal sealed class OperationRunner(IServiceProvider services)
         }
         finally
         {
-            OperationScope.IsRunning = false;
+            OperationScope.Running = default;
         }
 
         if (scope.DeletesState || empty.TryGiveUp(outcome.State, key, scope.StateExists))

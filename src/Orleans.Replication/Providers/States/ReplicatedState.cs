@@ -33,7 +33,7 @@ internal sealed class ReplicatedState<TState>(
     IServiceProvider services,
     ReadConsistency consistency = ReadConsistency.Linearizable,
     TimeSpan? maxStaleness = null,
-    bool isReplicatedGrain = false) : IReplicatedState<TState>
+    bool isReplicatedGrain = false) : IReplicatedState<TState>, IUnsharedReads<TState>
 {
     /// <summary>True if reads return the object of <see cref="Value"/>. Otherwise each read returns a new one.</summary>
     private static readonly bool IsShared = Immutability.Of(typeof(TState));
@@ -252,7 +252,12 @@ internal sealed class ReplicatedState<TState>(
         }
     }
 
-    private async ValueTask<VersionedState<TState>> ReadAsync(ReadConsistency asked, TimeSpan? limit, CancellationToken cancellationToken)
+    /// <inheritdoc/>
+    public ValueTask<VersionedState<TState>> ReadUnsharedAsync(CancellationToken cancellationToken) =>
+        ReadAsync(ReadConsistency.Linearizable, null, cancellationToken, mayShare: false);
+
+    private async ValueTask<VersionedState<TState>> ReadAsync(
+        ReadConsistency asked, TimeSpan? limit, CancellationToken cancellationToken, bool mayShare = true)
     {
         var record = asked is ReadConsistency.Linearizable or ReadConsistency.Lease && limit is null && Leased is { } leased
             ? await leased.ReadAsync(asked, cancellationToken).ConfigureAwait(false)
@@ -260,6 +265,8 @@ internal sealed class ReplicatedState<TState>(
         var known = IsShared || !group.HasReplica ? Remember(record) : null;
         try
         {
+            if (!mayShare)
+                return new(record.Version == 0 ? _states.CreateInitial() : _states.Deserialize(record.Pieces, _key), record.Version);
             var value = IsShared && known!.Version == record.Version
                 ? known.GetValue(_key, _states)
                 : KnownState<TState>.Decode(_key, record, _states);

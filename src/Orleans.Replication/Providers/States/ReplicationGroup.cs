@@ -228,6 +228,9 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
         AddStep(StateCommandKind.Apply, state, body.WrittenMemory);
     }
 
+    /// <inheritdoc/>
+    public void CancelIfFalse() => _steps[^1] = _steps[^1] with { Cancels = true };
+
     /// <summary>Encodes the whole command.</summary>
     public Command Encode(ReadOnlySpan<byte> origin)
     {
@@ -263,6 +266,8 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
                 : reason;
         }
 
+        if (answer.CancelledBy is { } step)
+            return TransactionResult.Cancelled(new(_changed[step].Grain, _changed[step].StateName, step));
         return answer.Conflicts.Count > 0
             ? TransactionResult.Refused([.. answer.Conflicts.Select(conflict => ToConflict(_required[conflict.Condition], conflict.Version))])
             : TransactionResult.Of(answer.Version, [.. _results.Select(result => result.Read(answer.Results[result.Step]))]);

@@ -8,6 +8,7 @@ using Orleans.Replication.Providers.States.Collections;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
+using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.States;
 
@@ -179,6 +180,8 @@ internal sealed class StatesTable(OperationRunner operations)
                 : Run(step, step.Key.Span, context, states, large: null, EmptyStates.OfTransaction(collections), number: i);
             if (!outcome.Accepted)
                 return TransactionAnswer.Refused(i, outcome.Payload);
+            if (step.Cancels && !operations.Services.GetRequiredService<Serializer<bool>>().Deserialize(outcome.Payload))
+                return TransactionAnswer.Cancelled(i);
             results[i] = step.Kind == StateCommandKind.Apply || isOfCollection ? outcome.Payload : default;
         }
 

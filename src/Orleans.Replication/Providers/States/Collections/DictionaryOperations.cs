@@ -64,6 +64,7 @@ internal sealed class DictionaryOperations(OperationRunner runner)
             TResult result;
             try
             {
+                OperationScope.Running = context;
                 result = ((IDictionaryOperation<TKey, TValue, TResult>)operation).Apply(items, context);
             }
             catch (Exception error) when (error is IOException or Raft.RaftException)
@@ -73,6 +74,7 @@ internal sealed class DictionaryOperations(OperationRunner runner)
             }
             finally
             {
+                OperationScope.Running = default;
                 items.End();
             }
 
