@@ -23,7 +23,7 @@ internal sealed class Copies(SourceFile file)
 
     private ILookup<object, ISymbol> States => field ??= Graph.Spread(
         from read in Reads
-        let state = StateOf(read).SymbolOf()
+        let state = NameOf(StateOf(read))
         where state is not null
         select ((object)read, state),
         node => node is IOperation part ? Flows[node].Concat(SourceFile.ParentOf(part)) : Flows[node],
@@ -36,6 +36,10 @@ internal sealed class Copies(SourceFile file)
         FirstEnds(file.All<IConditionalOperation>().Select(choice => choice.Condition));
 
     public static IOperation? StateOf(IOperation read) => read.ChildOperations.FirstOrDefault();
+
+    /// <summary>Returns the parameter, variable or member that has a state. For <c>GetState(from)</c>, that is its reference.</summary>
+    public static ISymbol? NameOf(IOperation? state) =>
+        (state is IInvocationOperation { TargetMethod.Name: "GetState" } call ? call.Argument("state") : state).SymbolOf();
 
     /// <summary>Returns the read of which a value is the result, or a part of it; null if there is none.</summary>
     public IOperation? ReadOf(IOperation? value) => value is null ? null : Origins[value].FirstOrDefault();

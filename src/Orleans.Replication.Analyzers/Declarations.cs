@@ -27,6 +27,9 @@ internal sealed class Declarations
     /// <summary>The names of the fields and auto-properties that Orleans' generated serializer skips, unless marked so.</summary>
     public Func<ITypeSymbol, HashSet<string>> LostMembersOf { get; } = Once<ITypeSymbol, HashSet<string>>(FindLostMembers);
 
+    /// <summary>Returns the name of the field in which the compiler keeps a captured parameter of a primary constructor.</summary>
+    public static string FieldOfParameter(string name) => $"<{name}>P";
+
     private static HashSet<string> FindLostMembers(ITypeSymbol type)
     {
         if (type.FindAttribute("Orleans", "GenerateSerializerAttribute") is not { } serializer
@@ -40,7 +43,12 @@ internal sealed class Declarations
             where !HasId(member) && !HasId(variable) && variable.FindAttribute("System", "NonSerializedAttribute") is null
                 && !member.DeclaringSyntaxReferences.Any(source => source.GetSyntax() is ParameterSyntax)
             select member.Name;
-        return [.. lost.Except(type.GetMembers().OfType<IPropertySymbol>().Where(HasId).SelectMany(NamesIn))];
+        var stored = type.GetMembers().OfType<IPropertySymbol>().Where(HasId).ToList();
+
+        // An initializer only copies a parameter.
+        var parameters = stored.Where(property => !property.DeclaringSyntaxReferences
+            .Any(source => source.GetSyntax() is PropertyDeclarationSyntax { Initializer: not null }));
+        return [.. lost.Except(stored.SelectMany(NamesIn)).Except(parameters.SelectMany(NamesIn).Select(FieldOfParameter))];
     }
 
     private static bool HasId(ISymbol member) => member.FindAttribute("Orleans", "IdAttribute") is not null;

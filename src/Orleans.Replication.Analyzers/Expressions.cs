@@ -22,6 +22,9 @@ internal static class Expressions
         return value;
     }
 
+    public static IOperation? Argument(this IInvocationOperation call, string parameter) =>
+        call.Arguments.FirstOrDefault(argument => argument.Parameter?.Name == parameter)?.Value.Unconverted();
+
     /// <summary>Returns <c>a</c> for <c>a.B</c> and for <c>a[0]</c>.</summary>
     public static IOperation? Owner(this IOperation value) =>
         (value as IMemberReferenceOperation)?.Instance ?? (value as IArrayElementReferenceOperation)?.ArrayReference;

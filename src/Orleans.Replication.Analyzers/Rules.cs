@@ -56,6 +56,39 @@ internal static class Rules
         "Check and change the state in one operation, because another activation can write between "
         + "the earlier read and this call");
 
+    // The following rules are guesses, so they only suggest. The template raises them to warnings.
+    public static readonly DiagnosticDescriptor FalseIsIgnored = Create(
+        "ORLREP011",
+        DiagnosticSeverity.Info,
+        "A transaction ignores a result of false",
+        "Call ApplyOrCancel, because Apply commits the other steps also when this operation returns false");
+
+    public static readonly DiagnosticDescriptor LostAttemptIsKept = Create(
+        "ORLREP012",
+        DiagnosticSeverity.Info,
+        "An update changes a variable outside its lambda",
+        "Return the value with UpdateWithResultAsync, because '{0}' keeps the change of an attempt that was not written");
+
+    public static readonly DiagnosticDescriptor StaleTransaction = Create(
+        "ORLREP013",
+        DiagnosticSeverity.Info,
+        "A transaction rests on an earlier read",
+        "Check in the operation and call ApplyOrCancel, or Require the version that was read, because another caller "
+        + "can write between the earlier read and this transaction");
+
+    public static readonly DiagnosticDescriptor DefaultIsSkipped = Create(
+        "ORLREP014",
+        DiagnosticSeverity.Info,
+        "A missing state does not get its defaults",
+        "Give each parameter of a public constructor of '{0}' a default, because a state that does not exist yet is "
+        + "otherwise created without a constructor, and '{1}' is 0, false or null");
+
+    public static readonly DiagnosticDescriptor ParameterNotStored = Create(
+        "ORLREP015",
+        DiagnosticSeverity.Info,
+        "A parameter of a primary constructor is not stored",
+        "Copy '{0}' into a member with [Id], and use only that member, because the parameter is not stored");
+
     private static DiagnosticDescriptor Create(string id, DiagnosticSeverity severity, string title, string message) => new(
         id,
         title,

@@ -28,7 +28,7 @@ public sealed class AnalyzerWorkTests(CountingAnalyzers analyzers) : IClassFixtu
 
     /// <summary>Text between « and » is repeated. In it, # is the number of the repetition, and @ is the next number.</summary>
     [Theory]
-    [InlineData("a = state.Value«?.Next»; await state.ClearAsync();")]
+    [InlineData("_ = b«?.Next»; await state.ClearAsync(); a = state.Value«?.Next»;")]
     [InlineData("a = state.Value«.Next»; await state.ClearAsync();")]
     [InlineData("n = 0« + state.Value.Count»; await state.ApplyAsync(s => s.Set(n));")]
     [InlineData("var x0 = state.Value; «var x@ = x#; x# = x@; x@.Count++; x@.Set(1);»")]

@@ -32,6 +32,12 @@ public sealed class TemplateTests : IDisposable
         Assert.DoesNotContain("warning", await DotnetAsync("build", "Shop/Tests"), StringComparison.Ordinal);
         Assert.Contains("Total: 2, Errors: 0, Failed: 0", await DotnetAsync("Shop/Tests/bin/Debug/net10.0/Shop.Tests.dll"), StringComparison.Ordinal);
 
+        await File.WriteAllTextAsync(Path.Combine(_folder.FullName, "Shop", "Habits.cs"), """
+            using Orleans.Replication;
+            class Mover { public object Run(StateReference<Stock> from) => new GroupTransaction().Apply(from, s => s.Reserve(1)); }
+            """);
+        Assert.Contains("warning ORLREP011", await DotnetAsync("build", "Shop", "--no-restore"), StringComparison.Ordinal);
+
         var grain = Path.Combine(_folder.FullName, "Shop", "StockGrain.cs");
         await File.WriteAllTextAsync(
             grain, (await File.ReadAllTextAsync(grain)).Replace("[GenerateSerializer, ", "[", StringComparison.Ordinal));
