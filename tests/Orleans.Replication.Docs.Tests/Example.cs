@@ -7,8 +7,10 @@ namespace Orleans.Replication.Docs.Tests;
 
 /// <summary>An application that consists of the C# samples of some pages, and of checks of their results.</summary>
 /// <param name="ProgramPage">The page with the program: a sample with top-level statements.</param>
-/// <param name="ProgramText">A text that only this program of the page contains.</param>
-internal sealed record Example(string ProgramPage, string ProgramText)
+/// <param name="ProgramText">
+/// A text that only this program of the page contains. If null, the program is the file of that name in the folder <c>Checks</c>.
+/// </param>
+internal sealed record Example(string ProgramPage, string? ProgramText)
 {
     private static readonly Assembly OrleansGenerator =
         Assembly.LoadFrom(Path.Combine(AppContext.BaseDirectory, "generator", "Orleans.CodeGenerator.dll"));
@@ -25,7 +27,7 @@ internal sealed record Example(string ProgramPage, string ProgramText)
     /// <summary>Compiles the application as the SDKs of .NET and Orleans do.</summary>
     public void Compile(string file)
     {
-        var program = Samples(ProgramPage).Where(SampleTests.IsProgram)
+        var program = ProgramText is null ? CheckFile(ProgramPage) : Samples(ProgramPage).Where(SampleTests.IsProgram)
             .Single(sample => sample.ToString().Contains(ProgramText, StringComparison.Ordinal));
         List<SyntaxTree> sources = [CSharpSyntaxTree.ParseText(SampleTests.ImplicitUsings), WithSiloAddress(program), .. Declarations()];
         if (Checks is not null)

@@ -48,6 +48,16 @@ public sealed partial class GrainExampleTests
     }
 
     [Theory]
+    [InlineData("group")]
+    [InlineData("shard")]
+    public async Task A_repeated_transfer_counts_once_while_leaders_are_killed(string place)
+    {
+        using var program = new ExampleProcess(new("TransferDrill", ProgramText: null) { Types = ["docs/build/transfers.md"] });
+
+        Assert.Contains("Each transfer has counted once.", await program.RunToEndAsync(place));
+    }
+
+    [Theory]
     [InlineData("new InMemoryReplicatedState")]
     [InlineData("new InProcessTestClusterBuilder")]
     [InlineData("new TestClusterBuilder")]
