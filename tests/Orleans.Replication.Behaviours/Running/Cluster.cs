@@ -64,7 +64,7 @@ public sealed class Cluster : IAsyncDisposable
         {
             await cluster.RestartAsync();
             if (withClient)
-                await (cluster._client = cluster.BuildClient()).StartAsync();
+                await cluster.ConnectAsync(_ => { });
             return cluster;
         }
         catch
@@ -73,6 +73,9 @@ public sealed class Cluster : IAsyncDisposable
             throw;
         }
     }
+
+    /// <summary>Starts the <see cref="Client"/>.</summary>
+    public Task ConnectAsync(Action<IServiceCollection> configure) => (_client = BuildClient(configure)).StartAsync();
 
     public T Get<T>() where T : notnull => _hosts[0].Services.GetRequiredService<T>();
 
@@ -174,9 +177,10 @@ public sealed class Cluster : IAsyncDisposable
         return builder;
     }
 
-    private IHost BuildClient() =>
+    private IHost BuildClient(Action<IServiceCollection> configure) =>
         NewHost([$"Seeds={Addresses}", "RequestTimeout=3min", "ConnectTimeout=1min", "SilenceTimeout=1min"])
         .UseOrleansClient(client => client
+            .ConfigureServices(configure)
             .AddRaftReplication()
             .UseRaftClustering((RaftGatewayListOptions options) => options.RequestTimeout = TimeSpan.FromMinutes(1))
             .Configure<ConnectionOptions>(options => options.OpenConnectionTimeout = CallTimeout)

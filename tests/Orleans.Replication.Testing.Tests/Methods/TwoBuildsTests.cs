@@ -157,9 +157,11 @@ public sealed class TwoBuildsTests(TwoBuilds builds) : IClassFixture<TwoBuilds>
     }
 
     [Fact]
-    public async Task A_collection_whose_items_cannot_be_checked_counts_as_a_use_of_new_members()
+    public async Task The_items_of_a_grid_disturb_a_call_only_if_they_use_a_new_member()
     {
         var cart = State<Newer.Cart>();
+        await cart.WriteAsync(new() { Grid = new Newer.Entry[,] { { new(1) } } });
+        Assert.Equal(1, await cart.ApplyAsync(c => c.Add(1)));
         await cart.WriteAsync(new() { Grid = new Newer.Entry[,] { { new(1, "a") } } });
 
         await RefusedAsync(cart, c => c.Add(1), "does not have the member");

@@ -5,11 +5,13 @@ namespace Orleans.Replication.Tests.Upgrades;
 
 /// <summary>
 /// Two builds with <c>StrictGrains</c> roll out and back under load. Release 2 adds a member to a state and one to an
-/// operation. It also removes a member that release 1 has marked as obsolete, and still fills.
+/// operation. It also removes a member that release 1 has marked as obsolete, and still fills. And it edits a class hierarchy.
 /// </summary>
 [Trait("Takes", "long")]
 public sealed class ChangedMembersTests : IAsyncLifetime
 {
+    private const string History = "placed 7, cancelled";
+
     private static readonly Dictionary<(int Release, string Use), string[]> Right = new()
     {
         [(1, "nothing")] = ["done 50"],
@@ -32,6 +34,7 @@ public sealed class ChangedMembersTests : IAsyncLifetime
     public async Task No_value_is_wrong_and_only_calls_that_need_a_new_member_are_refused()
     {
         await _cluster.StartAsync(release: 1);
+        Assert.Equal(History, await _cluster.Running[1].AskAsync("history"));
         using var stop = new CancellationTokenSource();
         var load = Task.WhenAll(Ways.Select(way => LoadAsync(way, stop.Token)));
         try
@@ -78,6 +81,8 @@ public sealed class ChangedMembersTests : IAsyncLifetime
             var all = from silo in _cluster.Running from use in UsesOf(silo) from way in Ways select (silo, use, way);
             foreach (var (silo, use, way) in all)
                 calls.Add((Right[(silo.Release, use)][leader.Release == 2 ? 0 : ^1], await ChargeAsync(silo, use, way)));
+            foreach (var silo in _cluster.Running)
+                calls.Add((History, await silo.AskAsync("history")));
             return term == await leader.AskAsync("lead") && !calls.Exists(call => IsOfRestart(call.Answer));
         });
         Assert.All(calls, call => Assert.Equal(call.Expected, call.Answer));

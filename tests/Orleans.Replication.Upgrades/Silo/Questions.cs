@@ -34,6 +34,7 @@ internal sealed class Questions(IServiceProvider services)
         "read" => Describe(await _grains.GetGrain<ICounterGrain>(key).Read()),
         "charge-by-class" => await Wallet.OpenAndChargeAsync(WalletOf(key), use: sequence, byMethod: false),
         "charge-by-method" => await Wallet.OpenAndChargeAsync(WalletOf(key), use: sequence, byMethod: true),
+        "history" => await OrderStep.WriteOrReadAsync(services.GetRequiredService<IReplicationGroup>()),
         "lead" => await LeadAsync(),
         "status" => Describe(_group.GetStatus()),
         "dump" => await DumpAsync(),

@@ -35,15 +35,16 @@ internal static class MovedMembers
     {
         if (!read.HasNames || written.Members.Count == 0)
             return null;
+        if (written.NotedNames.Count == 0)
+            return FindOtherSection(written, read);
 
         // Several builds can have one shape. Those with the most names in common are the likely ancestors, and one that
         // fits is enough.
         var shared = written.NotedNames.ConvertAll(names => names.Values.Count(name => Has(read, name)));
-        var most = shared.DefaultIfEmpty().Max();
-        var found = Enumerable.Range(0, shared.Count).Where(note => shared[note] == most)
+        var most = shared.Max();
+        return Enumerable.Range(0, shared.Count).Where(note => shared[note] == most)
             .Select(note => Find(written, note, read))
             .OrderBy(one => one is null ? 0 : one.IsDoubt ? 1 : 2).FirstOrDefault();
-        return most > 0 ? found : FindOtherSection(written, read) ?? found;
     }
 
     private static bool AreSame(string? name, string? other) =>
@@ -101,7 +102,7 @@ internal static class MovedMembers
     }
 
     /// <summary>
-    /// Without names, a move is only certain if no stored member is read, and another section has room for them all.
+    /// Without names, a move is assumed only if no stored member is read, and another section has room for them all.
     /// </summary>
     private static Misreading? FindOtherSection(WireShape written, WireShape read)
     {

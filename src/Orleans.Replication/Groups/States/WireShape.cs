@@ -69,6 +69,9 @@ internal sealed class WireShape(WireKind kind)
     /// <summary>The members with an <see cref="IdAttribute"/>. The others are numbered by their position.</summary>
     public HashSet<(int Section, uint Id)> ExplicitIds => field ??= [];
 
+    /// <summary>The members with an <see cref="ObsoleteAttribute"/>. Their values may be lost.</summary>
+    public HashSet<(int Section, uint Id)> ObsoletePlaces => field ??= [];
+
     /// <summary>
     /// For an object that was parsed: the names of its members, from each <see cref="MemberNote"/> of its shape.
     /// </summary>
@@ -156,6 +159,10 @@ internal sealed class WireShape(WireKind kind)
         shape.HasNames = shape.Members.Count > 0 && type.Assembly != typeof(IFieldCodec).Assembly;
         shape.ExplicitIds.UnionWith(
             members?.All.Where(member => member.HasId).Select(member => (member.Section, member.Id)) ?? []);
+        shape.ObsoletePlaces.UnionWith(
+            from member in members?.All ?? []
+            where member.Member.IsDefined(typeof(ObsoleteAttribute), inherit: false)
+            select (member.Section, member.Id));
         if (firstItem is { } id)
         {
             shape.HasPairs = id == PairId && type.GenericTypeArguments.Length == 2;

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Collections.Concurrent;
 using System.Reflection;
+using System.Text;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -18,6 +19,8 @@ using Orleans.Replication.Tables;
 using Orleans.Serialization;
 using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Codecs;
+using Orleans.Serialization.Session;
+using Orleans.Serialization.WireProtocol;
 
 namespace Orleans.Replication.Providers.States;
 
@@ -82,9 +85,7 @@ internal sealed class OperationRunner(IServiceProvider services)
             var type = _types.GetOrAdd(read.GetType(), CreateType);
             var losses = CheckBuild(operation, length, read, type.Types);
             OperationScope.Running = context with { Scope = scope };
-            outcome = type.Run(read, key, before, large?.Take(key, version), context with { Scope = scope });
-            if (!before.IsEmpty)
-                losses?.Read(before);
+            outcome = type.Run(read, key, before, large?.Take(key, version), losses, context with { Scope = scope });
             outcome.Result = losses?.End(outcome.Result, writes: !outcome.After.IsEmpty || scope.DeletesState)
                 ?? outcome.Result;
         }
@@ -133,7 +134,14 @@ internal sealed class OperationRunner(IServiceProvider services)
         try
         {
             var reader = Reader.Create(operation, session);
-            return reader.ReadFieldHeaderForAnalysis().Type;
+            if (new Tag(operation.Span[0]).SchemaType != SchemaType.Encoded)
+                return reader.ReadFieldHeader().FieldType?.ToString() ?? "of an unknown type";
+            reader.Skip(sizeof(byte) + sizeof(byte) + sizeof(int)); // The tag, and the version and hash of the name.
+            var length = (int)reader.ReadVarUInt32();
+            var name = Encoding.UTF8.GetString(operation.Span.Slice((int)reader.Position, length));
+
+            // A class without an alias ends with its assembly.
+            return name.IndexOf(',', name.LastIndexOf(']') + 1) is > 0 and var end ? name[..end] : name;
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -266,29 +274,38 @@ internal abstract class OperationType
     /// <param name="key">The key of the state (<see cref="StateKey"/>).</param>
     /// <param name="before">The record of the state (<see cref="StateFormat"/>); empty when the state does not exist.</param>
     /// <param name="kept">The state, if it is in the cache.</param>
+    /// <param name="losses">Null if the caller's build has nothing that this one lacks.</param>
     /// <param name="context">The context of the operation.</param>
     /// <returns>The serialized result, the new record and the new state. The record is empty if the state has not changed, and valid until the next operation on this thread.</returns>
-    public abstract (ReadOnlyMemory<byte> Result, ReadOnlyMemory<byte> After, object? State) Run(object operation, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, object? kept, in OperationContext context);
+    public abstract (ReadOnlyMemory<byte> Result, ReadOnlyMemory<byte> After, object? State) Run(
+        object operation, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, object? kept, LossCheck? losses,
+        in OperationContext context);
 }
 
 /// <inheritdoc/>
-internal sealed class OperationType<TState, TResult>(StateSerializer<TState> states, Serializer<TResult> results) : OperationType
+internal sealed class OperationType<TState, TResult>(
+    StateSerializer<TState> states, Serializer<TResult> results, SerializerSessionPool sessions) : OperationType
 {
     [ThreadStatic]
     private static FieldWriter? _scratch;
 
+    private readonly AddedMembers _added = new(sessions);
     private bool? _allowsNull;
 
     public override OperationTypes Types { get; } = new(typeof(TState), typeof(TResult));
 
     /// <inheritdoc/>
-    public override (ReadOnlyMemory<byte> Result, ReadOnlyMemory<byte> After, object? State) Run(object operation, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, object? kept, in OperationContext context)
+    public override (ReadOnlyMemory<byte> Result, ReadOnlyMemory<byte> After, object? State) Run(
+        object operation, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, object? kept, LossCheck? losses,
+        in OperationContext context)
     {
         var state = kept is TState known ? known : Read(key, before);
+        if (!before.IsEmpty)
+            losses?.Read(before);
         var unchanged = before.IsEmpty ? new(Write(state, key).ToArray()) : before;
         var (after, result) = ((IReplicatedOperation<TState, TResult>)operation).Apply(state, context);
         var deletes = context.Scope is { DeletesState: true };
-        if (after is null && !deletes
+        if (after is null && state is not null && !deletes
             && EqualityComparer<TResult>.Default.Equals(result, default) && !AllowsNull(operation.GetType()))
             throw new DefaultResultException(operation.GetType());
 
@@ -308,7 +325,8 @@ internal sealed class OperationType<TState, TResult>(StateSerializer<TState> sta
             && !RecordedTypes.AreSame(before, record.Span))
         {
             record = record.ToArray();
-            isSame = record.Span.SequenceEqual(Write(Read(key, before), key).Span);
+            isSame = record.Span.SequenceEqual(Write(Read(key, before), key).Span)
+                && (losses?.WouldDrop == true || !_added.Exist(typeof(TState), before.Whole().Span[1..], record.Span[1..]));
         }
 
         return (answer.WrittenMemory.ToArray(), isSame ? default : record, after);

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
@@ -24,15 +25,16 @@ internal sealed class BuildDifferences
     /// <summary>True if the caller's build has a type that this build lacks.</summary>
     private readonly bool _lacksTypes;
 
-    /// <summary>The types of this build that the state can contain.</summary>
-    private readonly Lazy<HashSet<Type>> _stored;
+    /// <summary>For a type of this build, the types that its values can contain.</summary>
+    private readonly ConcurrentDictionary<Type, HashSet<Type>> _contents = [];
+    private readonly Func<Type, HashSet<Type>> _typesIn;
 
     public BuildDifferences(
         OperationLayout caller, OperationTypes own, SerializerSessionPool sessions, TypeConverter names,
         Func<Type, WireShape> shapeOf,
         Func<Type, HashSet<Type>> typesIn)
     {
-        (_caller, _own, _sessions, _shapeOf, _stored) = (caller.Types, own, sessions, shapeOf, new(() => typesIn(own.State)));
+        (_caller, _own, _sessions, _shapeOf, _typesIn) = (caller.Types, own, sessions, shapeOf, typesIn);
         HashSet<(int, Type?)> compared = [];
 
         // Each pair of types is compared once. So a type that is both sent and stored must come first as a sent one.
@@ -79,9 +81,11 @@ internal sealed class BuildDifferences
     /// True if nothing was dropped from the state. Then its objects are complete in a result too.
     /// </param>
     public string? FindGap(ReadOnlyMemory<byte> result, bool isStateWhole) =>
-        Find(_own.Result, new(result), (type, _, _) => !isStateWhole || !_stored.Value.Contains(type)) is { } unset
+        Find(_own.Result, new(result), (type, _, _) => !isStateWhole || !CanContain(_own.State, type)) is { } unset
             ? $"Its result does not have {unset}."
             : null;
+
+    private bool CanContain(Type outer, Type inner) => _contents.GetOrAdd(outer, _typesIn).Contains(inner);
 
     private string? FindLoss(Type declared, in ReadOnlySequence<byte> value) =>
         Find(declared, value, IsUsed) is { } lost ? $"It does not have {lost}, and would lose its value." : null;
@@ -91,11 +95,26 @@ internal sealed class BuildDifferences
 
     /// <summary>
     /// Orleans sends a value of an enum as a number, so an inserted value changes the meaning of those after it.
+    /// A name that only stands for others, such as <c>All = Read | Write</c>, may change its number.
     /// </summary>
-    private static string? CompareValues(TypeLayout theirs, Type own) =>
-        LayoutWriter.ValuesOf(own)
-            .Where(mine => theirs.Members.Any(value => value.Name == mine.Name && value.Place != mine.Place))
-            .Select(moved => $"Its {own.Name}.{moved.Name} has another number.").FirstOrDefault();
+    private static string? CompareValues(TypeLayout theirs, Type own)
+    {
+        var (mine, isFlags) = (LayoutWriter.ValuesOf(own), own.IsDefined(typeof(FlagsAttribute), inherit: false));
+        var moved = mine.Where(one => theirs.Members.Any(value => value.Name == one.Name && value.Place != one.Place))
+            .Select(one => one.Name).ToList();
+        return moved.Find(name => !StandsForOthers(name, mine) || !StandsForOthers(name, theirs.Members)) is { } first
+            ? $"Its {own.Name}.{first} has another number."
+            : null;
+
+        bool StandsForOthers(string name, MemberLayout[] values)
+        {
+            var number = values.First(one => one.Name == name).Place.Id;
+            var unmoved = values.Where(one => !moved.Contains(one.Name)).Select(one => one.Place.Id);
+            return isFlags
+                ? unmoved.Where(flags => (flags & ~number) == 0).Aggregate(0u, (all, flags) => all | flags) == number
+                : unmoved.Contains(number);
+        }
+    }
 
     /// <summary>Returns null if this build has no such type, or has it without a serializer.</summary>
     private Type? Resolve(string name, TypeConverter names)
@@ -148,15 +167,39 @@ internal sealed class BuildDifferences
                 return;
             }
 
-            // Another name alone is a rename. But a parameter that is inserted into a record moves those after it.
-            if (member.Name.Length > 0 && mine.Name != member.Name
-                && own.Members.Values.Any(other => other.Name == member.Name && other.Shape.Kind == _caller[member.Type].Kind))
-                Note($"Its {path}.{member.Name} has another id or position.", isSent);
+            if (HasMoved(member, theirs, own, out var isMisread))
+                Note($"Its {path}.{member.Name} has another id or position.", isSent && isMisread);
             else if (isKnown)
                 Compare(member.Type, mine.Shape, mine.Name is null ? path : $"{path}.{mine.Name}", isSent, compared);
             else if (!member.IsObsolete)
                 _missing[type] = [.. _missing.GetValueOrDefault(type) ?? [], member];
         }
+    }
+
+    /// <summary>
+    /// True if this build has a member of the caller in another place. For example, a parameter that is inserted into a
+    /// record moves those after it. Another name alone is a rename.
+    /// </summary>
+    /// <param name="isMisread">False if the member only has an unused [Id]. That may be meant, to reset it.</param>
+    private bool HasMoved(MemberLayout member, TypeLayout theirs, WireShape own, out bool isMisread)
+    {
+        isMisread = false;
+        var successor = own.Members.GetValueOrDefault(member.Place).Name;
+        if (member.Name.Length == 0 || successor == member.Name)
+            return false;
+        foreach (var (place, (shape, name)) in own.Members)
+        {
+            // A base class can have a member with the same name. And "Price" may have become "OldPrice", beside a new one.
+            var taken = Array.Find(theirs.Members, other => other.Place == place).Name;
+            if (name != member.Name || shape.Kind != _caller[member.Type].Kind || taken == name
+                || (taken ?? successor) == $"Old{name}")
+                continue;
+            isMisread = (taken ?? successor) is not null || !own.ExplicitIds.Contains(place)
+                || place.Section != member.Place.Section;
+            return true;
+        }
+
+        return false;
     }
 
     private string? Find(Type declared, in ReadOnlySequence<byte> value, Func<Type, MemberLayout, WireField, bool> matters) =>
@@ -179,18 +222,15 @@ internal sealed class BuildDifferences
                 return Describe(type, member);
         }
 
-        // The items of a collection with an unknown format, such as Cell[,], may have any missing member.
-        if (_missing.Count > 0 && shape is { Kind: WireKind.Unknown, Type: { } opaque }
-            && LayoutWriter.PartsOf(opaque).Any(part => !_shapeOf(part).IsScalar))
-            return _missing.Select(owner => Describe(owner.Key, owner.Value[0])).First();
-
-        var items = 0u;
-        foreach (var inner in field.Members)
+        // A generic type with a format of its own hides the members of its items.
+        if (shape is { Kind: WireKind.Unknown, Type: { IsGenericType: true } opaque } && WireField.ItemOf(shape) is null)
         {
-            var (section, id) = inner.Place;
-            var place = (section, shape?.HasPairs == true && id == WireShape.PairId ? id + (items++ % 2) : id);
-            var known = shape?.Members.GetValueOrDefault(place).Shape;
+            foreach (var owner in _missing.Where(owner => LayoutWriter.PartsOf(opaque).Any(part => CanContain(part, owner.Key))))
+                return Describe(owner.Key, owner.Value[0]);
+        }
 
+        foreach (var (inner, _, known) in field.MembersWith(shape, _shapeOf))
+        {
             // A member that a class lacks was judged above, as a whole.
             var isSkipped =
                 known is null && shape?.Type?.IsDefined(typeof(GenerateSerializerAttribute), inherit: false) == true;

@@ -116,8 +116,7 @@ internal sealed class LayoutWriter(SerializerSessionPool sessions, TypeConverter
         stored.ForEach(member => Find(member.Type));
         foreach (var (place, (member, name)) in shape.Members)
         {
-            var isObsolete = stored.Exists(
-                one => (one.Section, one.Id) == place && one.Member.IsDefined(typeof(ObsoleteAttribute), inherit: false));
+            var isObsolete = shape.ObsoletePlaces.Contains(place);
             members[next++] =
                 new(place, name ?? "", Add(member), blanks.Find(blank => blank.Place == place).Digest, isObsolete);
         }

@@ -19,6 +19,9 @@ internal sealed class LossCheck(BuildDifferences differences, bool mayLose, Func
     /// <summary>What was dropped from the records that the operation has read. It is still stored.</summary>
     private string? _dropped;
 
+    /// <summary>True if a write of what the operation has read would lose a value of the caller's build.</summary>
+    public bool WouldDrop => _dropped is not null;
+
     /// <summary>Returns the loss that follows the result in a leader's answer; null for none.</summary>
     public static string? ReportIn(ReadOnlySpan<byte> answer) =>
         answer is [.., Marker] && Nesting.Measure(answer).Length is var end && end < answer.Length
@@ -36,7 +39,7 @@ internal sealed class LossCheck(BuildDifferences differences, bool mayLose, Func
 
     /// <summary>Notes the record of a state or an item that the operation has read.</summary>
     public void Read(in ReadOnlySequence<byte> record) =>
-        _dropped ??= _lost ?? differences.FindLossInState(StateFormat.Body(record));
+        _dropped ??= differences.Doubt ?? differences.FindLossInState(StateFormat.Body(record));
 
     /// <summary>Returns the answer for the caller.</summary>
     /// <param name="result">The serialized result.</param>

@@ -21,6 +21,7 @@ internal readonly record struct WireField((int Section, uint Id) Place, Type? Ty
 {
     private const uint Null = 1;
     private const uint Cycle = 2;
+    private const uint ItemId = 1;
 
     /// <summary>True for an object that names a type that this build lacks.</summary>
     public bool HasUnknownType { get; private init; }
@@ -31,6 +32,28 @@ internal readonly record struct WireField((int Section, uint Id) Place, Type? Ty
         using var session = sessions.GetSession();
         return new Parser(value, session).ReadValue();
     }
+
+    /// <summary>Returns each member with its place in the shape of this object, and with its declared shape if it has one.</summary>
+    public IEnumerable<(WireField Field, (int Section, uint Id) Place, WireShape? Declared)> MembersWith(
+        WireShape? shape, Func<Type, WireShape> shapeOf)
+    {
+        var (count, item) = (0u, ItemOf(shape) is { } type ? shapeOf(type) : null);
+        foreach (var inner in Members ?? [])
+        {
+            var (section, id) = inner.Place;
+            var place = (section, shape?.HasPairs == true && id == WireShape.PairId ? id + (count++ % 2) : id);
+            yield return (inner, place, shape?.Members.GetValueOrDefault(place).Shape ?? (id == ItemId ? item : null));
+        }
+    }
+
+    /// <summary>
+    /// Returns the type of the items of a <c>T[,]</c> or an <c>ArraySegment</c>; null for other types. Their shapes have no
+    /// members, and must stay so, because records contain them.
+    /// </summary>
+    public static Type? ItemOf(WireShape? shape) => shape is { Kind: WireKind.Unknown, Type: { } type }
+        && (type.IsArray || (type.IsGenericType && type.GetGenericTypeDefinition() == typeof(ArraySegment<>)))
+            ? LayoutWriter.PartsOf(type)[0]
+            : null;
 
     private static uint Mix(uint before, ReadOnlySpan<byte> bytes) =>
         Math.Max(Cycle + 1, XxHash32.HashToUInt32(bytes, unchecked((int)before)));

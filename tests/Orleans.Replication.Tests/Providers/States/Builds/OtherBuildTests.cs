@@ -56,6 +56,54 @@ public sealed class OtherBuildTests
     }
 
     [Fact]
+    public async Task By_default_a_member_of_the_operation_that_a_new_id_resets_only_causes_a_warning()
+    {
+        var rollout = new Rollout(typeof(First), typeof(Moved), isStrict: false);
+
+        await rollout.State<Shelf<First>>().ApplyAsync(new StoreItem<First>(new(100, 3, new(1))), Cancelled);
+
+        Assert.Contains("Sold has another id", Assert.Single(rollout.Warnings), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_refusal_names_the_operation_by_its_alias()
+    {
+        var state = new Rollout(typeof(Tally), typeof(ExactTally), isStrict: false).State<int>();
+
+        var error = await Assert.ThrowsAsync<OperationNotYetAvailableException>(state.ApplyAsync(new Tally(), Cancelled).AsTask);
+
+        Assert.Contains(" Item", error.Message, StringComparison.Ordinal);
+        Assert.DoesNotContain("hash", error.Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_look_does_not_add_an_obsolete_member()
+    {
+        var rollout = new Rollout(typeof(Removed), typeof(Marked), isStrict: true);
+        var state = rollout.State<Shelf<Removed>>();
+        var version = await state.WriteAsync(new() { Item = new(100, null!), Visits = 7 }, null, Cancelled);
+
+        Assert.Equal((7, version), (await state.ApplyAsync(new CountVisits<Removed>(), Cancelled), state.Version));
+    }
+
+    [Fact]
+    public async Task A_look_adds_no_member_if_the_caller_would_lose_one()
+    {
+        var state = new Rollout(typeof(Added), typeof(AddedBelow), isStrict: true).State<Shelf<Added>>();
+        await state.WriteAsync(new() { Item = Owned, Visits = 7 }, null, Cancelled);
+
+        Assert.Equal((7, Owned), (await state.ApplyAsync(new CountVisits<Added>(), Cancelled), state.Value.Item));
+    }
+
+    [Fact]
+    public async Task An_operation_may_decline_on_a_missing_state_that_is_null()
+    {
+        var state = new Rollout(typeof(First), typeof(First), isStrict: true).State<string>();
+
+        Assert.Equal((false, 0), (await state.ApplyAsync(new Decline(), Cancelled), state.Version));
+    }
+
+    [Fact]
     public async Task An_obsolete_member_may_be_lost()
     {
         var state = new Rollout(typeof(Marked), typeof(Removed), isStrict: true).State<Shelf<Marked>>();
@@ -160,5 +208,11 @@ public sealed class OtherBuildTests
     internal sealed record ExactTally : IReplicatedOperation<int, decimal>
     {
         public OperationResult<int, decimal> Apply(int state, in OperationContext context) => (state + 1, 100m);
+    }
+
+    [GenerateSerializer]
+    internal sealed record Decline : IReplicatedOperation<string, bool>
+    {
+        public OperationResult<string, bool> Apply(string state, in OperationContext context) => (state, false);
     }
 }

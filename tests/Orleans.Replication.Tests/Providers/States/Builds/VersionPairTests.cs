@@ -1,5 +1,6 @@
 using System.Linq.Expressions;
 using CsCheck;
+using Orleans.Replication.Groups.States;
 
 namespace Orleans.Replication.Tests.Providers.States.Builds;
 
@@ -33,6 +34,10 @@ public sealed class VersionPairTests
             },
             iter: 4_000);
     }
+
+    private static bool AddsMember(Type caller, Type leader) => StoredMembers.Of(leader)?.All.Exists(added =>
+        StoredMembers.Of(caller)?.All.FindAll(one => (one.Section, one.Id) == (added.Section, added.Id)) is not [var known]
+        || AddsMember(known.Type, added.Type)) == true;
 
     private interface ICall
     {
@@ -73,7 +78,10 @@ public sealed class VersionPairTests
 
             var (stored, version) = await ReadAsync();
             Assert.Equal((meaning, meaning), (understood, ItemVersions.MeaningOf(stored.Item)));
-            Assert.Equal((place == Place.State ? 1 : 0, place == Place.Result), (stored.Visits, version == before));
+
+            // A look stores the members that the leader's build adds, because it may have filled them.
+            var isUnwritten = place == Place.Result && (IsOfDictionary || !AddsMember(typeof(T), leader));
+            Assert.Equal((place == Place.State ? 1 : 0, isUnwritten), (stored.Visits, version == before));
         }
 
         /// <returns>The meaning that has arrived; null if the item has not travelled.</returns>
