@@ -5,6 +5,7 @@ using System.Text;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
 using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Values;
 
 namespace Orleans.Replication.Data;
 
@@ -78,9 +79,9 @@ internal sealed class ObjectJson(JsonSerializerSettings orleans)
         DateParseHandling = DateParseHandling.None,
         ContractResolver = view switch
         {
-            JsonView.Public => given.ContractResolver ?? new Contracts(view),
+            JsonView.Public => JsonContracts.OwnOf(given) ?? new Contracts(view),
             JsonView.Stored => new Contracts(view),
-            _ => given.ContractResolver,
+            _ => JsonContracts.OwnOf(given),
         },
     };
 

@@ -192,6 +192,13 @@ public sealed partial record RaftReplicationOptions : RaftOptions
     public bool StrictGrains { get; set; }
 
     /// <summary>
+    /// Whether grain storage, transactional states and streams decode each value before they store it, and refuse one that
+    /// cannot be read. That about doubles the cost of serializing. Otherwise they decode the first write of a class, and
+    /// then one a second. Replicated states, collections and journals always decode. Default: false.
+    /// </summary>
+    public bool DecodeEveryWrite { get; set; }
+
+    /// <summary>
     /// The path of a backup with which new silos found their cluster, or its address in the silo's
     /// <see cref="Replication.IBackupStore"/>, such as <c>s3://bucket/shop/NAME</c>. Give every silo the same backup.
     /// The setting acts only at the founding: a silo with data ignores it, and a silo that loses its disk gets the

@@ -1,9 +1,12 @@
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.Access;
 using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Internals;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
 using Orleans.Storage;
@@ -85,6 +88,10 @@ internal static class ProviderOptions
         services.AddProviderOptions(kind, name, configure, group, canShard: true);
         RenamedTypes.AddTo(services);
         services.AddTransient<IPostConfigureOptions<TOptions>, DefaultStorageProviderSerializerOptionsConfigurator<TOptions>>();
+        InternalParts.AddTo(services);
+        services.TryAddSingleton<JsonAdvice>();
+        services.AddOptions<TOptions>(name).PostConfigure<InternalParts, JsonAdvice>((options, parts, advice) =>
+            options.GrainStorageSerializer = JsonContracts.AddTo(options.GrainStorageSerializer, parts, advice));
     }
 
     /// <summary>Sets the options of a provider from its configuration section. <c>SerializerKey</c> selects a serializer that is registered with this key.</summary>

@@ -87,7 +87,7 @@ internal sealed class GroupMember(TestNetwork network, RaftPeer self, IReadOnlyL
     /// <summary>Makes the storage of transactional states on this member.</summary>
     public RaftTransactionalStateStorageFactory CreateTransactionalStorage(string name) => new(
         name,
-        new() { GrainStorageSerializer = Services.GetRequiredService<IGrainStorageSerializer>() },
+        new(Services.GetRequiredService<IGrainStorageSerializer>()),
         _ => Client,
         SiloServices.Serializer);
 

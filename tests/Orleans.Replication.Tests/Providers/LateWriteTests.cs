@@ -133,11 +133,12 @@ public sealed class LateWriteTests : IClassFixture<GroupOfOne>
         etag, new(), [new() { SequenceId = number, TransactionId = "tx", State = new() { Amount = number } }], number, null);
 
     private RaftTransactionalStateStorage<Vault> Transactional() => new RaftTransactionalStateStorageFactory(
-        "bank", new() { GrainStorageSerializer = Serializer }, _ => _client, SiloServices.Serializer).Create<Vault>("vault", _grain);
+        "bank", new(Serializer), _ => _client, SiloServices.Serializer).Create<Vault>("vault", _grain);
 
     private RaftGrainStorage GrainStorage(GrainId? caller) => new(
         "bank",
         new() { GrainStorageSerializer = Serializer },
+        new(Serializer),
         _ => _client,
         _member.Services.GetRequiredService<IActivatorProvider>(),
         NullLogger.Instance)

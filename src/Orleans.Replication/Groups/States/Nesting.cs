@@ -23,6 +23,8 @@ internal static class Nesting
     /// </summary>
     public const int MaxDepth = 256;
 
+    private const string Remedy = "Nothing was written. Store objects that refer to each other in a list, or split the state.";
+
     /// <summary>Serializes an object. Throws if the object is nested too deeply.</summary>
     /// <param name="serializer">The serializer.</param>
     /// <param name="value">The object.</param>
@@ -44,6 +46,31 @@ internal static class Nesting
 
         return Check(destination.WrittenMemory.Span[start..], kind, state);
     }
+
+    /// <summary>Serializes an object with any number of levels, as far as the stack allows.</summary>
+    /// <exception cref="ArgumentException">The stack is too small for it.</exception>
+    public static void SerializeGuarded<T>(Serializer serializer, T value, FieldWriter destination, string kind)
+    {
+        try
+        {
+            serializer.Serialize(value, new StackGuard(destination));
+        }
+        catch (InsufficientExecutionStackException)
+        {
+            throw TooDeepForStack(kind);
+        }
+    }
+
+    /// <summary>Deserializes an object with any number of levels. That is slow, because the stack is checked at each one.</summary>
+    /// <exception cref="InsufficientExecutionStackException">The stack is too small for it.</exception>
+    public static T? DeserializeGuarded<T>(Serializer serializer, byte[] serialized)
+    {
+        using var stream = new GuardedStream(serialized);
+        return serializer.Deserialize<T>(stream);
+    }
+
+    public static ArgumentException TooDeepForStack(string kind) => new(
+        $"{kind} has objects nested so deeply that the stack of this thread is too small to serialize them. {Remedy}");
 
     /// <summary>Serializes an object for a storage provider. Only Orleans' serializer is checked: other serializers have their own limits.</summary>
     /// <exception cref="ArgumentException">Orleans' serializer was used, and the object is nested too deeply.</exception>
@@ -147,7 +174,17 @@ internal static class Nesting
     private static string Subject(string kind, ReadOnlySpan<byte> state) => state.IsEmpty ? kind : $"{kind} {StateKey.Describe(state)}";
 
     private static ArgumentException TooDeep(string kind, ReadOnlySpan<byte> state, string found) => new(
-        $"{Subject(kind, state)} has objects nested {found}; the limit is {MaxDepth} levels. Nothing was written. Store objects that refer to each other in a list, or split the state.");
+        $"{Subject(kind, state)} has objects nested {found}; the limit is {MaxDepth} levels. {Remedy}");
+
+    /// <summary>Orleans reads the tag of each field as a single byte.</summary>
+    private sealed class GuardedStream(byte[] bytes) : MemoryStream(bytes, writable: false)
+    {
+        public override int ReadByte()
+        {
+            RuntimeHelpers.EnsureSufficientExecutionStack();
+            return base.ReadByte();
+        }
+    }
 
     /// <summary>
     /// Stops the serialization of an object before the stack overflows. The serializer requests more memory every few bytes, and each request checks the stack.

@@ -11,6 +11,9 @@ namespace Orleans.Replication.Groups.States;
 internal sealed class StateSerializer<TState>(
     Serializer<TState> serializer, IActivatorProvider activators, SerializerSessionPool sessions, MemberNotes? notes = null)
 {
+    private static readonly bool IsAlwaysReadable =
+        Type.GetTypeCode(typeof(TState)) != TypeCode.Object || typeof(TState) == typeof(byte[]);
+
     private readonly Func<TState> _create = InitialState.FactoryOf<TState>(activators);
 
     private readonly RecordedTypes _members = new(sessions, notes);
@@ -25,8 +28,31 @@ internal sealed class StateSerializer<TState>(
     /// <param name="state">The state.</param>
     /// <param name="destination">Receives the record.</param>
     /// <param name="key">The key of the state (<see cref="StateKey"/>), for errors and notes.</param>
-    /// <exception cref="ArgumentException">The objects of the state are nested too deeply.</exception>
+    /// <exception cref="ArgumentException">The objects of the state are nested too deeply, or cannot be read again.</exception>
     public void Serialize(TState state, FieldWriter destination, ReadOnlySpan<byte> key)
+    {
+        var start = destination.WrittenMemory.Length;
+        SerializeUnchecked(state, destination, key);
+        RequireReadable(destination.WrittenMemory[start..], key);
+    }
+
+    /// <summary>Decodes a new record. For example, two keys of a dictionary may have become equal in it.</summary>
+    /// <exception cref="ArgumentException">It cannot be read, so it must not be stored.</exception>
+    public void RequireReadable(ReadOnlyMemory<byte> record, ReadOnlySpan<byte> key)
+    {
+        try
+        {
+            if (!IsAlwaysReadable)
+                serializer.Deserialize(record[1..]);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            throw UnreadableWrite.ToError(key.IsEmpty ? "The value" : $"The value of {StateKey.Describe(key)}", error);
+        }
+    }
+
+    /// <summary>Like <see cref="Serialize"/>, for a record that may not be stored. If it is, call <see cref="RequireReadable"/>.</summary>
+    public void SerializeUnchecked(TState state, FieldWriter destination, ReadOnlySpan<byte> key)
     {
         destination.Byte(FieldWriter.Format);
         var (_, length, namesTypes) = Nesting.Serialize(serializer, state, destination, "The value of", key);
@@ -63,6 +89,17 @@ internal sealed class StateSerializer<TState>(
             throw new UnreadableStateException($"A replicated state cannot be read as {typeof(TState)}: {reason}", error);
         }
     }
+}
+
+/// <summary>Refuses a value that its serializer writes, but does not read.</summary>
+internal static class UnreadableWrite
+{
+    /// <remarks>It has no inner exception, because Orleans cannot send those of all serializers to a caller.</remarks>
+    public static ArgumentException ToError(string subject, Exception error) =>
+        new($"{subject} could not be read again, so nothing was written. The serializer reports: {MessagesOf(error)}");
+
+    private static string MessagesOf(Exception error) =>
+        error.InnerException is { } inner ? $"{error.Message} {MessagesOf(inner)}" : error.Message;
 }
 
 /// <summary>Explains how to fix a type that Orleans cannot serialize.</summary>

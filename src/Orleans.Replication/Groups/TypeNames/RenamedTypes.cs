@@ -107,6 +107,10 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
         }
     }
 
+    /// <summary>True if JSON names a class that this silo does not have under that name.</summary>
+    public bool HasFormerName(ReadOnlySpan<byte> json) =>
+        StoredNames.ClassesIn(Encoding.UTF8.GetString(json)).Any(name => FindExisting(name) is null);
+
     /// <summary>Finds the classes that had other names in the source of an import; null if there are none.</summary>
     public ImportedNames? ForImport(IEnumerable<TypeAlias> source)
     {

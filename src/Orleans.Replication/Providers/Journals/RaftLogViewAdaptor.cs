@@ -2,10 +2,9 @@ using System.Diagnostics.CodeAnalysis;
 using System.Runtime.ExceptionServices;
 using Orleans.EventSourcing;
 using Orleans.EventSourcing.Common;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Groups.Values;
 using Orleans.Runtime;
-using Orleans.Storage;
 
 namespace Orleans.Replication.Providers.Journals;
 
@@ -25,7 +24,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     TView initialState,
     ILogConsistencyProtocolServices services,
     Journal journal,
-    IGrainStorageSerializer serializer,
+    ValueWriter values,
     RenamedTypes renamed,
     int maxCommandBytes) : PrimaryBasedLogViewAdaptor<TView, TEvent, JournalSubmission<TEvent>>(host, initialState, services), ILogViewAdaptor<TView, TEvent>
     where TView : class, new()
@@ -47,6 +46,9 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     private long _noticed;
     private bool _busy;
     private int _waitingClears;
+
+    // The event of a range that the base class submits next.
+    private JournalSubmission<TEvent>? _next;
 
     // The error of the last read or write, after which the view may be incomplete. Null after a successful read.
     private ExceptionDispatchInfo? _failure;
@@ -82,13 +84,13 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     void ILogViewUpdate<TEvent>.Submit(TEvent entry) => Complete().Submit(entry);
 
     /// <inheritdoc/>
-    void ILogViewUpdate<TEvent>.SubmitRange(IEnumerable<TEvent> entries) => Complete().SubmitRange(entries);
+    void ILogViewUpdate<TEvent>.SubmitRange(IEnumerable<TEvent> entries) => Complete().SubmitRange(EncodeAll(entries));
 
     /// <inheritdoc/>
     Task<bool> ILogViewUpdate<TEvent>.TryAppend(TEvent entry) => Complete().TryAppend(entry);
 
     /// <inheritdoc/>
-    Task<bool> ILogViewUpdate<TEvent>.TryAppendRange(IEnumerable<TEvent> entries) => Complete().TryAppendRange(entries);
+    Task<bool> ILogViewUpdate<TEvent>.TryAppendRange(IEnumerable<TEvent> entries) => Complete().TryAppendRange(EncodeAll(entries));
 
     /// <inheritdoc/>
     async Task ILogViewUpdate<TEvent>.ConfirmSubmittedEntries()
@@ -137,16 +139,10 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     protected override int GetConfirmedVersion() => (int)_position.Count;
 
     /// <inheritdoc/>
-    /// <exception cref="ArgumentException">The event is too large, or its objects are nested too deeply.</exception>
     protected override JournalSubmission<TEvent> MakeSubmissionEntry(TEvent entry)
     {
-        var bytes = renamed.Members.Append<TEvent>(
-            serializer, Nesting.Serialize(serializer, entry, "The event").ToMemory(), state: Noted);
-        return bytes.Length <= _maxEventBytes
-            ? new() { Entry = entry, Bytes = bytes }
-            : throw new ArgumentException(
-                $"The event has {bytes.Length} bytes; the maximum is {_maxEventBytes}. Raise smaller events, or increase RaftReplicationOptions.MaxCommandBytes.",
-                nameof(entry));
+        (var encoded, _next) = (_next, null);
+        return encoded ?? Encode(entry);
     }
 
     /// <inheritdoc/>
@@ -187,7 +183,9 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
             while (written < pending.Length)
             {
                 var batch = TakeBatch(pending.AsSpan(written));
-                if (await AppendAsync(batch).ConfigureAwait(true))
+                if (pending[written].IsWithdrawn)
+                    written++;
+                else if (await AppendAsync(batch).ConfigureAwait(true))
                     written += batch.Length;
                 else if (written == 0)
                     break;
@@ -230,11 +228,57 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
         return false;
     }
 
+    /// <exception cref="ArgumentException">The event is too large, is nested too deeply, or cannot be read again.</exception>
+    private JournalSubmission<TEvent> Encode(TEvent entry)
+    {
+        const string Kind = "The event";
+        var written = values.Serialize(entry, Kind);
+        var bytes = renamed.Members.Append<TEvent>(values.Serializer, written.Bytes, state: Noted);
+        if (bytes.Length > _maxEventBytes)
+        {
+            throw new ArgumentException(
+                $"The event has {bytes.Length} bytes; the maximum is {_maxEventBytes}. Raise smaller events, or increase RaftReplicationOptions.MaxCommandBytes.",
+                nameof(entry));
+        }
+
+        var stored = values.ReadBack(entry, written, Kind)
+            ?? throw new ArgumentException("The event would be read as null, so nothing was written.", nameof(entry));
+        return new() { Entry = entry, Bytes = bytes, Stored = stored };
+    }
+
+    /// <summary>Hands a range to the base class, which queues one event at a time. If one is refused, none is written.</summary>
+    private IEnumerable<TEvent> EncodeAll(IEnumerable<TEvent> entries)
+    {
+        // A sequence may compute each event from the tentative view, so only a collection is encoded in advance.
+        List<JournalSubmission<TEvent>> queued = [];
+        var encoded = entries.Select(EncodeOrWithdraw);
+        foreach (var submission in entries is IReadOnlyCollection<TEvent> ? encoded.ToList() : encoded)
+        {
+            queued.Add(_next = submission);
+            yield return submission.Entry!;
+        }
+
+        JournalSubmission<TEvent> EncodeOrWithdraw(TEvent entry)
+        {
+            try
+            {
+                return Encode(entry);
+            }
+            catch when (queued.Count > 0)
+            {
+                queued.ForEach(submission => submission.IsWithdrawn = true);
+                _ = RefreshAsync();
+                throw;
+            }
+        }
+    }
+
     /// <summary>Takes as many events as fit into one command.</summary>
     private JournalSubmission<TEvent>[] TakeBatch(ReadOnlySpan<JournalSubmission<TEvent>> pending)
     {
         var (count, room) = (0, _maxEventBytes + JournalCommand.EventHeaderBytes);
-        while (count < pending.Length && pending[count].Bytes.Length + JournalCommand.EventHeaderBytes <= room)
+        while (count < pending.Length && !pending[count].IsWithdrawn
+            && pending[count].Bytes.Length + JournalCommand.EventHeaderBytes <= room)
             room -= pending[count++].Bytes.Length + JournalCommand.EventHeaderBytes;
         return pending[..count].ToArray();
     }
@@ -250,7 +294,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
             if (await journal.AppendAsync(_position, id, events).ConfigureAwait(true) is not { } next)
                 return await FollowAsync(id).ConfigureAwait(true);
             foreach (var submission in batch)
-                UpdateView(ReadBack(submission));
+                UpdateView(submission.Stored);
             _position = next;
             _seen = Math.Max(_seen, next.Version);
             Snapshots?.Offer(_view, _position);
@@ -336,21 +380,6 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
         }
     }
 
-    /// <summary>Returns an appended event as it is stored. The grain may have changed its own object since it was raised.</summary>
-    private TEvent ReadBack(JournalSubmission<TEvent> submission)
-    {
-        try
-        {
-            return serializer.Deserialize<TEvent>(new BinaryData(submission.Bytes)) ?? submission.Entry!;
-        }
-        catch (Exception error) when (error is not OutOfMemoryException)
-        {
-            // The event is stored, so the append must not fail. The next activation reports that it is unreadable.
-            Services.CaughtException("Reading an appended event", error);
-            return submission.Entry!;
-        }
-    }
-
     /// <summary>Deserializes the next event of the view. Waits for the group here: a new reading would not find the own batch again.</summary>
     private async ValueTask<TEvent> DeserializeInTurnAsync(ReadOnlyMemory<byte> bytes)
     {
@@ -368,7 +397,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     {
         try
         {
-            return await renamed.ReadAsync<TEvent>(serializer, bytes, state: Noted).ConfigureAwait(true)
+            return await renamed.ReadAsync<TEvent>(values.Serializer, bytes, state: Noted).ConfigureAwait(true)
                 ?? throw new InvalidDataException("The event is null.");
         }
         catch (Exception error) when (error is not (OutOfMemoryException or ReplicationUnavailableException))
@@ -435,6 +464,12 @@ internal sealed class JournalSubmission<TEvent> : SubmissionEntry<TEvent>
 {
     /// <summary>The serialized event. It is serialized when it is raised, so the grain may change the object afterwards.</summary>
     public required ReadOnlyMemory<byte> Bytes { get; init; }
+
+    /// <summary>The event as each other activation reads it.</summary>
+    public required TEvent Stored { get; init; }
+
+    /// <summary>True if a later event of its range was refused. It leaves the queue without being written.</summary>
+    public bool IsWithdrawn { get; set; }
 }
 
 /// <summary>Reports to <c>OnConnectionIssue</c> of a grain that the group did not answer. The request will be retried.</summary>

@@ -329,6 +329,8 @@ internal sealed class OperationType<TState, TResult>(
                 && (losses?.WouldDrop == true || !_added.Exist(typeof(TState), before.Whole().Span[1..], record.Span[1..]));
         }
 
+        if (!isSame)
+            states.RequireReadable(record, key);
         return (answer.WrittenMemory.ToArray(), isSame ? default : record, after);
     }
 
@@ -357,7 +359,7 @@ internal sealed class OperationType<TState, TResult>(
     {
         var scratch = _scratch ??= new();
         scratch.Clear();
-        states.Serialize(state, scratch, key);
+        states.SerializeUnchecked(state, scratch, key);
         return scratch.WrittenMemory;
     }
 }

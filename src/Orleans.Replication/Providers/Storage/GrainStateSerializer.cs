@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Values;
 using Orleans.Serialization.Buffers.Adaptors;
 using Orleans.Storage;
 
@@ -13,34 +13,32 @@ namespace Orleans.Replication.Providers.Storage;
 internal static class GrainStateSerializer
 {
     private const int LargeBytes = 16 << 10;
+    private const string Kind = "The state";
 
     /// <summary>Encodes the record of a state.</summary>
+    /// <exception cref="ArgumentException">The state is nested too deeply, or cannot be read again.</exception>
     public static async ValueTask<ReadOnlyMemory<byte>> WriteAsync<T>(
-        IGrainStorageSerializer serializer, T state, CancellationToken cancellationToken)
+        ValueWriter values, T state, CancellationToken cancellationToken)
     {
         // The states of one type usually have similar sizes.
-        if (serializer is not IGrainStorageStreamingSerializer streaming || Volatile.Read(ref Last<T>.Bytes) < LargeBytes
-            || JsonDefaults.ApplyTo(serializer))
-        {
-            var encoded = GrainRecord.Encode(Nesting.Serialize(serializer, state, "The state").ToMemory().Span);
-            Volatile.Write(ref Last<T>.Bytes, encoded.Length);
-            return encoded;
-        }
-
-        var stream = PooledBufferStream.Rent();
+        var (record, isSuspect) = values is { IsBinary: false, Serializer: IGrainStorageStreamingSerializer streaming }
+            && Volatile.Read(ref Last<T>.Bytes) >= LargeBytes && !JsonDefaults.ApplyTo(streaming)
+                ? await WriteStreamAsync(values, streaming, state, cancellationToken).ConfigureAwait(false)
+                : values.Serialize(state, Kind, GrainRecord.StateHeader);
+        Volatile.Write(ref Last<T>.Bytes, record.Length);
+        if (!isSuspect && !values.Checks.IsDue(WriteChecks.ClassOf(state)))
+            return record;
         try
         {
-            stream.Write(GrainRecord.StateHeader);
-            await streaming.SerializeAsync(state, stream, cancellationToken).ConfigureAwait(false);
-            var record = stream.ToArray();
-            Volatile.Write(ref Last<T>.Bytes, record.Length);
-            Nesting.Check(serializer, record.AsSpan(GrainRecord.HeaderBytes), "The state");
-            return record;
+            await ReadAsync<T>(values.Serializer, record[GrainRecord.HeaderBytes..], cancellationToken).ConfigureAwait(false);
+            values.Checks.Pass(WriteChecks.ClassOf(state));
         }
-        finally
+        catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
         {
-            PooledBufferStream.Return(stream);
+            values.Judge(state, new(record[GrainRecord.HeaderBytes..], isSuspect), Kind, error);
         }
+
+        return record;
     }
 
     /// <summary>Deserializes the state of a record.</summary>
@@ -56,6 +54,25 @@ internal static class GrainStateSerializer
         return isSmallJson
             ? new(serializer.Deserialize<T>(new BinaryData(state)))
             : ReadStreamAsync<T>(serializer, state, cancellationToken);
+    }
+
+    private static async ValueTask<WrittenValue> WriteStreamAsync<T>(
+        ValueWriter values, IGrainStorageStreamingSerializer streaming, T state, CancellationToken cancellationToken)
+    {
+        var stream = PooledBufferStream.Rent();
+        try
+        {
+            stream.Write(GrainRecord.StateHeader);
+            var (writing, isSuspect) =
+                JsonWatch.Run(Kind, state, state => streaming.SerializeAsync(state, stream, cancellationToken).AsTask());
+            await writing.ConfigureAwait(false);
+            var record = stream.ToArray();
+            return new(record, values.MayBeTooDeep(record.AsSpan(GrainRecord.HeaderBytes), Kind) || isSuspect);
+        }
+        finally
+        {
+            PooledBufferStream.Return(stream);
+        }
     }
 
     private static async ValueTask<T?> ReadStreamAsync<T>(

@@ -1,6 +1,7 @@
 using System.Runtime.ExceptionServices;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Groups.Values;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Providers.Storage;
@@ -42,7 +43,7 @@ internal static class JsonDefaults
             // An error must not turn into a state with missing members.
             var lost = failure is null ? CountLost(json, stored) : 1;
             if (lost > 0 && await CountLostWithoutDefaultsAsync().ConfigureAwait(false) < lost)
-                return await json.DeserializeAsync<T>(stored.ToStream(), cancellationToken).ConfigureAwait(false);
+                return await ReadWithoutDefaultsAsync().ConfigureAwait(false);
         }
         catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
         {
@@ -58,12 +59,15 @@ internal static class JsonDefaults
             return copy.CountLost(stored, json.Serialize(copy));
         }
 
+        ValueTask<T?> ReadWithoutDefaultsAsync() =>
+            JsonContracts.WithoutDefaults(() => json.DeserializeAsync<T>(stored.ToStream(), cancellationToken));
+
         async Task<int> CountLostWithoutDefaultsAsync()
         {
             using var written = new MemoryStream();
-            var copy = new Copy(
-                await json.DeserializeAsync<T>(stored.ToStream(), cancellationToken).ConfigureAwait(false), typeof(T));
-            await json.SerializeAsync(copy, written, cancellationToken).ConfigureAwait(false);
+            var copy = new Copy(await ReadWithoutDefaultsAsync().ConfigureAwait(false), typeof(T));
+            await JsonContracts.WithoutDefaults(() => json.SerializeAsync(copy, written, cancellationToken))
+                .ConfigureAwait(false);
             return copy.CountLost(stored, new(written.ToArray()));
         }
     }

@@ -7,6 +7,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
@@ -21,6 +22,7 @@ namespace Orleans.Replication.Providers.Storage;
 /// </summary>
 /// <param name="name">The provider's name, which is part of every key.</param>
 /// <param name="options">The provider's options.</param>
+/// <param name="values">Serializes the states.</param>
 /// <param name="group">Returns the group with the data of a grain. Not called before the first operation, because replication starts after the services are created.</param>
 /// <param name="activators">Creates the initial values of states without a record.</param>
 /// <param name="logger">Logs conflicts. Orleans logs all other failures.</param>
@@ -28,6 +30,7 @@ namespace Orleans.Replication.Providers.Storage;
 internal sealed partial class RaftGrainStorage(
     string name,
     RaftGrainStorageOptions options,
+    ValueWriter values,
     Func<GrainId, IGroupClient> group,
     IActivatorProvider activators,
     ILogger logger,
@@ -52,6 +55,7 @@ internal sealed partial class RaftGrainStorage(
         return new RaftGrainStorage(
             name,
             options,
+            ValueWriter.Create(services, options.GrainStorageSerializer),
             services.GetRoute(DataNames.Storage, name, options.Group).For,
             services.GetRequiredService<IActivatorProvider>(),
             services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RaftGrainStorage),
@@ -151,7 +155,7 @@ internal sealed partial class RaftGrainStorage(
     public async ValueTask<ReadOnlyMemory<byte>> EncodeAsync<T>(
         string stateName, GrainId grainId, T state, CancellationToken cancellationToken)
     {
-        var record = await GrainStateSerializer.WriteAsync(options.GrainStorageSerializer, state, cancellationToken).ConfigureAwait(false);
+        var record = await GrainStateSerializer.WriteAsync(values, state, cancellationToken).ConfigureAwait(false);
         return Renamed?.Members.Append<T>(
             options.GrainStorageSerializer, record, GrainRecord.HeaderBytes, (grainId, stateName)) ?? record;
     }

@@ -4,6 +4,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Streams.Delivering;
 using Orleans.Replication.Providers.Streams.Logs;
@@ -23,6 +24,7 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
 
     private readonly ConcurrentDictionary<QueueId, StreamQueue> _queues = [];
     private readonly Serializer _serializer = services.GetRequiredService<Serializer>();
+    private readonly WriteChecks _checks = WriteChecks.Create(services);
 
     /// <summary>Null on a client.</summary>
     private readonly EventLogs? _logs = services.GetKeyedService<EventLogs>(name);
@@ -78,7 +80,7 @@ internal sealed partial class RaftStreamAdapter(string name, IStreamQueueMapper 
         StreamId streamId, IEnumerable<T> events, StreamSequenceToken? token, Dictionary<string, object>? requestContext)
     {
         ArgumentNullException.ThrowIfNull(events);
-        var item = EventBatch.Encode(streamId, events, requestContext, _serializer);
+        var item = EventBatch.Encode(streamId, events, requestContext, _serializer, _checks);
         return _publisher?.PublishAsync(streamId, item)
             ?? services.GetRequiredService<IGrainFactory>().GetGrain<IStreamPublisherGrain>(name).PublishAsync(item);
     }

@@ -3,9 +3,9 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Groups.Values;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
@@ -27,7 +27,7 @@ namespace Orleans.Replication.Providers.Transactions;
 /// <param name="states">Serializes the states.</param>
 /// <param name="serializer">Serializes the metadata of the transaction protocol.</param>
 internal sealed class RaftTransactionalStateStorage<TState>(
-    string name, byte[] key, Func<IGroupClient> group, IGrainStorageSerializer states, Serializer serializer) : ITransactionalStateStorage<TState>
+    string name, byte[] key, Func<IGroupClient> group, ValueWriter states, Serializer serializer) : ITransactionalStateStorage<TState>
     where TState : class, new()
 {
     private readonly RecordRange[] _all =
@@ -161,10 +161,10 @@ internal sealed class RaftTransactionalStateStorage<TState>(
         serializer.SerializeToArray(new PreparedTransaction(pending.TransactionId, pending.TimeStamp, pending.TransactionManager)),
         Encode(pending.State));
 
-    private ReadOnlyMemory<byte> Encode(TState state) => WithTypes(Nesting.Serialize(states, state, "The state").ToMemory());
+    private ReadOnlyMemory<byte> Encode(TState state) => WithTypes(states.Write(state, "The state"));
 
     private ReadOnlyMemory<byte> WithTypes(ReadOnlyMemory<byte> state) =>
-        Renamed?.Members.Append<TState>(states, state, state: Noted) ?? state;
+        Renamed?.Members.Append<TState>(states.Serializer, state, state: Noted) ?? state;
 
     private async ValueTask<PendingTransactionState<TState>> ToPendingAsync(KeyValuePair<ReadOnlyMemory<byte>, StateRecord> pair)
     {
@@ -185,8 +185,8 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     {
         try
         {
-            var reading = Renamed?.ReadAsync<TState>(states, state, state: Noted)
-                ?? new(states.Deserialize<TState>(new BinaryData(state)));
+            var reading = Renamed?.ReadAsync<TState>(states.Serializer, state, state: Noted)
+                ?? new(states.Serializer.Deserialize<TState>(new BinaryData(state)));
             return await reading.ConfigureAwait(false) ?? throw new InvalidDataException("The state is null.");
         }
         catch (Exception error) when (error is not (OutOfMemoryException or ReplicationUnavailableException))
@@ -203,7 +203,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
 
 /// <summary>A named provider. Creates the storage of transactional states.</summary>
 internal sealed class RaftTransactionalStateStorageFactory(
-    string name, RaftTransactionalStateOptions options, Func<GrainId, IGroupClient> group, Serializer serializer) : ITransactionalStateStorageFactory
+    string name, ValueWriter states, Func<GrainId, IGroupClient> group, Serializer serializer) : ITransactionalStateStorageFactory
 {
     /// <inheritdoc cref="RaftTransactionalStateStorage{TState}.Renamed"/>
     public RenamedTypes? Renamed { get; init; }
@@ -216,7 +216,7 @@ internal sealed class RaftTransactionalStateStorageFactory(
         var options = services.GetRequiredService<IOptionsMonitor<RaftTransactionalStateOptions>>().Get(name);
         return new(
             name,
-            options,
+            ValueWriter.Create(services, options.GrainStorageSerializer),
             services.GetRoute(DataNames.Transactions, name, options.Group).For,
             services.GetRequiredService<Serializer>())
         {
@@ -240,7 +240,7 @@ internal sealed class RaftTransactionalStateStorageFactory(
             $"transactional state '{stateName}' of grain {grainId} in storage '{name}'",
             TransactionStateTable.Header(name, grainId, stateName),
             () => group(grainId),
-            options.GrainStorageSerializer,
+            states,
             serializer)
         {
             Renamed = Renamed,

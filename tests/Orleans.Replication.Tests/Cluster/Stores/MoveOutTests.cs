@@ -1,6 +1,8 @@
 using System.Text;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Tests.Providers.States;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 using Orleans.Storage;
@@ -19,6 +21,23 @@ public sealed class MoveOutTests : StoreMoveSteps
     [InlineData("", false)]
     public void Only_members_that_change_by_themselves_may_differ(string copy, bool isSame) => Assert.Equal(isSame, StateEquality.IsSame(
         """{"a":[{"age":1,"n":1}],"b":1}"""u8.ToArray(), Encoding.UTF8.GetBytes(copy), """{"a":[{"age":3,"n":1}],"b":1}"""u8.ToArray()));
+
+    [Fact]
+    [Trait("Takes", "long")]
+    public async Task A_false_over_an_initializer_reaches_the_target_and_its_member_is_named()
+    {
+        var (target, log, grain) = (new FakeStates(OldKeys.Redis), new OrdinaryCodeTests.Entries(), GrainId.Create("user", "1"));
+        await using var silos = await StartAsync(_ => { });
+        await silos.Services(0).Storage().WriteStateAsync("user", grain, new GrainState<User>(new() { Enabled = false }));
+
+        await RestartAsync(silos, MoveOut(target) + (silo => silo.Services.AddSingleton<ILoggerProvider>(log)));
+
+        await WaitAsync(silos, Out, StoreMovePhase.Complete);
+        var copy = new GrainState<User>();
+        await target.ReadStateAsync("user", grain, copy);
+        Assert.False(copy.State!.Enabled);
+        Assert.Single(log.Of(LogLevel.Warning, "User.Enabled can be misread"));
+    }
 
     [Fact]
     [Trait("Takes", "long")]
@@ -115,6 +134,13 @@ public sealed class MoveOutTests : StoreMoveSteps
         await silos.Services(0).Storage().WriteNoteAsync(Id("007"), second);
         await RestartAsync(silos, MoveOut(target));
         return silos;
+    }
+
+    [GenerateSerializer]
+    internal sealed class User
+    {
+        [Id(0)]
+        public bool Enabled { get; set; } = true;
     }
 
     /// <summary>A move knows Orleans' provider by this name.</summary>

@@ -66,7 +66,7 @@ public sealed class RenamedTypesTests(RenamedTypesTests.Silo silo) : IClassFixtu
         // Orleans allows the classes of this project without the attribute.
         var unmarked = new Microsoft.Extensions.Hosting.ConsoleLifetimeOptions();
 
-        var error = await Assert.ThrowsAsync<UnreadableRecordException>(() => WriteAndReadAsync(unmarked));
+        var error = await Assert.ThrowsAsync<RaftGrainStorageException>(() => WriteAndReadAsync(unmarked));
 
         Assert.Contains("[GenerateSerializer]", error.Message, StringComparison.Ordinal);
     }

@@ -1,9 +1,11 @@
 using System.Text;
+using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Converters;
 using Newtonsoft.Json.Linq;
 using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Providers.Storage;
 using Orleans.Serialization;
 using Orleans.Storage;
@@ -15,12 +17,16 @@ namespace Orleans.Replication.Tests.Providers.Storage;
 [CollectionDefinition(nameof(JsonDefaultsTests), DisableParallelization = true)] // Changes the whole process.
 public sealed class JsonDefaultsTests : IDisposable
 {
-    private readonly JsonGrainStorageSerializer _json = new(new(Options.Create(new OrleansJsonSerializerOptions())));
+    // As in a provider whose application sets the defaults late.
+    private readonly JsonGrainStorageSerializer _json = (JsonGrainStorageSerializer)JsonContracts.AddTo(
+        Stock, new(NullLoggerFactory.Instance), new(NullLoggerFactory.Instance));
 
     public JsonDefaultsTests() => JsonConvert.DefaultSettings = () => new()
     {
         ContractResolver = new DefaultContractResolver { NamingStrategy = new SnakeCaseNamingStrategy() },
     };
+
+    private static JsonGrainStorageSerializer Stock => new(new(Options.Create(new OrleansJsonSerializerOptions())));
 
     public void Dispose() => JsonConvert.DefaultSettings = null;
 
@@ -30,10 +36,10 @@ public sealed class JsonDefaultsTests : IDisposable
         foreach (var length in (int[])[10, 100_000, 100_000, 10])
         {
             var note = new Note { FullText = new string('x', length) };
-            var record = await GrainStateSerializer.WriteAsync(_json, note, TestContext.Current.CancellationToken);
+            var record = await GrainStateSerializer.WriteAsync(new(_json), note, TestContext.Current.CancellationToken);
             var stored = GrainRecord.Decode(record).State;
             Assert.Equal(note, await ReadAsync(stored));
-            Assert.Equal(note, _json.Deserialize<Note>(new BinaryData(stored)));
+            Assert.Equal(note, Stock.Deserialize<Note>(new BinaryData(stored)));
         }
     }
 
@@ -42,7 +48,7 @@ public sealed class JsonDefaultsTests : IDisposable
     {
         var note = new Note { FullText = new string('x', length) };
         using var stream = new MemoryStream();
-        await _json.SerializeAsync(note, stream, TestContext.Current.CancellationToken);
+        await Stock.SerializeAsync(note, stream, TestContext.Current.CancellationToken);
         Assert.Equal(note, await ReadAsync(stream.ToArray()));
     }
 
@@ -52,7 +58,7 @@ public sealed class JsonDefaultsTests : IDisposable
         if (!hasDefaults)
             JsonConvert.DefaultSettings = null;
         var note = new Note { FullText = "x" };
-        byte[] stored = [.. Encoding.UTF8.Preamble, .. _json.Serialize(note).ToArray()];
+        byte[] stored = [.. Encoding.UTF8.Preamble, .. Stock.Serialize(note).ToArray()];
         Assert.Equal(note, await ReadAsync(stored));
     }
 

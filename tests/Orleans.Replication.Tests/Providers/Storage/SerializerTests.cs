@@ -1,8 +1,10 @@
 using System.Security.Cryptography;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
+using Microsoft.Extensions.Time.Testing;
 using Orleans.Hosting;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Providers.Storage;
 using Orleans.Replication.Tests.Groups;
 using Orleans.Runtime;
@@ -59,7 +61,7 @@ public sealed class SerializerTests
         var parcel = new Parcel { Label = "Посылка", Content = RandomNumberGenerator.GetBytes(100_000) };
         var plain = Serializers[serializer]();
         var whole = GrainRecord.Encode(plain.Serialize(parcel).ToMemory().Span);
-        var streamed = await GrainStateSerializer.WriteAsync(plain, parcel, Cancelled);
+        var streamed = await GrainStateSerializer.WriteAsync(new(plain), parcel, Cancelled);
         Assert.True(whole.Span.SequenceEqual(streamed.Span));
         var read = await GrainStateSerializer.ReadAsync<Parcel>(plain, GrainRecord.Decode(whole).State, Cancelled);
         Assert.True(parcel.Content.AsSpan().SequenceEqual(read!.Content));
@@ -69,7 +71,8 @@ public sealed class SerializerTests
     [Fact]
     public async Task Serializing_a_large_state_does_not_create_a_string_of_it()
     {
-        var newtonsoft = Serializers["Newtonsoft"]();
+        // The clock stands still, so only the first write is decoded.
+        var newtonsoft = new ValueWriter(Serializers["Newtonsoft"](), binary: null, new(decodesAll: false, new FakeTimeProvider()));
         var parcel = new Parcel { Label = "large", Content = RandomNumberGenerator.GetBytes(LargeBytes) };
         await GrainStateSerializer.WriteAsync(newtonsoft, parcel, Cancelled);
         var before = GC.GetAllocatedBytesForCurrentThread();

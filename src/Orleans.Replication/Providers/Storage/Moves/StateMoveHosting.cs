@@ -1,10 +1,14 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Runtime;
+using Orleans.Serialization;
 using Orleans.Storage;
 
 namespace Orleans.Hosting;
@@ -33,6 +37,12 @@ public static partial class RaftReplicationExtensions
                 : throw new OrleansConfigurationException(
                     $"The states of '{name}' cannot move to '{target}'. Name another storage provider of this silo."));
         StartCheck.AddTo(builder.Services, parts => SystemStates.Require(parts, $"The move of states out of '{name}'"));
+
+        // The target must keep what this provider keeps. Otherwise, their states would never be equal.
+        builder.Services.Replace(ServiceDescriptor.Singleton(
+            services => new JsonAdvice(services.GetRequiredService<ILoggerFactory>()) { IsMovingOut = true }));
+        builder.Services.AddOptions<OrleansJsonSerializerOptions>().PostConfigure<JsonAdvice>((json, advice) =>
+            json.JsonSerializerSettings.ContractResolver ??= JsonContracts.Create(json.JsonSerializerSettings, advice));
         return builder;
     }
 }

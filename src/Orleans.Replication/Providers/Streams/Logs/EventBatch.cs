@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Providers.Streams.Common;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Groups.Values;
 using Orleans.Runtime;
 using Orleans.Serialization;
 using Orleans.Streams;
@@ -91,12 +92,16 @@ internal sealed class EventBatch : IAddressedBatch, IOnDeserialized
     public static bool HasForeignType(StreamSequenceToken token) =>
         token.GetType() != typeof(EventSequenceTokenV2) && token.GetType() != typeof(EventSequenceToken);
 
-    public static byte[] Encode<T>(StreamId stream, IEnumerable<T> events, Dictionary<string, object>? context, Serializer serializer)
+    public static byte[] Encode<T>(
+        StreamId stream, IEnumerable<T> events, Dictionary<string, object>? context, Serializer serializer,
+        WriteChecks? checks = null)
     {
         var all = events.Cast<object?>().ToList();
         return FieldWriter.Record().Bytes(stream.Namespace.Span).Bytes(stream.Key.Span)
-            .Bytes(context is { Count: > 0 } ? serializer.SerializeToArray(context) : [])
-            .Bytes(all.Count > 0 ? serializer.SerializeToArray(all) : [])
+            .Bytes(context is { Count: > 0 }
+                ? EventEncoder.Encode(context, context.Values, "The request context", serializer, checks)
+                : [])
+            .Bytes(all.Count > 0 ? EventEncoder.Encode(all, all, "An event", serializer, checks) : [])
             .ToArray();
     }
 

@@ -1,0 +1,87 @@
+using System.Collections.Concurrent;
+using System.Reflection;
+using Microsoft.Extensions.Logging;
+using Newtonsoft.Json;
+using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Model;
+
+namespace Orleans.Replication.Groups.Values;
+
+/// <summary>
+/// Logs once each member whose value JSON may not keep, with its remedy. The application may not need that value, so
+/// nothing is refused. Thread-safe.
+/// </summary>
+internal sealed partial class JsonAdvice(ILoggerFactory loggers)
+{
+    private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Grains);
+
+    /// <summary>It grows only with the members of the program.</summary>
+    private readonly ConcurrentDictionary<(Type Owner, string Member, string Problem), bool> _logged = [];
+
+    /// <summary>True while states move to another provider, which will read them without the <see cref="JsonContracts"/>.</summary>
+    public bool IsMovingOut { get; init; }
+
+    public void LosesDefault(JsonMember member) => Log(
+        member.Declared, "reads its initial value after 0, false or null was stored. Set that value when you create the state.");
+
+    public void KeepsInitialItems(JsonMember member) => Log(
+        member.Declared, "gets its initial items again at each read. Start it empty, and add them when you create the state.");
+
+    /// <summary>Without a setter and without an [Id], the member is probably a constant.</summary>
+    public void IsNotRead(JsonMember member)
+    {
+        if (member.Declared is PropertyInfo { SetMethod: not null } || member.Declared.IsDefined(typeof(IdAttribute)))
+            Log(member.Declared, "is not read. Give it a setter and [JsonProperty], or mark it [JsonIgnore].");
+    }
+
+    /// <param name="settings">What <see cref="JsonPropertyAttribute"/> needs to have the same effect.</param>
+    public void NeedsContracts(JsonMember member, string settings)
+    {
+        if (IsMovingOut)
+            Log(member.Declared, $"can be misread after the migration out. Before you switch, give it [JsonProperty({settings})].");
+    }
+
+    /// <summary>Finds the members that need no initial value to get lost.</summary>
+    public void FindUnstored(JsonObjectContract contract)
+    {
+        var written = JsonMember.Of(contract).ToList();
+        foreach (var member in written.Where(member => member.HoldsValue))
+        {
+            if (member is { Property.Writable: true, IsParameter: false, Declared: PropertyInfo { SetMethod.IsPublic: false } }
+                && !member.Property.HasMemberAttribute)
+                NeedsContracts(member, "");
+            if (member is { Property.Converter: null, Type.Name: "Stack`1" or "ConcurrentStack`1" or "ImmutableStack`1" })
+                Log(member.Declared, "is read in reverse order. Use a list.");
+        }
+
+        var names = written.Where(member => member.HoldsValue).Select(member => MemberNote.Plain(member.Declared.Name))
+            .ToHashSet(StringComparer.OrdinalIgnoreCase);
+        foreach (var (_, _, stored) in StoredMembers.Of(contract.CreatedType)?.All ?? [])
+        {
+            if (!names.Contains(MemberNote.Plain(stored.Name)) && !stored.IsDefined(typeof(JsonIgnoreAttribute)))
+                Log(stored, "has an [Id], but is not stored. Give it [JsonProperty], or mark it [JsonIgnore].");
+        }
+    }
+
+    public void OwnResolver(Type resolver)
+    {
+        if (_logged.TryAdd((resolver, "", ""), true))
+            LogOwnResolver(resolver);
+    }
+
+    private void Log(MemberInfo member, string problem)
+    {
+        if (_logged.TryAdd((member.DeclaringType!, member.Name, problem), true))
+            LogMember(member.DeclaringType!, member.Name, problem);
+    }
+
+    [LoggerMessage(Level = LogLevel.Warning, Message = "In JSON storage, the member {Class}.{Member} {Problem}")]
+    private partial void LogMember(Type @class, string member, string problem);
+
+    [LoggerMessage(Level = LogLevel.Warning,
+        Message = "The JSON settings have the contract resolver {Resolver}, and leave out 0, false and null. So a member "
+            + "with an initializer cannot store these. Give such members [JsonProperty(DefaultValueHandling = "
+            + "DefaultValueHandling.Include)].")]
+    private partial void LogOwnResolver(Type resolver);
+}

@@ -1,0 +1,241 @@
+using System.Collections.Immutable;
+using System.ComponentModel;
+using System.Net;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
+using Microsoft.Extensions.Time.Testing;
+using Newtonsoft.Json;
+using Newtonsoft.Json.Converters;
+using Newtonsoft.Json.Serialization;
+using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Tests.Providers.States;
+using Orleans.Runtime;
+using Orleans.Serialization;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Tests.Groups.Values;
+
+/// <summary>Our JSON beside Orleans' own, with which earlier releases and other providers read and write.</summary>
+public sealed class JsonContractsTests : IDisposable
+{
+    private readonly OrdinaryCodeTests.Entries _log = new();
+    private readonly OrleansJsonSerializerOptions _options = new();
+    private readonly LoggerFactory _loggers;
+    private readonly JsonGrainStorageSerializer _stock;
+
+    public JsonContractsTests()
+    {
+        _options.JsonSerializerSettings.Converters = [new IPAddressConverter(), new GrainIdConverter()];
+        (_loggers, _stock) = (new([_log]), new(new(Options.Create(_options))));
+    }
+
+    private IGrainStorageSerializer Ours => field ??= JsonContracts.AddTo(_stock, new(_loggers), new(_loggers));
+
+    public void Dispose()
+    {
+        _loggers.Dispose();
+        _log.Dispose();
+    }
+
+    [Fact]
+    public void Defaults_replace_initial_values_without_a_warning()
+    {
+        Assert.Equivalent(Initialized.Emptied(), ReadBack(Initialized.Emptied()), strict: true);
+        Assert.Equivalent(new Initialized(), ReadBack(new Initialized()), strict: true);
+        Assert.Empty(_log);
+    }
+
+    [Fact]
+    public void An_earlier_release_reads_a_new_record_like_its_own() => Assert.Equivalent(
+        _stock.Deserialize<Initialized>(_stock.Serialize(Initialized.Emptied())),
+        _stock.Deserialize<Initialized>(Ours.Serialize(Initialized.Emptied())),
+        strict: true);
+
+    [Fact]
+    public void A_record_without_a_member_gets_its_initial_value() =>
+        Assert.Equivalent(new Initialized(), Ours.Deserialize<Initialized>(new BinaryData("""{"Limits":{}}""")), strict: true);
+
+    [Fact]
+    public void A_shared_initial_object_is_not_changed()
+    {
+        Assert.Equal(5, ReadBack(new Wallet { Balance = new(5) }).Balance.Amount);
+        Assert.Equal(0, Money.Zero.Amount);
+    }
+
+    [Fact]
+    public void Other_classes_keep_their_bytes_and_their_comparers()
+    {
+        var plain = new Plain { Link = new(null, default), Names = { "a" }, Lines = null! };
+
+        Assert.Equal(_stock.Serialize(plain).ToString(), Ours.Serialize(plain).ToString());
+        Assert.True(ReadBack(plain) is { Lines: [] } read && read.Names.Contains("A"));
+        Assert.Empty(_log);
+    }
+
+    [Fact]
+    public void Each_member_that_remains_is_logged_once_and_stays_readable()
+    {
+        ReadBack(ReadBack(new Remaining { Address = null }));
+
+        Assert.All(
+            (string[])["Hidden", "Set", "Map", "Fixed", "Address", "Undo", "Created", "Inner"],
+            name => Assert.Single(_log.Of(LogLevel.Warning, $"Remaining.{name} ")));
+    }
+
+    [Fact]
+    public void A_resolver_of_the_application_stays()
+    {
+        _options.JsonSerializerSettings.ContractResolver = new CamelCasePropertyNamesContractResolver();
+
+        Assert.Same(_stock, Ours);
+        Assert.Single(_log.Of(LogLevel.Warning, nameof(CamelCasePropertyNamesContractResolver)));
+    }
+
+    [Fact]
+    public void Known_ways_to_an_unreadable_record_are_refused_also_between_two_samples()
+    {
+        var writer = new ValueWriter(Ours, binary: null, new(decodesAll: false, new FakeTimeProvider()));
+
+        AssertRefused(new Validated(), new Validated().Reset());
+        AssertRefused<IReadOnlyList<int>[]>([[]], [[1, 2]]);
+        AssertRefused<Dictionary<string, int>>([], new() { ["$type"] = 1 });
+
+        void AssertRefused<T>(T first, T second)
+        {
+            writer.Write(first, "It");
+            Assert.Throws<ArgumentException>(() => writer.Write(second, "It"));
+        }
+    }
+
+    private T ReadBack<T>(T value) => Ours.Deserialize<T>(Ours.Serialize(value))!;
+
+    internal sealed class Initialized
+    {
+        public bool Enabled { get; set; } = true;
+
+        public decimal Credit { get; init; } = 100;
+
+        public int? Limit { get; set; } = 5;
+
+        public string? Note { get; set; } = "new";
+
+        public TimeSpan Pause { get; set; } = TimeSpan.FromSeconds(1);
+
+        [JsonConverter(typeof(StringEnumConverter))]
+        public DayOfWeek Day { get; set; } = DayOfWeek.Monday;
+
+        [DefaultValue(7)]
+        public int Declared { get; set; }
+
+        public (int From, int To) Range { get; set; } = (1, 2);
+
+        public IList<string> Roles { get; set; } = ["reader"];
+
+        public Limits Limits { get; set; } = new() { Max = 10 };
+
+        public Price Price { get; set; } = new(3);
+
+        public Loan? Loan { get; set; }
+
+        [Id(0)]
+        public int Private { get; private set; }
+
+        public static Initialized Emptied() => new()
+        {
+            Enabled = false,
+            Credit = 0,
+            Limit = null,
+            Note = null,
+            Pause = default,
+            Day = default,
+            Declared = 7,
+            Range = default,
+            Roles = [],
+            Limits = new(),
+            Price = new(4),
+            Loan = new(100) { Open = 0 },
+            Private = 5,
+        };
+    }
+
+    internal sealed class Limits
+    {
+        public int Max { get; set; }
+    }
+
+    internal sealed class Price(int cents)
+    {
+        public int Cents { get; } = cents;
+    }
+
+    internal sealed record Loan(decimal Amount)
+    {
+        public decimal Open { get; set; } = Amount;
+
+        public IPAddress? Origin { get; set; }
+
+        public GrainId Lender { get; set; }
+    }
+
+    internal sealed record Money(decimal Amount)
+    {
+        public static Money Zero { get; } = new(0);
+    }
+
+    internal sealed class Wallet
+    {
+        public Money Balance { get; set; } = Money.Zero;
+    }
+
+    internal sealed record Link(IPAddress? Address, GrainId Grain);
+
+    internal sealed class Plain
+    {
+        public int Positive { get; set => field = value > 0 ? value : throw new ArgumentOutOfRangeException(nameof(value)); }
+
+        public Link? Link { get; set; }
+
+        public string Text { get; set; } = "";
+
+        public List<int> Lines { get; set; } = [];
+
+        public ImmutableArray<int> Frozen { get; set; } = [];
+
+        public HashSet<string> Names { get; } = new(StringComparer.OrdinalIgnoreCase);
+    }
+
+    [GenerateSerializer]
+    internal sealed class Remaining
+    {
+#pragma warning disable ORLEANS0004 // The missing id is the subject of the test.
+        public int Hidden { get; private set; }
+#pragma warning restore ORLEANS0004
+
+        [Id(0)] public HashSet<int> Set { get; set; } = [1];
+
+        [Id(1)] public Dictionary<int, int> Map { get; set; } = new() { [1] = 1 };
+
+        [Id(2)] public List<int> Fixed { get; } = [1];
+
+        [Id(3)] public IPAddress? Address { get; set; } = IPAddress.Parse("127.0.0.1");
+
+        [Id(4)] public Stack<int>? Undo { get; set; }
+
+        [Id(5)] public Guid Created { get; } = Guid.NewGuid();
+
+        [Id(6)] internal int Inner { get; set; }
+    }
+
+    internal sealed class Validated
+    {
+        private int _count = 1;
+
+        public int Count { get => _count; set => _count = value > 0 ? value : throw new ArgumentOutOfRangeException(nameof(value)); }
+
+        public Validated Reset()
+        {
+            _count = 0;
+            return this;
+        }
+    }
+}
