@@ -43,6 +43,20 @@ public sealed class MethodCallTests
     }
 
     [Fact]
+    public async Task A_leader_of_a_release_without_cancelling_steps_refuses_them()
+    {
+        var written = new FieldWriter();
+        new TransactionBody([], [new(StateCommandKind.Apply, Key, _call) { Cancels = true }]).Write(written);
+        var reader = FieldReader.Body(written.WrittenMemory);
+        var (_, _, _, _, body) = (reader.Count(), reader.Count(), reader.Byte(), reader.Bytes(), reader.Bytes());
+
+        // Such a leader runs the whole body of the step as an operation.
+        var error = Rejection.Decode((await RunAsync(body.ToArray())).Payload);
+
+        Assert.Contains("ApplyOrCancel", Assert.IsType<OperationNotYetAvailableException>(error).Message, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_damaged_layout_is_accepted_or_refused_as_another_build()
     {
         var layout = _runner.Sender.Write<Basket, long>(_runner.Read(_call, Key).Operation, new FieldWriter(), Key);
