@@ -68,6 +68,21 @@ internal sealed class StreamInternals
             Get(part).DeclaringType!.IsInstanceOfType(answer) ? Get(part).GetValue(answer) : null;
     }
 
+    /// <summary>Calls a subscriber with a handshake, as an agent would.</summary>
+    /// <returns>Its answer; null if it names no start.</returns>
+    public async Task<object?> AskStartAsync(IAddressable subscriber, GuidId subscription)
+    {
+        var asking = (Task)Get(StreamParts.AskStart).Invoke(subscriber.AsReference(Get(StreamParts.Subscriber)), subscription);
+        await asking.ConfigureAwait(false);
+        return asking.GetType().GetProperty(nameof(Task<>.Result))!.GetValue(asking);
+    }
+
+    /// <summary>Calls <c>OnErrorAsync</c> of a subscriber, if this version of Orleans has the part for it.</summary>
+    public Task ReportErrorAsync(IAddressable subscriber, GuidId subscription, Exception error) =>
+        _parts.Find(StreamParts.ReportError) is { } report
+            ? (Task)report.Invoke(subscriber.AsReference(Get(StreamParts.Subscriber)), subscription, error)
+            : Task.CompletedTask;
+
     /// <summary>
     /// Orleans reports success for a batch without an observer. Only the table in its extension tells the difference.
     /// </summary>

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
@@ -134,9 +135,10 @@ internal sealed class RaftStreamAdapterFactory : IQueueAdapterFactory
     public static RaftStreamAdapterFactory Create(IServiceProvider services, string name) =>
         new(name, services.GetRequiredService<IOptionsMonitor<RaftStreamOptions>>().Get(name), services);
 
-    /// <summary>Adds the options of a provider. They are validated and logged at startup.</summary>
+    /// <summary>Adds what silos and clients need for a provider. Its options are validated and logged at startup.</summary>
     public static void AddOptions(IServiceCollection services, string name, Action<RaftStreamOptions>? configureOptions)
     {
+        services.TryAddSingleton<UnknownEvents>();
         services.AddOptions<RaftStreamOptions>(name).Configure(configureOptions ?? (_ => { }));
         services.ConfigureNamedOptionForLogging<RaftStreamOptions>(name);
         services.AddTransient<IConfigurationValidator>(provider =>

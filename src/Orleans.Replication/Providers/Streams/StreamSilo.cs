@@ -21,6 +21,9 @@ internal sealed class StreamSilo(
 
     public Task<bool> IsBusy() => Task.FromResult(services.GetRequiredService<Outages>().IsBusy());
 
+    public Task<bool> OfferRewind(QualifiedStreamId stream, GuidId subscription, object start) =>
+        services.GetRequiredService<StateRewinds>().OfferAsync(new(stream, subscription, start));
+
     public Task<bool> Owns(GrainId grain, GuidId subscription) => Task.FromResult(subscribers.Owns(grain, subscription));
 
     public async Task<(bool IsOwner, object? Result)> Forward(GrainId grain, GuidId subscription, object request)

@@ -24,6 +24,9 @@ internal sealed class Deliveries(
     /// <summary>The last failed call of each subscription. Orleans does not tell when it forgets a subscription.</summary>
     private readonly ConditionalWeakTable<GuidId, Failure> _failures = [];
 
+    /// <summary>The classes of events for which each subscription has waited in vain.</summary>
+    private readonly ConditionalWeakTable<GuidId, HashSet<string>> _givenUp = [];
+
     /// <summary>Cancelled when the agent stops. It waits for its calls, and the next agent repeats them.</summary>
     public CancellationToken Stopping { get; set; }
 
@@ -122,6 +125,8 @@ internal sealed class Deliveries(
             }
             catch (Exception error) when (error is not ClientNotAvailableException)
             {
+                if (await TryGiveUpAsync(delivery, error).ConfigureAwait(true))
+                    continue;
                 var isOutage = await outages.ExplainAsync(error).ConfigureAwait(true) || silos != classes.Current.Version;
                 var took = time.GetElapsedTime(calledAt);
                 if (!isOutage && (wasBusy = Outages.WasBusy(error)))
@@ -135,6 +140,10 @@ internal sealed class Deliveries(
                 if (isOutage)
                 {
                     (delivery.ExcusedAt, wasLong) = (time.GetTimestamp(), false);
+                }
+                else if (delivery.FindUnknown(error) is not null)
+                {
+                    delivery.ExcusedAt ??= calledAt;
                 }
                 else if (!wasLong && took > maxTime / 2)
                 {
@@ -154,6 +163,29 @@ internal sealed class Deliveries(
             if (!wasBusy)
                 await Task.Delay(pause, time, Stopping).ConfigureAwait(true);
         }
+    }
+
+    /// <summary>
+    /// Lets a subscriber leave out the events whose classes it lacks, and reports that. A rollout may bring a class, so
+    /// each subscription first waits once for it.
+    /// </summary>
+    /// <returns>False while it waits, and for any other error.</returns>
+    private async Task<bool> TryGiveUpAsync(Delivery delivery, Exception error)
+    {
+        if (delivery.FindUnknown(error) is not var (refused, unknown))
+            return false;
+        var givenUp = _givenUp.GetOrCreateValue(delivery.Subscription);
+        if (!givenUp.IsSupersetOf(unknown) && !(delivery.ExcusedAt is { } since && time.GetElapsedTime(since) > maxTime))
+            return false;
+        givenUp.UnionWith(unknown);
+        foreach (var batch in delivery.Events)
+            batch.GiveUp(unknown);
+        status.Skipped(refused.StreamId, new EventSequenceTokenV2(refused.Position), delivery.Call.TargetId, error);
+        var report = new StreamEventDeliveryFailureException(error.Message, error);
+        await internals.ReportErrorAsync((IAddressable)delivery.Call.Grain, delivery.Subscription, report).WaitAsync(Stopping)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        delivery.ExcusedAt = time.GetTimestamp();
+        return true;
     }
 
     private static List<StreamSequenceToken> TokensOf(IBatchContainer batch) => batch is IBatchContainerBatch several
@@ -202,6 +234,16 @@ internal sealed class Deliveries(
 
         /// <summary>When the subscriber's own time began; null if Orleans' clock is right.</summary>
         public long? ExcusedAt { get; set; }
+
+        public IEnumerable<EventBatch> Events =>
+            (Batch is IBatchContainerBatch several ? several.BatchContainers : [Batch]).OfType<EventBatch>();
+
+        /// <summary>Returns the batch that an error refuses, with its unknown classes, unless these are given up.</summary>
+        public (EventBatch Batch, string[] Classes)? FindUnknown(Exception error) =>
+            UnknownEvents.RefusalIn(error) is var (position, unknown)
+            && Events.FirstOrDefault(batch => batch.Position == position && unknown.Except(batch.GivenUp).Any()) is { } refused
+                ? (refused, unknown)
+                : null;
 
         /// <remarks>
         /// For a rewind, it sends the empty batch without a handshake, until the subscriber refuses it. One without a

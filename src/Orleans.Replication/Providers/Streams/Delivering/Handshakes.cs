@@ -22,6 +22,9 @@ internal sealed class Handshakes(StreamInternals internals, TimeSpan checkpointI
     /// <summary>The news that the agent processes; null while it reads, or has none.</summary>
     public object? News { get; set; }
 
+    /// <summary>The rewinds among these news. No batch follows them, so their start stands in for a late answer.</summary>
+    public IReadOnlyList<StateRewind> Rewinds { get; set; } = [];
+
     /// <summary>True if a subscriber has had no cursor for so long that the checkpoint could pass its events.</summary>
     public bool IsOverdue => _running.First is { } oldest && time.GetElapsedTime(oldest.Value) > checkpointInterval / 2;
 
@@ -55,7 +58,7 @@ internal sealed class Handshakes(StreamInternals internals, TimeSpan checkpointI
         if (asking.IsCompletedSuccessfully || asking.Exception?.InnerException is ClientNotAvailableException)
             await asking.ConfigureAwait(true);
         else
-            call.Result = null;
+            call.Result = Rewinds.FirstOrDefault(rewind => rewind.Subscription.Equals(subscription))?.Start;
         asked.HasToken = call.Result is not null;
     }
 

@@ -21,6 +21,11 @@ internal interface IStreamSilo : IGrainService
     [Alias("IsBusy")]
     Task<bool> IsBusy();
 
+    /// <inheritdoc cref="StateRewinds.OfferAsync"/>
+    /// <remarks>Only for silos that announce <see cref="StreamSilos.TakesRewinds"/>.</remarks>
+    [Alias("OfferRewind")]
+    Task<bool> OfferRewind(QualifiedStreamId stream, GuidId subscription, object start);
+
     /// <inheritdoc cref="ReplicatedSubscribers.Owns"/>
     [Alias("Owns")]
     Task<bool> Owns(GrainId grain, GuidId subscription);

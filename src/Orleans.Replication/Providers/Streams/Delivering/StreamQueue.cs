@@ -25,6 +25,7 @@ internal sealed partial class StreamQueue(
     private readonly SubscriberClasses _classes = services.GetRequiredKeyedService<SubscriberClasses>(logs.Provider);
     private readonly DeliveryStatus _status = services.GetRequiredKeyedService<DeliveryStatus>(logs.Provider);
     private readonly StreamInternals _internals = services.GetRequiredService<StreamInternals>();
+    private readonly StateRewinds _stateRewinds = services.GetRequiredService<StateRewinds>();
     private readonly StreamPullingAgentOptions _agent =
         services.GetRequiredService<IOptionsMonitor<StreamPullingAgentOptions>>().Get(logs.Provider);
     private readonly Dictionary<int, EventReader> _readers = [];
@@ -83,7 +84,7 @@ internal sealed partial class StreamQueue(
     public async Task<IList<IBatchContainer>> GetQueueMessagesAsync(int maxCount, CancellationToken cancellationToken)
     {
         // The token is that of the agent's timer.
-        (Deliveries.Stopping, Handshakes.News) = (cancellationToken, null);
+        (Deliveries.Stopping, Handshakes.News, Handshakes.Rewinds) = (cancellationToken, null, []);
         MissedSubscriptions.AddWaiting();
         if (_logs == 0)
             await TryAsync(OpenAsync(cancellationToken)).ConfigureAwait(true);
@@ -112,6 +113,9 @@ internal sealed partial class StreamQueue(
             var changes = await history.GetQueueMessagesAsync(maxCount, cancellationToken).ConfigureAwait(true);
             history.Progress.News.AddRange(changes.Cast<StreamNews>());
             news.AddRange(changes);
+            Handshakes.Rewinds = _stateRewinds.Take(logs.Provider, history.Serves);
+            news.AddRange(Handshakes.Rewinds.Select(rewind => rewind.Stream.StreamId).Where(IsOfState)
+                .Select(stream => new StreamNews(stream, states!.Value.Cache.Given)));
         }
     }
 

@@ -11,6 +11,7 @@ internal sealed class StreamSilos(
 {
     public static readonly Announcement Answers = new("replication-stream-silo");
     public static readonly Announcement ReportsLoad = new("replication-stream-load");
+    public static readonly Announcement TakesRewinds = new("replication-stream-rewinds");
 
     /// <summary>True if the cluster has another silo, running or not.</summary>
     public bool HasHadOthers =>
@@ -25,10 +26,13 @@ internal sealed class StreamSilos(
     public bool IsActive(SiloAddress silo) => silos.GetApproximateSiloStatus(silo) == SiloStatus.Active;
 
     /// <summary>Asks all at once, and never fails. Leaves out silos of earlier releases.</summary>
+    /// <param name="needed">What a silo must announce for this call; null for <see cref="Answers"/>.</param>
     public Task<(SiloAddress Silo, bool HasAnswered, T? Answer)[]> AskOthersAsync<T>(
-        Func<IStreamSilo, Task<T>> ask, TimeSpan patience)
+        Func<IStreamSilo, Task<T>> ask, TimeSpan patience, Announcement? needed = null)
     {
         return Task.WhenAll(silos.GetApproximateSiloStatuses(onlyActive: true).Keys.Where(IsAsked).Select(AskAsync));
+
+        bool IsAsked(SiloAddress silo) => !silo.Equals(silos.SiloAddress) && (needed ?? Answers).MayBeMadeBy(silo, manifests);
 
         async Task<(SiloAddress, bool, T?)> AskAsync(SiloAddress silo)
         {
@@ -41,6 +45,4 @@ internal sealed class StreamSilos(
 
     /// <summary>False for a silo that is known to run an earlier release.</summary>
     public bool CanAnswer(SiloAddress silo) => Answers.MayBeMadeBy(silo, manifests);
-
-    private bool IsAsked(SiloAddress silo) => !silo.Equals(silos.SiloAddress) && CanAnswer(silo);
 }

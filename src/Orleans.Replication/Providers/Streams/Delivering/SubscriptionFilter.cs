@@ -20,7 +20,7 @@ internal sealed class SubscriptionFilter(
     /// <inheritdoc/>
     public Task Invoke(IIncomingGrainCallContext context) => internals.Recognize(context.Request) switch
     {
-        { Method: StreamMethod.Subscribe } call => RegisterAsync(context, call.Stream),
+        { Method: StreamMethod.Subscribe } call => RegisterAsync(context, call.Stream, call.Subscription, call.Subscriber),
         { Method: StreamMethod.List } call when services.GetKeyedService<EventLogs>(call.Stream.ProviderName) is not null =>
             MissedSubscriptions.SendAsync(internals, context, call.Stream),
         { Method: StreamMethod.RemoveSubscriber } call when StreamQueue.Of(context.TargetContext) is { } queue =>
@@ -52,9 +52,16 @@ internal sealed class SubscriptionFilter(
             ? starter.SubscribeAsync(context, call.Subscription, call.Stream) : context.Invoke();
     }
 
-    private async Task RegisterAsync(IIncomingGrainCallContext context, QualifiedStreamId stream)
+    private async Task RegisterAsync(
+        IIncomingGrainCallContext context, QualifiedStreamId stream, GuidId subscription, GrainId subscriber)
     {
         await context.Invoke().ConfigureAwait(true);
         starter.Start(stream);
+        if (services.GetKeyedService<EventLogs>(stream.ProviderName) is { HasStates: true }
+            && StateStreams.TryGetState(stream.StreamId, out _, out _))
+        {
+            // The subscriber answers only after this call, so nothing may wait for it here.
+            _ = services.GetRequiredService<StateRewinds>().StartAsync(stream, subscription, subscriber);
+        }
     }
 }

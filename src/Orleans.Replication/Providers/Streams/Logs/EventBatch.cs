@@ -51,6 +51,10 @@ internal sealed class EventBatch : IAddressedBatch, IOnDeserialized
     [Id(4)]
     private int _skipped;
 
+    /// <summary>Earlier releases ignore this member, and refuse the whole batch.</summary>
+    [Id(5)]
+    private string[]? _givenUp;
+
     [NonSerialized]
     private Serializer _serializer;
 
@@ -78,6 +82,9 @@ internal sealed class EventBatch : IAddressedBatch, IOnDeserialized
     public Recipient? Recipient => _recipient;
 
     public bool IsEmpty => _events.Length == 0;
+
+    /// <summary>The classes of <see cref="GiveUp"/>.</summary>
+    public string[] GivenUp => _givenUp ?? [];
 
     /// <summary>True for one subscriber's copy, if its first event is that of the subscriber's token.</summary>
     public bool StartsAtToken => _startsAtToken;
@@ -144,15 +151,17 @@ internal sealed class EventBatch : IAddressedBatch, IOnDeserialized
     /// <summary>Leaves out the first event of a batch that <see cref="StartsAtToken"/>, before it is sent.</summary>
     public void StartAfterToken() => (_skipped, _startsAtToken) = (_skipped + 1, false);
 
+    /// <summary>Lets the subscriber of this copy leave out the events with these classes, if it lacks them.</summary>
+    public void GiveUp(string[] classes) => _givenUp = [.. GivenUp.Union(classes)];
+
     /// <inheritdoc/>
     /// <remarks>Leaves out the events of other types, as Orleans' own providers do.</remarks>
     public IEnumerable<Tuple<T, StreamSequenceToken>> GetEvents<T>()
     {
-        var events = IsEmpty ? [] : _serializer.Deserialize<List<object?>>(_events)!;
-        for (var index = _skipped; index < events.Count; index++)
+        foreach (var (index, item) in IsEmpty ? [] : Read(typeof(T)))
         {
-            if (events[index] is T || (events[index] is null && default(T) is null))
-                yield return new((T)events[index]!, new EventSequenceTokenV2(_position, index));
+            if (item is T || (item is null && default(T) is null))
+                yield return new((T)item!, new EventSequenceTokenV2(_position, index));
         }
     }
 
@@ -167,4 +176,17 @@ internal sealed class EventBatch : IAddressedBatch, IOnDeserialized
 
     void IOnDeserialized.OnDeserialized(DeserializationContext context) =>
         _serializer = context.ServiceProvider.GetRequiredService<Serializer>();
+
+    private IEnumerable<(int Index, object? Event)> Read(Type wanted)
+    {
+        try
+        {
+            return _serializer.Deserialize<List<object?>>(_events)!.Index().Skip(_skipped);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException
+            && _serializer.SessionPool.CodecProvider.Services.GetService<UnknownEvents>() is { } unknown)
+        {
+            return unknown.Read(_events, _position, _skipped, wanted, GivenUp);
+        }
+    }
 }

@@ -27,6 +27,9 @@ internal sealed partial class HistoryReceiver(
 
     public Progress Progress => progress;
 
+    /// <summary>True if this queue is open, and has the stream.</summary>
+    public bool Serves(StreamId stream) => _feed is not null && mapper.GetQueueForStream(stream).Equals(queue);
+
     /// <inheritdoc/>
     /// <remarks>Does nothing. Orleans calls this method only once, but opening the queue may need retries, so the first read opens it.</remarks>
     public Task Initialize(TimeSpan timeout) => Task.CompletedTask;
