@@ -29,7 +29,7 @@ public static class RaftAzureBackupExtensions
                 provider.GetService<IConfiguration>()?.GetSection(RaftAzureBackupOptions.Section).BindKnown(options));
             services.ConfigureFormatter<RaftAzureBackupOptions>();
             services.AddSingleton(provider => new BlobBackupStore(
-                provider.GetRequiredService<IOptions<RaftAzureBackupOptions>>().Value, provider.GetService<TimeProvider>()));
+                provider.GetRequiredService<IOptions<RaftAzureBackupOptions>>().Value, SiloTime.Of(provider)));
             services.AddSingleton<IBackupStore>(provider => provider.GetRequiredService<BlobBackupStore>());
         }
 

@@ -6,6 +6,7 @@ using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Hosting.Health;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
 
@@ -14,7 +15,7 @@ namespace Orleans.Replication.Dashboard;
 /// <summary>Asks all silos at once, with a short time limit, and joins their answers. Needs no majority. Calls must not overlap.</summary>
 internal sealed class ClusterSurvey(
     IReplicationHost host, ISiloOverview local, ShardBalancer balancer, BackupStatusReader backups,
-    UsageCache usage, IOptions<ClusterOptions> cluster, TimeProvider time, IRuleAdministration rules,
+    UsageCache usage, IOptions<ClusterOptions> cluster, [SiloClock] TimeProvider time, IRuleAdministration rules,
     IStreamAdministration? streams = null)
 {
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(4);

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Dashboard;
 
@@ -11,7 +12,7 @@ internal sealed class SharedView(IServiceProvider services)
     private readonly ClusterSurvey _survey = ActivatorUtilities.CreateInstance<ClusterSurvey>(
         services, ActivatorUtilities.CreateInstance<UsageCache>(services));
 
-    private readonly TimeProvider _time = services.GetRequiredService<TimeProvider>();
+    private readonly TimeProvider _time = SiloTime.Of(services);
     private readonly Lock _gate = new();
     private Task<byte[]>? _current;
     private long _startedAt;

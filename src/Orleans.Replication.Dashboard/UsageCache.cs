@@ -1,10 +1,11 @@
 using Microsoft.Extensions.Hosting;
 using Orleans.Replication.Data;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Dashboard;
 
 /// <summary>The disk use by grain type. A measurement reads every key, so it runs rarely, and only while a page is open.</summary>
-internal sealed class UsageCache(DataUsage usage, IHostApplicationLifetime lifetime, TimeProvider time)
+internal sealed class UsageCache(DataUsage usage, IHostApplicationLifetime lifetime, [SiloClock] TimeProvider time)
 {
     private const int MaxRows = 12;
 

@@ -27,7 +27,7 @@ public static class RaftS3BackupExtensions
                 provider.GetService<IConfiguration>()?.GetSection(RaftS3BackupOptions.Section).BindKnown(options));
             services.ConfigureFormatter<RaftS3BackupOptions>();
             services.AddSingleton(provider => new S3BackupStore(
-                provider.GetRequiredService<IOptions<RaftS3BackupOptions>>().Value, provider.GetService<TimeProvider>()));
+                provider.GetRequiredService<IOptions<RaftS3BackupOptions>>().Value, SiloTime.Of(provider)));
             services.AddSingleton<IBackupStore>(provider => provider.GetRequiredService<S3BackupStore>());
         }
 

@@ -69,6 +69,15 @@ public sealed partial class GrainExampleTests
         Assert.Empty(await program.RunToEndAsync());
     }
 
+    [Fact]
+    public async Task The_test_of_an_expiry_passes()
+    {
+        const string Expiry = "docs/build/expiry.md";
+        using var program = new ExampleProcess(new(Expiry, "FakeTimeProvider") { Types = [Expiry] });
+
+        Assert.Empty(await program.RunToEndAsync());
+    }
+
     /// <summary>Sends the requests for a single silo. The comment behind each has the answer, or the status of a refusal.</summary>
     private static async Task CheckRequestsAsync(string address)
     {

@@ -50,6 +50,17 @@ public sealed record Add([property: Id(0)] long Amount) : IReplicatedOperation<T
         (state.Total += Amount) < 0 ? throw new InvalidOperationException("Not enough.") : (state, state.Total);
 }
 
+[GenerateSerializer, Alias("Tally.HasTenant")]
+public sealed record HasTenant : IReplicatedOperation<Tally, bool>
+{
+    public OperationResult<Tally, bool> Apply(Tally state, in OperationContext context) => (state, Tenants.Current is not null);
+}
+
+internal static class Tenants
+{
+    public static object? Current => RequestContext.Get("tenant");
+}
+
 /// <summary>Adds text, and returns its context.</summary>
 [GenerateSerializer, Alias("Tally.Append")]
 public sealed record Append([property: Id(0)] int Letters) : IReplicatedOperation<Tally, (long, DateTimeOffset, GrainId)>

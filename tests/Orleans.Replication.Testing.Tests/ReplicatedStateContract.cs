@@ -37,6 +37,15 @@ public abstract class ReplicatedStateContract
     }
 
     [Fact]
+    public async Task An_operation_does_not_see_the_request_context_and_its_caller_keeps_it()
+    {
+        RequestContext.Set("tenant", "acme");
+
+        Assert.False(await State.ApplyAsync(new HasTenant()));
+        Assert.Equal("acme", RequestContext.Get("tenant"));
+    }
+
+    [Fact]
     public async Task Versions_increase_even_after_a_clear()
     {
         var first = await State.WriteAsync(new() { Total = 1 });

@@ -150,6 +150,7 @@ internal sealed class InMemoryGroup : IGroupClient, IOtherTables
                 Payload = command.Payload,
                 OtherTables = this,
             };
+            using var onLeader = new EmptyRequestContext();
             var outcome = records.Table.Apply(context, records);
             if (outcome.Accepted)
                 Commit(outcome.Note);

@@ -18,6 +18,7 @@ internal sealed class InMemoryIndexes(InMemoryGroup group, IServiceProvider serv
         var source = new StateSource(DataNames.Of(DataNames.States, group.Name), index.GrainType, index.StateName);
         var (states, positions, isPartial) =
             (services.GetRequiredService<StateSerializer<TState>>(), new List<byte[]>(), false);
+        using var onLeader = new EmptyRequestContext();
         foreach (var (key, record) in group.ReadStates(source.Prefix).Where(row => source.IsState(row.Key.Span)))
         {
             if (states.Deserialize(record.Pieces, key.Span) is not { } state)

@@ -13,7 +13,7 @@ namespace Orleans.Replication.Data;
 
 /// <summary>Answers <c>orleans-replication state</c>, <c>usage</c>, <c>export</c> and <c>import</c>.</summary>
 internal sealed partial class DataRequests(
-    StateListing listing, DataRoutes routes, TimeProvider time, ILoggerFactory loggers, IServiceProvider services)
+    StateListing listing, DataRoutes routes, [SiloClock] TimeProvider time, ILoggerFactory loggers, IServiceProvider services)
     : IDataRequests
 {
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Data);

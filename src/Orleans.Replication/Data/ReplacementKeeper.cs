@@ -12,7 +12,8 @@ namespace Orleans.Replication.Data;
 
 /// <summary>Completes or undoes the replacements that a lost silo or tool has left, in the groups that this silo leads.</summary>
 internal sealed partial class ReplacementKeeper(
-    IReplicationHost host, IOptions<RaftReplicationOptions> options, LifecycleLoops loops, TimeProvider time, ILoggerFactory loggers)
+    IReplicationHost host, IOptions<RaftReplicationOptions> options, LifecycleLoops loops, [SiloClock] TimeProvider time,
+    ILoggerFactory loggers)
     : ILifecycleParticipant<ISiloLifecycle>
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);

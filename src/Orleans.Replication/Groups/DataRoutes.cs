@@ -94,7 +94,7 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
     /// <exception cref="ReplicationUnavailableException">The group <c>default</c> has not answered.</exception>
     public async Task ConfirmAsync(bool isWrite, CancellationToken cancellationToken)
     {
-        var time = services.GetRequiredService<TimeProvider>();
+        var time = SiloTime.Of(services);
         for (var began = time.GetTimestamp(); !_view.IsConfirmed;)
         {
             try
@@ -134,7 +134,7 @@ internal sealed class DataRoutes(IServiceProvider services, IOptions<RaftReplica
     /// <exception cref="ReplicationUnavailableException">The call has waited too long.</exception>
     public async ValueTask<long> PauseAsync(Exception refusal, long? since, CancellationToken cancellationToken)
     {
-        var time = services.GetRequiredService<TimeProvider>();
+        var time = SiloTime.Of(services);
         var began = since ?? time.GetTimestamp();
         var waited = time.GetElapsedTime(began);
         if (waited >= 2 * options.Value.ProposalTimeout)

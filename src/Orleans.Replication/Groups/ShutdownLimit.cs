@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Model;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Groups;
@@ -9,7 +10,8 @@ namespace Orleans.Replication.Groups;
 /// <summary>
 /// Limits how long a stopping silo waits for a quorum. When the whole cluster stops, the last silos have no quorum, so they can no longer write that they and their grains have ended.
 /// </summary>
-internal sealed class ShutdownLimit(IOptions<RaftReplicationOptions> options, TimeProvider time) : ILifecycleParticipant<ISiloLifecycle>
+internal sealed class ShutdownLimit(IOptions<RaftReplicationOptions> options, [SiloClock] TimeProvider time)
+    : ILifecycleParticipant<ISiloLifecycle>
 {
     // A silo that has started stops from the last stage. A silo whose start failed stops from the stage that it had reached.
     private const int AfterStart = ServiceLifecycleStage.RuntimeInitialize + 2;
@@ -29,7 +31,7 @@ internal sealed class ShutdownLimit(IOptions<RaftReplicationOptions> options, Ti
     /// <summary>Adds the limit to a silo's services. Can be called more than once.</summary>
     public static void AddTo(IServiceCollection services)
     {
-        services.TryAddSingleton(TimeProvider.System);
+        SiloTime.AddTo(services);
         services.TryAddSingleton<ShutdownLimit>();
         services.TryAddEnumerable(ServiceDescriptor.Singleton<ILifecycleParticipant<ISiloLifecycle>, ShutdownLimit>(
             provider => provider.GetRequiredService<ShutdownLimit>()));

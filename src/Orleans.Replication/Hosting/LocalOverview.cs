@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Hosting.Health;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Network.Transport;
 using Orleans.Replication.ProviderSupport;
@@ -11,7 +12,8 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Hosting;
 
 /// <inheritdoc cref="ISiloOverview"/>
-internal sealed class LocalOverview(IReplicationHost host, IServiceProvider services, TimeProvider time) : ISiloOverview
+internal sealed class LocalOverview(IReplicationHost host, IServiceProvider services, [SiloClock] TimeProvider time)
+    : ISiloOverview
 {
     private static readonly TimeSpan MaxNameWait = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan MaxWriteAge = TimeSpan.FromMinutes(5);

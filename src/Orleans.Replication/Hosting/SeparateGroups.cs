@@ -4,6 +4,7 @@ using Orleans.Hosting;
 using Orleans.Metadata;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Runtime;
 using Orleans.Runtime.Services;
@@ -19,7 +20,8 @@ namespace Orleans.Replication.Hosting;
 /// A silo asks the others after it has entered the membership table, and before it becomes active. So of two silos, at
 /// least one asks the other. A silo that does not answer in time is asked again later.
 /// </remarks>
-internal sealed class SeparateGroups(IServiceProvider services, GroupIdentities identities, LifecycleLoops loops, TimeProvider time)
+internal sealed class SeparateGroups(
+    IServiceProvider services, GroupIdentities identities, LifecycleLoops loops, [SiloClock] TimeProvider time)
     : ILifecycleParticipant<ISiloLifecycle>
 {
     private const string Property = "replication-reports-group";

@@ -13,7 +13,8 @@ namespace Orleans.Replication.Hosting;
 /// and only while the container is being disposed, when the silo can no longer record its end.
 /// </summary>
 internal sealed partial class SiloHost(
-    IHost inner, SiloHost.Progress progress, InternalParts parts, TimeProvider time, ILoggerFactory loggers) : IHost,
+    IHost inner, SiloHost.Progress progress, InternalParts parts, [SiloClock] TimeProvider time,
+    ILoggerFactory loggers) : IHost,
     IAsyncDisposable
 {
     /// <summary>The time to deactivate grains, and to hand over leases and leadership, after a failed start.</summary>

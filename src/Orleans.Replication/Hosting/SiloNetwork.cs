@@ -31,7 +31,7 @@ internal sealed class SiloNetwork(
     FoundingRestore restore,
     KnownSilos silos,
     SettingDoubts doubts,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     ILoggerFactory loggers) : IAsyncDisposable
 {
     /// <summary>How often the groups' settings are read. Far below <see cref="HostSettings.MaxSilence"/>.</summary>

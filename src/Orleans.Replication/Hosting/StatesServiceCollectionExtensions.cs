@@ -29,7 +29,7 @@ internal static class StatesServiceCollectionExtensions
     /// <summary>Adds <see cref="IReplicationGroup"/>, and the serialization of states and operations.</summary>
     public static void AddStates(this IServiceCollection services)
     {
-        services.TryAddSingleton(TimeProvider.System);
+        SiloTime.AddTo(services);
         services.TryAddSingleton<OperationRunner>();
         services.TryAddSingleton<ClusterDeclarations>();
         services.TryAddSingleton<LeasedStates>();

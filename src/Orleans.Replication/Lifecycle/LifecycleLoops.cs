@@ -6,7 +6,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Lifecycle;
 
 /// <summary>The background loops of a silo or a client. A failed loop is logged, and fails the health check <c>tasks</c>.</summary>
-internal sealed class LifecycleLoops(ILoggerFactory loggers, TimeProvider time)
+internal sealed class LifecycleLoops(ILoggerFactory loggers, [SiloClock] TimeProvider time)
 {
     private readonly Loops _loops = new("this silo", loggers.CreateLogger(LogCategories.LifecycleLoops), time);
 

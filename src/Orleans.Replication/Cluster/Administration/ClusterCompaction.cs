@@ -1,13 +1,14 @@
 using Google.Protobuf;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Cluster.Administration;
 
 /// <summary>Merges the files of the replicas on all silos, one silo at a time, so that the others keep their speed.</summary>
-internal sealed class ClusterCompaction(ILocalReplicas host, ISiloTransport transport, TimeProvider time)
+internal sealed class ClusterCompaction(ILocalReplicas host, ISiloTransport transport, [SiloClock] TimeProvider time)
 {
     /// <summary>A merge can take hours, so the caller receives empty responses meanwhile.</summary>
     private static readonly TimeSpan SignOfLife = TimeSpan.FromSeconds(1);

@@ -4,6 +4,7 @@ using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Cluster.Administration;
@@ -11,7 +12,7 @@ namespace Orleans.Replication.Cluster.Administration;
 /// <summary>Lists the incarnations of all groups for an operator, and changes to another one on purpose.</summary>
 internal sealed class IncarnationRequests(
     IReplicationHost host, GroupIdentities identities, FolderSurvey survey, IOptions<RaftReplicationOptions> options,
-    KnownSets sets, TimeProvider time)
+    KnownSets sets, [SiloClock] TimeProvider time)
 {
     /// <inheritdoc cref="GroupIdentities.Alarms"/>
     public IReadOnlyList<string> Alarms => identities.Alarms;

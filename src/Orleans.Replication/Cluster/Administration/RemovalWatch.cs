@@ -11,7 +11,7 @@ namespace Orleans.Replication.Cluster.Administration;
 /// more, but Orleans would still send calls to it.
 /// </summary>
 internal sealed partial class RemovalWatch(
-    IReplicationHost host, IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers,
+    IReplicationHost host, IOptions<RaftReplicationOptions> options, [SiloClock] TimeProvider time, ILoggerFactory loggers,
     IHostApplicationLifetime? application = null)
 {
     /// <summary>Also the time in which the silo answers the request that has removed it.</summary>

@@ -17,7 +17,7 @@ namespace Orleans.Replication.Cluster.Administration;
 /// </summary>
 internal sealed partial class SiloRemoval(
     IReplicationHost host, ShardBalancer balancer, FolderSurvey survey, ISiloTransport transport,
-    IOptions<RaftReplicationOptions> options, KnownSets sets, TimeProvider time, ILoggerFactory loggers)
+    IOptions<RaftReplicationOptions> options, KnownSets sets, [SiloClock] TimeProvider time, ILoggerFactory loggers)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);
 

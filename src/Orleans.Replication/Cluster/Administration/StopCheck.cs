@@ -12,7 +12,8 @@ namespace Orleans.Replication.Cluster.Administration;
 
 /// <summary>Answers <c>can-stop</c>: asks all silos about their replicas, and applies the <see cref="StopRule"/>.</summary>
 internal sealed class StopCheck(
-    IReplicationHost host, ISiloTransport transport, KnownSets sets, IOptions<RaftReplicationOptions> options, TimeProvider time)
+    IReplicationHost host, ISiloTransport transport, KnownSets sets, IOptions<RaftReplicationOptions> options,
+    [SiloClock] TimeProvider time)
 {
     private readonly RequestTimeouts<string> _timeouts = new(TimeSpan.FromSeconds(2), time);
 

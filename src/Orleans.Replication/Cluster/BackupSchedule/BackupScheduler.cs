@@ -24,7 +24,7 @@ internal sealed partial class BackupScheduler(
     BackupTaker taker,
     IOptions<RaftReplicationOptions> options,
     IOptions<ClusterOptions> cluster,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     ILoggerFactory loggers)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);

@@ -3,12 +3,14 @@ using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Cluster.BackupSchedule;
 
 /// <summary>Reads the scheduled backups of the cluster from this silo's replica, without a request: for status, health and metrics.</summary>
-internal sealed class BackupStatusReader(IReplicationHost host, BackupSettings settings, DataRoutes routes, TimeProvider time)
+internal sealed class BackupStatusReader(
+    IReplicationHost host, BackupSettings settings, DataRoutes routes, [SiloClock] TimeProvider time)
 {
     private static readonly TimeSpan MaxDeletionTime = TimeSpan.FromDays(2);
 

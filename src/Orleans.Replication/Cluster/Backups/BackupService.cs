@@ -2,6 +2,7 @@ using Microsoft.AspNetCore.Connections;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft.Time;
 
@@ -14,7 +15,8 @@ internal sealed partial class BackupAnswer : IRpcResponse<BackupAnswer>
 }
 
 /// <summary>Runs the steps of a backup for another silo of the cluster. The stream owns the holds and the pinned states.</summary>
-internal sealed class BackupService(ILocalReplicas host, IServedShards shards, TimeProvider time) : RpcService<BackupStep, BackupAnswer>
+internal sealed class BackupService(ILocalReplicas host, IServedShards shards, [SiloClock] TimeProvider time)
+    : RpcService<BackupStep, BackupAnswer>
 {
     /// <summary>Before the seal, a pinned state needs more memory with each write. After it, other silos may send for hours.</summary>
     private static readonly TimeSpan UnsealedTimeout = TimeSpan.FromMinutes(2);

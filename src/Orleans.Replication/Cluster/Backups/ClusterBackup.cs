@@ -6,6 +6,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
@@ -22,7 +23,7 @@ internal sealed partial class ClusterBackup(
     ISiloTransport transport,
     IOptions<RaftReplicationOptions> options,
     IOptions<ClusterOptions> cluster,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     ILogger<IClusterBackup> logger) : IClusterBackup
 {
     private const int MaxAttempts = 6;

@@ -30,7 +30,7 @@ internal sealed partial class CatalogCheck(
     IClaimSource claims,
     IOptions<RaftReplicationOptions> options,
     KnownSets sets,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     ILoggerFactory loggers,
     IServiceProvider services,
     ILocalReplicas? host = null,

@@ -25,7 +25,7 @@ internal sealed partial class CatalogWatch(
     IOptions<RaftReplicationOptions> options,
     KnownSets sets,
     LifecycleLoops loops,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     ILoggerFactory loggers,
     ILocalReplicas? host = null) : ILifecycleParticipant<ISiloLifecycle>, IDisposable
 {

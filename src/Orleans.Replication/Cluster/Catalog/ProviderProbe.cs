@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
 using Orleans.Providers;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Model;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Cluster.Catalog;
@@ -69,7 +70,7 @@ internal sealed class ProviderProbe(Func<IReadOnlyList<ProviderProbe.Resolved>> 
     {
         var name = DataNames.Split(provider).Name;
         services.TryAddKeyedSingleton(provider, (all, _) =>
-            new ProviderProbe(() => Resolve(all), all.GetService<TimeProvider>() ?? TimeProvider.System));
+            new ProviderProbe(() => Resolve(all), SiloTime.Of(all)));
 
         List<Resolved> Resolve(IServiceProvider all)
         {

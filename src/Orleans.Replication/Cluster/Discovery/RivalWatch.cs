@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Orleans.Replication.Cluster.Identity;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Cluster.Discovery;
 
@@ -8,7 +9,7 @@ namespace Orleans.Replication.Cluster.Discovery;
 /// alarm. A silo stops serving only if its own settings lead to the other cluster (<see cref="RivalRules"/>). So a
 /// cluster with correct settings cannot be stopped from outside, whatever the ages and the clocks are.
 /// </summary>
-internal sealed class RivalWatch(SiloDiscovery discovery, GroupIdentities identities, TimeProvider time)
+internal sealed class RivalWatch(SiloDiscovery discovery, GroupIdentities identities, [SiloClock] TimeProvider time)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(15);
 

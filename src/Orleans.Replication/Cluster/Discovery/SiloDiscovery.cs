@@ -27,7 +27,7 @@ internal sealed partial class SiloDiscovery(
     ISiloEnvironment environment,
     IOptions<RaftReplicationOptions> options,
     IOptions<ClusterOptions> cluster,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     LifecycleLoops loops,
     ILoggerFactory loggers) : IAsyncDisposable
 {

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
@@ -9,7 +10,8 @@ using Orleans.Replication.Raft.Storage;
 namespace Orleans.Replication.Cluster.Identity;
 
 /// <summary>Asks all silos which incarnations their group folders have. Only needed while a group has two of them.</summary>
-internal sealed class FolderSurvey(IReplicationHost host, ISiloTransport transport, IOptions<RaftReplicationOptions> options, TimeProvider time)
+internal sealed class FolderSurvey(
+    IReplicationHost host, ISiloTransport transport, IOptions<RaftReplicationOptions> options, [SiloClock] TimeProvider time)
 {
     private readonly RequestTimeouts<string> _timeouts = new(TimeSpan.FromSeconds(2), time);
 

@@ -10,7 +10,7 @@ namespace Orleans.Replication.Cluster.Identity;
 /// return a refusal are the <see cref="RaftGroupOptions.Gate"/>s of the groups, and run for every call. It also keeps
 /// the alarms about identities.
 /// </summary>
-internal sealed partial class GroupIdentities(TimeProvider time, ILoggerFactory loggers)
+internal sealed partial class GroupIdentities([SiloClock] TimeProvider time, ILoggerFactory loggers)
 {
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.GroupIdentities);
     private readonly ConcurrentDictionary<string, Entry> _records = new(StringComparer.Ordinal);

@@ -19,7 +19,7 @@ internal interface IShardIncarnations
 /// </summary>
 internal sealed partial class IdentityKeeper(
     IReplicationHost host, GroupIdentities identities, FolderSurvey survey, IShardIncarnations shards,
-    KnownSets sets, TimeProvider time, ILoggerFactory loggers)
+    KnownSets sets, [SiloClock] TimeProvider time, ILoggerFactory loggers)
 {
     /// <summary>How often the version of a group with one voter is recorded. A younger copy of its folder is not detected.</summary>
     public static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(10);

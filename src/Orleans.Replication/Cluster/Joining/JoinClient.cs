@@ -22,7 +22,7 @@ internal sealed partial class JoinClient(
     IOptions<RaftReplicationOptions> options,
     KnownSets sets,
     IOptions<ClusterOptions> cluster,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     LifecycleLoops loops,
     ILoggerFactory loggers) : IAsyncDisposable
 {

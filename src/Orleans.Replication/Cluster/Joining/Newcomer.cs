@@ -23,7 +23,7 @@ namespace Orleans.Replication.Cluster.Joining;
 /// </remarks>
 internal sealed partial class Newcomer(
     ILocalReplicas host, ISiloTransport transport, ShardBalancer balancer, GroupIdentities identities, KnownSets sets,
-    IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers)
+    IOptions<RaftReplicationOptions> options, [SiloClock] TimeProvider time, ILoggerFactory loggers)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 

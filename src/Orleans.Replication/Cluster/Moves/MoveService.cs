@@ -25,7 +25,7 @@ internal sealed partial class MoveService(
     EmptySets emptySets,
     IOptions<RaftReplicationOptions> options,
     LifecycleLoops loops,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     ILoggerFactory loggers) : ILifecycleParticipant<ISiloLifecycle>, IDisposable
 {
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(500);

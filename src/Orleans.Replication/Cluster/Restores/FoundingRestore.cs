@@ -21,7 +21,7 @@ internal sealed partial class FoundingRestore(
     SiloDiscovery discovery,
     IOptions<RaftReplicationOptions> options,
     IOptions<ClusterOptions> cluster,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     ILoggerFactory loggers,
     IBackupStore? store = null)
 {

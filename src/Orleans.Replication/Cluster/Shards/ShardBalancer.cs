@@ -21,7 +21,7 @@ namespace Orleans.Replication.Cluster.Shards;
 /// </summary>
 internal sealed partial class ShardBalancer(
     ILocalReplicas host, ISiloTransport transport, GroupIdentities identities, FolderSurvey survey, SiteTable sites,
-    IOptions<RaftReplicationOptions> options, KnownSets sets, TimeProvider time, ILoggerFactory loggers)
+    IOptions<RaftReplicationOptions> options, KnownSets sets, [SiloClock] TimeProvider time, ILoggerFactory loggers)
 {
     /// <summary>The maximum number of shards that receive a replica at the same time. It limits the network and disk load of the moves.</summary>
     private const int MaxMoves = 4;

@@ -6,6 +6,7 @@ using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 
 namespace Orleans.Replication.Cluster.Shards;
@@ -18,7 +19,7 @@ internal sealed class ShardGroupClient(
     ShardReplicas shards,
     GroupTables tables,
     ILocalReplicas host,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     LifecycleLoops loops,
     ILoggerFactory loggers) : IGroupClient, IAsyncDisposable
 {

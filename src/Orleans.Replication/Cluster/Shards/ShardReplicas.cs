@@ -40,7 +40,7 @@ internal sealed partial class ShardReplicas(
     IOptions<RaftReplicationOptions> options,
     KnownSets sets,
     IOptions<ClusterOptions> cluster,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     ILoggerFactory loggers)
     : IServedShards, IShardIncarnations, IAsyncDisposable
 {

@@ -9,7 +9,8 @@ namespace Orleans.Replication.Cluster.Sites;
 
 /// <summary>Writes the record of this silo to the <see cref="SiteTable"/>. The leader deletes those of removed silos.</summary>
 internal sealed partial class SiteKeeper(
-    IReplicationHost host, SiteTable table, IOptions<RaftReplicationOptions> options, TimeProvider time, ILoggerFactory loggers)
+    IReplicationHost host, SiteTable table, IOptions<RaftReplicationOptions> options, [SiloClock] TimeProvider time,
+    ILoggerFactory loggers)
 {
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(1);
 

@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Runtime;
@@ -72,7 +73,7 @@ internal sealed class GrainRecords(IServiceProvider services, DataRoute route, s
             unit => unit.Grain,
             async (group, own, stop) =>
             {
-                var load = new BulkLoad(group, MaxCommandBytes, services.GetRequiredService<TimeProvider>())
+                var load = new BulkLoad(group, MaxCommandBytes, SiloTime.Of(services))
                 {
                     Flags = flags,
                     Patience = TimeSpan.Zero,

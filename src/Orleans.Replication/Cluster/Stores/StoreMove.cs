@@ -3,6 +3,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Cluster.Stores;
 
@@ -29,7 +30,7 @@ internal abstract class StoreMove(IServiceProvider services, MoveMark mark, Stor
 
     public DataRoutes Routes { get; } = services.GetRequiredService<DataRoutes>();
 
-    public TimeProvider Time { get; } = services.GetRequiredService<TimeProvider>();
+    public TimeProvider Time { get; } = SiloTime.Of(services);
 
     public MoveSilos Silos => MoveSilos.Read(services, mark.Name);
 

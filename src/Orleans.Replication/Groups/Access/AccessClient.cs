@@ -67,7 +67,8 @@ internal sealed partial class AccessClient : IAsyncDisposable
 
     /// <summary>Creates the client of a process without replicas, with a transport of its own.</summary>
     public AccessClient(
-        IOptions<RaftAccessOptions> options, IOptions<ClusterOptions> cluster, TimeProvider time, ILoggerFactory loggers,
+        IOptions<RaftAccessOptions> options, IOptions<ClusterOptions> cluster, [SiloClock] TimeProvider time,
+        ILoggerFactory loggers,
         IOptions<RaftReplicationOptions>? replication = null, ClientTransportFactory? createTransport = null)
         : this(options.Value, options.Value.ClusterId ?? cluster.Value.ClusterId, AccessProtocol.MaxRequestsPerConnection, time, loggers)
     {

@@ -26,7 +26,7 @@ internal sealed class AccessService(
     IOptions<RaftReplicationOptions> options,
     KnownSets sets,
     IOptions<ClusterOptions> cluster,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     IServedShards? shards = null,
     DataRoutes? routes = null)
     : RpcService<AccessRequest, AccessResponse>

@@ -19,7 +19,8 @@ namespace Orleans.Replication.Groups.Access;
 /// <param name="loops">Runs the watch of the journals.</param>
 /// <param name="feed">Receives the changes of the journals. Null for a feed that only this client uses.</param>
 internal sealed class RemoteGroupClient(
-    AccessClient access, string group, TimeProvider time, LifecycleLoops loops, ILoggerFactory loggers, JournalFeed? feed = null)
+    AccessClient access, string group, [SiloClock] TimeProvider time, LifecycleLoops loops, ILoggerFactory loggers,
+    JournalFeed? feed = null)
     : IGroupClient, IAsyncDisposable
 {
     private static readonly TimeSpan RetryDelay = TimeSpan.FromMilliseconds(100);

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Text;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft.StateMachine;
 
 namespace Orleans.Replication.Groups.States;
@@ -24,7 +25,8 @@ internal interface INoteStore
 /// Notes belong to a grain type and a state name, because unrelated classes have equal shapes. Thread-safe.
 /// </summary>
 /// <remarks>The cache lives as long as the process. Names can be made at run time, so their number is limited.</remarks>
-internal sealed partial class MemberNotes(INoteStore store, Strictness strictness, TimeProvider time, ILogger logger)
+internal sealed partial class MemberNotes(
+    INoteStore store, Strictness strictness, [SiloClock] TimeProvider time, ILogger logger)
 {
     private const int MaxGrainTypes = 10_000;
     private const int MaxNamesOfType = 64;

@@ -47,7 +47,7 @@ internal sealed partial class AliasHistory(IServiceProvider services) : ILifecyc
 
     private async Task RecordAsync(CancellationToken stopping)
     {
-        var time = services.GetRequiredService<TimeProvider>();
+        var time = SiloTime.Of(services);
         var own = Types.Where(type => IsOfApplication(type.Value)).Select(type => new TypeAlias(type.Value.FullName!, type.Key)).ToList();
         for (var pause = TypeNameClient.Pauses.First; own.Count > 0; pause = TypeNameClient.Pauses.After(pause))
         {

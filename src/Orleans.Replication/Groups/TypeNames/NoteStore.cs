@@ -2,6 +2,7 @@ using System.Text;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Groups.TypeNames;
 
@@ -11,7 +12,8 @@ namespace Orleans.Replication.Groups.TypeNames;
 /// size is limited. The limit also protects silos of 0.3.0, which read the whole table at their start, and copy it into
 /// each export.
 /// </remarks>
-internal sealed partial class NoteStore(TypeNameClient table, LifecycleLoops loops, TimeProvider time, ILogger logger)
+internal sealed partial class NoteStore(
+    TypeNameClient table, LifecycleLoops loops, [SiloClock] TimeProvider time, ILogger logger)
     : INoteStore, IDisposable
 {
     public const int MaxBytes = 512 << 10;

@@ -49,7 +49,7 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
 
     private AliasHistory History => field ??= services.GetRequiredService<AliasHistory>();
 
-    private TimeProvider Time => services.GetService<TimeProvider>() ?? TimeProvider.System;
+    private TimeProvider Time => SiloTime.Of(services);
 
     /// <summary>Adds the services to a silo. Can be called several times.</summary>
     public static void AddTo(IServiceCollection services)

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Model;
 
 namespace Orleans.Replication.Groups.Values;
 
@@ -19,7 +20,7 @@ internal sealed class WriteChecks(bool decodesAll, TimeProvider time)
 
     public static WriteChecks Create(IServiceProvider services) => new(
         services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.DecodeEveryWrite,
-        services.GetService<TimeProvider>() ?? TimeProvider.System);
+        SiloTime.Of(services));
 
     public static Type ClassOf<T>(T value) => value?.GetType() ?? typeof(T);
 

@@ -2,6 +2,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Orleans.Replication.Cluster.Administration;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Diagnostics;
 
@@ -86,7 +87,7 @@ internal sealed record Alarm(string Name, bool IsFailure, string Title, string M
         IsFailure ? failureStatus : HealthStatus.Degraded, Tags);
 
     public CheckRunner CreateRunner(IServiceProvider services) =>
-        new(() => Check!(services), services.GetService<TimeProvider>() ?? TimeProvider.System);
+        new(() => Check!(services), SiloTime.Of(services));
 
     /// <summary>
     /// Runs the check without the application's health service, which may be missing. Waits for a current result.

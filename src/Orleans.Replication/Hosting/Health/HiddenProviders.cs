@@ -16,7 +16,7 @@ namespace Orleans.Replication.Hosting.Health;
 /// silo still starts, because tests replace providers on purpose. A provider without data or a move gets no probe.
 /// </summary>
 internal sealed partial class HiddenProviders(
-    IServiceProvider services, IEnumerable<ProviderClaim> claims, TimeProvider time, ILoggerFactory loggers)
+    IServiceProvider services, IEnumerable<ProviderClaim> claims, [SiloClock] TimeProvider time, ILoggerFactory loggers)
     : ILifecycleParticipant<ISiloLifecycle>
 {
     private static readonly TimeSpan RetryInterval = TimeSpan.FromSeconds(2);

@@ -5,6 +5,7 @@ using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Metadata;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Hosting.Health;
@@ -14,7 +15,8 @@ namespace Orleans.Replication.Hosting.Health;
 /// publishes its values in its grain manifest. A difference is never refused, because a rollout changes one silo after
 /// the other.
 /// </summary>
-internal sealed partial class SameSettings(IServiceProvider services, TimeProvider time, ILogger<RaftReplicationOptions> logger)
+internal sealed partial class SameSettings(
+    IServiceProvider services, [SiloClock] TimeProvider time, ILogger<RaftReplicationOptions> logger)
     : IGrainPropertiesProvider, ILifecycleParticipant<ISiloLifecycle>
 {
     /// <summary>How long a rollout may take before its differences are reported.</summary>

@@ -20,7 +20,7 @@ internal sealed partial class SettingDoubts(
     IOptions<ClusterOptions> cluster,
     IOptions<RaftAccessOptions> access,
     IServiceProviderIsService registered,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     ILogger<RaftReplicationOptions> logger,
     IConfiguration? configuration = null) : IConfigurationValidator
 {

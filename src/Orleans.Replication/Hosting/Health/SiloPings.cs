@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging;
 using Orleans.Hosting;
 using Orleans.Metadata;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Runtime;
 using Orleans.Runtime.Services;
 using Orleans.Services;
@@ -14,7 +15,7 @@ namespace Orleans.Replication.Hosting.Health;
 /// So a cut between two silos can last, and all calls between them time out.
 /// </summary>
 internal sealed class SiloPings(
-    IServiceProvider services, ISiloStatusOracle silos, IClusterManifestProvider manifests, TimeProvider time)
+    IServiceProvider services, ISiloStatusOracle silos, IClusterManifestProvider manifests, [SiloClock] TimeProvider time)
     : GrainServiceClient<IPingTarget>(services)
 {
     private static readonly Announcement Answers = new("replication-answers-pings");

@@ -14,7 +14,8 @@ namespace Orleans.Replication.Hosting.Health;
 
 /// <summary>Watches this silo's disk, its thread pool and the progress of its groups, for the log, the metrics and the health checks.</summary>
 internal sealed partial class StallWatch(
-    IReplicationHost host, ShardReplicas shards, IOptions<RaftReplicationOptions> options, TimeProvider time, LifecycleLoops loops,
+    IReplicationHost host, ShardReplicas shards, IOptions<RaftReplicationOptions> options, [SiloClock] TimeProvider time,
+    LifecycleLoops loops,
     ILoggerFactory loggers)
     : ILifecycleParticipant<ISiloLifecycle>
 {

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Cluster.Messages;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Rpc;
 using Orleans.Replication.Raft.Diagnostics;
 
@@ -13,7 +14,7 @@ namespace Orleans.Replication.Hosting.Health;
 /// </summary>
 internal sealed class WritableCheck(
     IOptions<RaftReplicationOptions> options, IReplicationHost? host = null, ISiloTransport? transport = null,
-    TimeProvider? time = null) : IHealthCheck
+    [SiloClock] TimeProvider? time = null) : IHealthCheck
 {
     private readonly RequestTimeouts<string> _timeouts = new(TimeSpan.FromSeconds(2), time ?? TimeProvider.System);
 

@@ -104,7 +104,7 @@ public static partial class RaftReplicationExtensions
         services.AddOptions<RaftGatewayListOptions>().PostConfigure<IServiceProvider>(UseAccessOptions);
         services.ConfigureFormatter<RaftGatewayListOptions>();
         services.AddTransient<IConfigurationValidator, RaftGatewayListOptionsValidator>();
-        services.TryAddSingleton(TimeProvider.System);
+        SiloTime.AddTo(services);
         services.AddSingleton<IGatewayListProvider, RaftGatewayListProvider>();
         return builder;
     }
@@ -136,7 +136,7 @@ public static partial class RaftReplicationExtensions
     private static ClusterHandshake CreateHandshake(IServiceProvider services) => new(
         services.GetRequiredService<IOptions<ClusterOptions>>(),
         () => services.GetRequiredKeyedService<IGroupClient>(services.GetRequiredService<IOptions<RaftClusteringOptions>>().Value.Group),
-        services.GetRequiredService<TimeProvider>(),
+        SiloTime.Of(services),
         services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.ClusterHandshake));
 
     private static RaftMembershipTable CreateMembershipTable(IServiceProvider services)
@@ -150,7 +150,7 @@ public static partial class RaftReplicationExtensions
             () => membership.Value.LivenessEnabled ? services.GetRequiredService<ILocalSiloDetails>().SiloAddress : null,
             () => services.GetService<IReplicationHost>()?.PeerId,
             services.GetRequiredService<ShutdownLimit>(),
-            services.GetRequiredService<TimeProvider>(),
+            SiloTime.Of(services),
             services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RaftMembershipTable));
     }
 }

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
@@ -33,7 +34,7 @@ internal sealed class LeaseTable(TimeProvider time, IServiceProvider? services =
 
     /// <summary>Gives every group this table. Only that of the group <c>default</c> is used.</summary>
     public static void Register(IServiceCollection services) =>
-        GroupTables.Register(services, (provider, _) => new LeaseTable(provider.GetService<TimeProvider>() ?? TimeProvider.System, provider));
+        GroupTables.Register(services, (provider, _) => new LeaseTable(SiloTime.Of(provider), provider));
 
     /// <summary>Encodes a request.</summary>
     public static Command ToCommand(LeaseRequest request)

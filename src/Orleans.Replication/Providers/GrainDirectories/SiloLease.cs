@@ -47,7 +47,7 @@ internal sealed partial class SiloLease : ILifecycleParticipant<ISiloLifecycle>,
 
     public SiloLease(
         ILeaseClient client, IOptions<RaftReplicationOptions> options, IOptions<SiloMessagingOptions> messaging, ILocalSiloDetails self,
-        LifecycleLoops loops, TimeProvider time, ILoggerFactory loggers)
+        LifecycleLoops loops, [SiloClock] TimeProvider time, ILoggerFactory loggers)
     {
         (_client, _loops, _clock, _logger) = (client, loops, LeaseClock.Of(time), loggers.CreateLogger(LogCategories.SiloLease));
         (_holder, _responseTimeout) = (new(self.SiloAddress, options.Value.ActivationLease), messaging.Value.ResponseTimeout);

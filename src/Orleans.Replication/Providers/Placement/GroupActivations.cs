@@ -29,7 +29,7 @@ internal sealed partial class GroupActivations(
     GrainClassMap classes,
     IClusterManifestProvider manifest,
     ISiloStatusOracle silos,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     LifecycleLoops loops,
     ILoggerFactory loggers)
     : IConfigureGrainContextProvider, ILifecycleParticipant<ISiloLifecycle>

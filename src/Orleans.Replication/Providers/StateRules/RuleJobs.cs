@@ -27,7 +27,8 @@ internal sealed record RuleJob(string Subject, Func<Action<string?>, Cancellatio
 /// starts again after a moment. Each has a task of its own, so that a slow group does not delay the others.
 /// </summary>
 internal sealed partial class RuleJobs(
-    IReplicationHost host, DeclaredRules own, IEnumerable<IRuleKeeper> keepers, LifecycleLoops loops, TimeProvider time,
+    IReplicationHost host, DeclaredRules own, IEnumerable<IRuleKeeper> keepers, LifecycleLoops loops,
+    [SiloClock] TimeProvider time,
     ILoggerFactory loggers) : ILifecycleParticipant<ISiloLifecycle>
 {
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.StateRules);

@@ -1,6 +1,7 @@
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.StateRules.Expiry;
 using Orleans.Replication.Providers.StateRules.Indexes;
 using Orleans.Replication.Raft;
@@ -12,7 +13,8 @@ namespace Orleans.Replication.Providers.StateRules;
 /// with their states, so it sends no request if there are none.
 /// </summary>
 internal sealed class RuleSurvey(
-    IReplicationHost host, DeclaredRules own, SiloRules silos, StatePlaces places, DataRoutes routes, TimeProvider time)
+    IReplicationHost host, DeclaredRules own, SiloRules silos, StatePlaces places, DataRoutes routes,
+    [SiloClock] TimeProvider time)
 {
     /// <summary><c>status</c> and the dashboard must answer without a majority too.</summary>
     private static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(3);

@@ -20,7 +20,8 @@ namespace Orleans.Replication.Providers.States;
 /// recipes.
 /// </summary>
 internal sealed partial class EmptyStateSweeper(
-    IReplicationHost host, IServiceProvider services, LifecycleLoops loops, TimeProvider time, ILoggerFactory loggers)
+    IReplicationHost host, IServiceProvider services, LifecycleLoops loops, [SiloClock] TimeProvider time,
+    ILoggerFactory loggers)
     : ILifecycleParticipant<ISiloLifecycle>
 {
     /// <summary>

@@ -40,7 +40,7 @@ internal sealed class OperationRunner(IServiceProvider services)
 
     public OperationFaults Faults { get; } = new(
         services.GetService<ILoggerFactory>()?.CreateLogger(LogCategories.Operations) ?? NullLogger.Instance,
-        services.GetService<TimeProvider>() ?? TimeProvider.System);
+        SiloTime.Of(services));
 
     /// <summary>Contains the serializers.</summary>
     public IServiceProvider Services => services;

@@ -61,7 +61,7 @@ internal sealed class ReplicatedState<TState>(
     /// <summary>Null if the state is known to have no read lease.</summary>
     public LeasedStates? Leases { get; init; }
 
-    private TimeProvider Time => field ??= services.GetService<TimeProvider>() ?? TimeProvider.System;
+    private TimeProvider Time => field ??= SiloTime.Of(services);
 
     private LeasedState? Leased => _leased is { IsRemoved: false } known ? known
         : _leased = Leases?.Find(new(reference.Grain, reference.StateName, reference.Group), group);

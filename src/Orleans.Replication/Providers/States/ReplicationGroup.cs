@@ -7,6 +7,7 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
 using Orleans.Replication.Placement;
 using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Collections;
@@ -244,7 +245,7 @@ internal sealed class TransactionEncoder(string group, IServiceProvider services
     public async ValueTask<TransactionResult> ProposeAsync(
         IGroupClient client, byte[] origin, CancellationToken cancellationToken)
     {
-        var time = services.GetService<TimeProvider>() ?? TimeProvider.System;
+        var time = SiloTime.Of(services);
         var answer = TransactionAnswer.Parse(
             (await client.ProposeChangeAsync(Encode(origin), time, cancellationToken).ConfigureAwait(false)).Payload);
         if (answer.Rejected is not { } rejected || !Rejection.AsksForLayout(rejected.Rejection))

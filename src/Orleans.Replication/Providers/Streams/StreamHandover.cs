@@ -5,6 +5,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.Raft;
 
@@ -22,7 +23,7 @@ internal sealed class StreamHandover(CatalogContent catalog, string name, IServi
     private const int SubscribersAtOnce = 32;
 
     private readonly DataRoutes _routes = services.GetRequiredService<DataRoutes>();
-    private readonly TimeProvider _time = services.GetRequiredService<TimeProvider>();
+    private readonly TimeProvider _time = SiloTime.Of(services);
     private readonly string _from = catalog.PlaceOf(name)!;
 
     /// <exception cref="ArgumentException">The provider must keep its place.</exception>

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
+using Orleans.Replication.Model;
 using Orleans.Replication.Network.Transport;
 using Orleans.Runtime;
 
@@ -12,7 +13,9 @@ namespace Orleans.Replication.Providers.Clustering.Connections;
 /// <remarks>
 /// When all silos restart with another setting, the table still has their earlier incarnations. Each silo declares its own ones dead. So the check waits before it fails.
 /// </remarks>
-internal sealed class SameTransport(IMembershipTable table, ILocalSiloDetails self, IOptions<ClusterMembershipOptions> membership, TimeProvider time) : ILifecycleParticipant<ISiloLifecycle>
+internal sealed class SameTransport(
+    IMembershipTable table, ILocalSiloDetails self, IOptions<ClusterMembershipOptions> membership,
+    [SiloClock] TimeProvider time) : ILifecycleParticipant<ISiloLifecycle>
 {
     /// <summary>The stage between the initialization of the membership table and the join of this silo. After the join, other silos could not reach this silo and would declare it dead.</summary>
     private const int BeforeJoining = ServiceLifecycleStage.RuntimeGrainServices + 1;

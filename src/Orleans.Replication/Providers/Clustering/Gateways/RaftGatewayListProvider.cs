@@ -49,7 +49,7 @@ internal sealed partial class RaftGatewayListProvider : IGatewayListProvider
         IOptions<RaftGatewayListOptions> options,
         IOptions<ClusterOptions> cluster,
         IOptions<GatewayOptions> gateways,
-        TimeProvider time,
+        [SiloClock] TimeProvider time,
         ILoggerFactory loggers,
         ClientConnections? connections = null,
         ClientTransportFactory? createTransport = null)

@@ -14,7 +14,7 @@ namespace Orleans.Replication.Providers.Clustering.Membership;
 /// </summary>
 internal sealed partial class JoinWait(
     LostProcesses lost, RaftMembershipTable table, ISiloStatusOracle self, IOptions<ClusterMembershipOptions> options,
-    LifecycleLoops loops, TimeProvider time, ILoggerFactory loggers)
+    LifecycleLoops loops, [SiloClock] TimeProvider time, ILoggerFactory loggers)
     : ILifecycleParticipant<ISiloLifecycle>
 {
     /// <summary>The stage directly before Orleans validates the connections to all active silos.</summary>

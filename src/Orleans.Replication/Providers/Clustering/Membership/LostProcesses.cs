@@ -66,7 +66,7 @@ internal sealed partial class LostProcesses : ILifecycleParticipant<ISiloLifecyc
         ILocalSiloDetails self,
         IOptions<ClusterMembershipOptions> options,
         IOptions<RaftClusteringOptions> clustering,
-        TimeProvider time,
+        [SiloClock] TimeProvider time,
         LifecycleLoops loops,
         ILoggerFactory loggers,
         KnownSilos? silos = null,

@@ -18,7 +18,7 @@ internal sealed partial class StoppingSilos(
     IOptions<RaftClusteringOptions> clustering,
     IOptions<ClusterOptions> cluster,
     ILocalSiloDetails self,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     ILoggerFactory loggers,
     IReplicationHost? host = null,
     ISiloTransport? transport = null) : ILifecycleParticipant<ISiloLifecycle>

@@ -16,7 +16,7 @@ internal sealed partial class TableNews(
     IClusterMembershipService membership,
     IOptions<ClusterOptions> cluster,
     IOptions<RaftClusteringOptions> options,
-    TimeProvider time,
+    [SiloClock] TimeProvider time,
     LifecycleLoops loops,
     ILoggerFactory loggers,
     IReplicationHost? host = null) : ILifecycleParticipant<ISiloLifecycle>

@@ -3,6 +3,7 @@ using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -31,7 +32,7 @@ internal sealed class ReceiptSweeper(IServiceProvider services) : ILifecyclePart
         var routes = services.GetRequiredService<DataRoutes>();
         var mark = MoveMark.In(routes, DataNames.Reminders);
         bool? sweptWithMark = null;
-        using var timer = new PeriodicTimer(Interval, services.GetRequiredService<TimeProvider>());
+        using var timer = new PeriodicTimer(Interval, SiloTime.Of(services));
         while (await timer.WaitForNextTickAsync(stopping).ConfigureAwait(false))
         {
             try

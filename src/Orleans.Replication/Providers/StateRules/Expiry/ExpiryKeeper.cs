@@ -12,6 +12,7 @@ namespace Orleans.Replication.Providers.StateRules.Expiry;
 /// Runs the <see cref="ExpiryClock"/> of each rule in the groups that this silo leads, and starts the sweeps. The group
 /// <c>default</c> has a clock for each rule, and the other groups only while they have its states.
 /// </summary>
+/// <param name="time">The application's clock, not the <see cref="SiloTime"/>, so that a test can advance it.</param>
 internal sealed partial class ExpiryKeeper(
     DeclaredRules own, SiloRules silos, StatePlaces places, DataRoutes routes, ExpirySweep sweep, TimeProvider time,
     ILoggerFactory loggers) : IRuleKeeper
@@ -94,7 +95,8 @@ internal sealed partial class ExpiryKeeper(
 
         report(obstacle ?? _leftOver.GetValueOrDefault((group.Name, rule.Id)));
         var tick = Math.Clamp(rule.Period.Ticks / (2 * ExpiryClock.MarksPerPeriod), MinTick.Ticks, MaxTick.Ticks);
-        for (; tick > 0 && silos.LongestOf(rule) <= period; tick -= Glance.Ticks)
+        var end = time.GetElapsedTime(began) + new TimeSpan(tick);
+        for (; tick > 0 && time.GetElapsedTime(began) < end && silos.LongestOf(rule) <= period; tick -= Glance.Ticks)
             await Task.Delay(new TimeSpan(Math.Min(tick, Glance.Ticks)), time, cancellationToken).ConfigureAwait(false);
         var next = (decides ? clock : clock.With(period)).After(time.GetElapsedTime(began), GateOf(group, source));
         if (!decides)

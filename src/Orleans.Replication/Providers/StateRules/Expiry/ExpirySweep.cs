@@ -16,7 +16,8 @@ namespace Orleans.Replication.Providers.StateRules.Expiry;
 /// delete</c> for migrations, and asks the grains to deactivate.
 /// </summary>
 internal sealed partial class ExpirySweep(
-    StatePlaces places, ExpiryMetrics metrics, TimeProvider time, ILoggerFactory loggers, IServiceProvider services)
+    StatePlaces places, ExpiryMetrics metrics, [SiloClock] TimeProvider time, ILoggerFactory loggers,
+    IServiceProvider services)
 {
     /// <summary>The states of one load. Other writes wait for it, so a pause of the same length follows.</summary>
     private const int BatchStates = 128;

@@ -14,7 +14,8 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// has every index, so the target of a move indexes the states as they arrive.
 /// </summary>
 internal sealed partial class IndexKeeper(
-    DeclaredRules own, SiloRules silos, StatePlaces places, TimeProvider time, ILoggerFactory loggers) : IRuleKeeper
+    DeclaredRules own, SiloRules silos, StatePlaces places, [SiloClock] TimeProvider time,
+    ILoggerFactory loggers) : IRuleKeeper
 {
     /// <summary>
     /// The size of the states in one step. All writes of the group wait while the leader deserializes them.

@@ -1,6 +1,7 @@
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.StateMachine;
@@ -11,7 +12,7 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// The indexes of a group (SAFETY 29). The leader derives their entries from the stored bytes, in the command or the load
 /// that changes a state. Its own commands are the steps of the <see cref="IndexKeeper"/>.
 /// </summary>
-internal sealed class IndexTable(DeclaredRules own, TimeProvider time)
+internal sealed class IndexTable(DeclaredRules own, [SiloClock] TimeProvider time)
     : ProviderTable<IndexTable.Step>(TableName), IVersionedTable, ICompanionTable, IRestrictedTable, ISpaceUser
 {
     public const string TableName = "indexes";

@@ -9,7 +9,7 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// Queries indexes, on a silo or a client. It reads the header, the entries and the skipped states of each group from one
 /// snapshot, and merges the entries. It needs no declaration: the header in the group <c>default</c> leads to the states.
 /// </summary>
-internal sealed class StateIndexes(DataRoutes routes, StatePlaces places, TimeProvider time) : IStateIndexes
+internal sealed class StateIndexes(DataRoutes routes, StatePlaces places, [SiloClock] TimeProvider time) : IStateIndexes
 {
     /// <summary>A client reads the catalog again after this time, so that it learns of a migration.</summary>
     private static readonly TimeSpan MaxCatalogAge = TimeSpan.FromSeconds(1);

@@ -1,6 +1,6 @@
-using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Collections;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.States.Checks;
 using Orleans.Runtime;
 
@@ -22,7 +22,7 @@ internal sealed class CollectionSource(string group, Func<GrainId, IGroupClient>
     /// <summary>Null if no write of this caller needs a check.</summary>
     public WriteGuard? Guard { get; set; }
 
-    public TimeProvider Time { get; init; } = services.GetService<TimeProvider>() ?? TimeProvider.System;
+    public TimeProvider Time { get; init; } = SiloTime.Of(services);
 
     /// <exception cref="ArgumentException">The reference has no grain or no name, or refers to another group.</exception>
     public static byte[] HeaderOf<TKey, TValue>(DictionaryReference<TKey, TValue> dictionary, string group)

@@ -13,7 +13,8 @@ namespace Orleans.Replication.Providers.States.Collections;
 /// Frees the space of expired, cleared and trimmed items in the groups that this silo leads. Each command deletes only a few records,
 /// so other writes pass between them. A group without such items gets no command.
 /// </summary>
-internal sealed partial class CollectionSweeper(IReplicationHost host, LifecycleLoops loops, TimeProvider time, ILoggerFactory loggers)
+internal sealed partial class CollectionSweeper(
+    IReplicationHost host, LifecycleLoops loops, [SiloClock] TimeProvider time, ILoggerFactory loggers)
     : ILifecycleParticipant<ISiloLifecycle>
 {
     private const int MaxKeyBytesInCommand = 16 << 10;

@@ -36,7 +36,7 @@ internal sealed class LeasedStates : IDisposable
     private readonly ITimer _sweep;
     private int _isSweeping;
 
-    public LeasedStates(ClusterDeclarations declarations, TimeProvider time, ILoggerFactory loggers)
+    public LeasedStates(ClusterDeclarations declarations, [SiloClock] TimeProvider time, ILoggerFactory loggers)
     {
         (_declarations, Clock, Logger) = (declarations, LeaseClock.Of(time), loggers.CreateLogger(LogCategories.ReadLeases));
         _meter = new(new MeterOptions("Orleans.Replication") { Scope = this });

@@ -14,7 +14,7 @@ namespace Orleans.Replication.Providers.States.Leased;
 /// lease goes when its state is no longer read, and when a new build has removed or shortened it.
 /// </summary>
 internal sealed partial class ReadLeaseSweeper(
-    IReplicationHost host, LifecycleLoops loops, TimeProvider time, ILoggerFactory loggers)
+    IReplicationHost host, LifecycleLoops loops, [SiloClock] TimeProvider time, ILoggerFactory loggers)
     : ILifecycleParticipant<ISiloLifecycle>
 {
     public static readonly TimeSpan Interval = TimeSpan.FromSeconds(15);

@@ -72,7 +72,7 @@ internal sealed class IdleStreamsHosting(string name, IServiceCollection registe
             name, Get<GrainTypeResolver>().GetGrainType(states.GrainClass),
             services.GetRoute(DataNames.Storage, name, options.Group), options.GrainStorageSerializer, states);
         return new(
-            records, storage, Get<Registrations>(), Get<IGrainFactory>(), Get<TimeProvider>(),
+            records, storage, Get<Registrations>(), Get<IGrainFactory>(), SiloTime.Of(services),
             Get<ILoggerFactory>().CreateLogger(LogCategories.RaftGrainStorage));
     }
 

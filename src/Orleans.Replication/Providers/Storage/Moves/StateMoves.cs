@@ -5,6 +5,7 @@ using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Model;
 using Orleans.Runtime;
 using Orleans.Storage;
 
@@ -178,7 +179,7 @@ internal sealed class StateMoves : IRemovalNotes
                     verdicts = await Review.JudgeAsync(page, cancellationToken).ConfigureAwait(false);
                     await Copies.CatchUpAsync(page, cancellationToken).ConfigureAwait(false);
                 },
-                _services.GetRequiredService<TimeProvider>(),
+                SiloTime.Of(_services),
                 cancellationToken).ConfigureAwait(false);
             foreach (var (row, verdict) in page.Zip(verdicts))
                 verdict.AddTo(census, row.Key);

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Internals;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Runtime;
 using Orleans.Serialization.Invocation;
@@ -69,7 +70,7 @@ internal sealed class DeliveryFilter(StreamInternals internals, IServiceProvider
                 && (isCarrier || silos.GetApproximateSiloStatus(silo) == SiloStatus.Active)
                 && silos.CurrentStatus != SiloStatus.Dead)
             {
-                await Task.Delay(RetryDelay, services.GetRequiredService<TimeProvider>()).ConfigureAwait(true);
+                await Task.Delay(RetryDelay, SiloTime.Of(services)).ConfigureAwait(true);
             }
         }
     }

@@ -1,5 +1,6 @@
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Streams.Publishing;
 using Orleans.Runtime;
 
@@ -10,7 +11,7 @@ namespace Orleans.Replication.Providers.Streams.Delivering;
 /// aborted transaction, or one of the application. So this class also asks all silos. Thread-safe.
 /// </summary>
 internal sealed class Outages(
-    StreamSilos silos, KnownSets sets, IEnumerable<EventPublisher> publishers, TimeProvider time,
+    StreamSilos silos, KnownSets sets, IEnumerable<EventPublisher> publishers, [SiloClock] TimeProvider time,
     IReplicationHost? host = null, AccessClient? access = null)
 {
     /// <summary>All failures within this time share one survey.</summary>

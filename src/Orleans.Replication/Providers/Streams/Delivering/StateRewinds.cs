@@ -18,7 +18,7 @@ internal sealed record StateRewind(QualifiedStreamId Stream, GuidId Subscription
 /// until the queue of its stream takes it. Thread-safe.
 /// </summary>
 internal sealed partial class StateRewinds(
-    StreamInternals internals, StreamSilos silos, IGrainFactory grains, TimeProvider time, ILoggerFactory loggers,
+    StreamInternals internals, StreamSilos silos, IGrainFactory grains, [SiloClock] TimeProvider time, ILoggerFactory loggers,
     IHostApplicationLifetime? lifetime = null)
 {
     private const int MaxAttempts = 12;

@@ -1,4 +1,5 @@
 using Orleans.Replication.Lifecycle;
+using Orleans.Replication.Model;
 using Orleans.Runtime;
 using Orleans.Runtime.Services;
 
@@ -6,7 +7,7 @@ namespace Orleans.Replication.Providers.Streams.Delivering;
 
 /// <summary>Calls the other silos about streams. It uses Orleans' connections, so it reaches those without a replica.</summary>
 internal sealed class StreamSilos(
-    IServiceProvider services, ISiloStatusOracle silos, IClusterManifestProvider manifests, TimeProvider time)
+    IServiceProvider services, ISiloStatusOracle silos, IClusterManifestProvider manifests, [SiloClock] TimeProvider time)
     : GrainServiceClient<IStreamSilo>(services)
 {
     public static readonly Announcement Answers = new("replication-stream-silo");

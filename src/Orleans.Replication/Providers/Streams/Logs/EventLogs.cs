@@ -6,6 +6,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Collections;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Model;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Streams.Logs;
@@ -26,7 +27,7 @@ internal sealed class EventLogs(string provider, IServiceProvider services)
 
     public RaftStreamOptions Options { get; } = services.GetRequiredService<IOptionsMonitor<RaftStreamOptions>>().Get(provider);
 
-    public TimeProvider Time { get; } = services.GetService<TimeProvider>() ?? TimeProvider.System;
+    public TimeProvider Time { get; } = SiloTime.Of(services);
 
     /// <summary>True if the provider also has streams of state changes.</summary>
     public bool HasStates { get; } = HasStateChanges(provider, services);
