@@ -24,7 +24,7 @@ public sealed class GroupTests
     [Fact]
     public async Task Increments_from_all_members_are_counted_once()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         const int PerMember = 500;
         var results = await Task.WhenAll(cluster.Members.SelectMany(member =>
             Enumerable.Range(0, PerMember).Select(async _ => (await member.Group.ProposeAsync(KeyValueTable.Add("n"))).Payload)));

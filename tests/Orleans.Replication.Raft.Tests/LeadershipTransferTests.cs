@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Diagnostics;
 using System.Globalization;
 using Orleans.Replication.Raft.Tests.Cluster;
 
@@ -7,7 +6,7 @@ namespace Orleans.Replication.Raft.Tests;
 
 /// <summary>
 /// Tests the transfer of leadership to a successor, which starts its election at once (Raft thesis §3.10). The voters do not wait until their promises to the old leader have ended, so these tests also
-/// check that the old leader has no lease then (SAFETY S9).
+/// check that the old leader has no lease then (SAFETY S9). The simulator's <c>Handovers</c> check how long a transfer takes.
 /// </summary>
 public sealed class LeadershipTransferTests
 {
@@ -15,7 +14,7 @@ public sealed class LeadershipTransferTests
     private static readonly TimeSpan Election = TimeSpan.FromSeconds(4);
 
     [Fact]
-    public async Task A_chosen_successor_leads_long_before_an_election_timeout_while_others_write()
+    public async Task A_chosen_successor_leads_while_others_write()
     {
         await using var cluster = await StartWithLongTimeoutsAsync();
         await using var load = new WriteLoad(cluster);
@@ -28,25 +27,6 @@ public sealed class LeadershipTransferTests
         }
 
         await load.EndAsync();
-    }
-
-    [Fact]
-    public async Task A_leader_that_stops_is_replaced_long_before_an_election_timeout()
-    {
-        await using var cluster = await StartWithLongTimeoutsAsync();
-        var leader = cluster.Leader;
-        var next = await ReplaceAsync(cluster, leader, () => leader.StopAsync());
-        await next.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
-    }
-
-    [Fact]
-    [Trait("Takes", "long")]
-    public async Task A_leader_without_heartbeats_of_its_own_is_replaced_long_before_an_election_timeout()
-    {
-        await using var cluster = await StartWithLongTimeoutsAsync();
-        var leader = await Eventually.GetAsync("a quiescent group", () => cluster.Members.FirstOrDefault(
-            member => ((DotNextEngine)Engine(member)).Rounds.NextSharedHeartbeat() is not null));
-        await ReplaceAsync(cluster, leader, () => leader.Group.TransferLeadershipAsync());
     }
 
     /// <summary>A voter with that entry would refuse the successor, and may not vote for another member either.</summary>
@@ -177,11 +157,16 @@ public sealed class LeadershipTransferTests
     public async Task A_heartbeat_that_is_under_way_does_not_stop_the_election_of_the_successor(bool isShared)
     {
         var clock = new StallingClock();
-        await using var cluster = new TestCluster(3, WithLongTimeouts);
+        await using var cluster = new TestCluster(3);
         foreach (var member in cluster.Members)
             member.Time = clock;
         await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
         await cluster.WaitForSettingsAsync();
+
+        // Longer than the test waits for a leader. So only the transfer can start an election.
+        var election = TimeSpan.FromSeconds(45);
+        await cluster.SetElectionTimeoutsAsync(election, election * 1.5);
+        await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         var (leader, successor) = (await cluster.WaitForLeaderAsync(), cluster.Followers.First());
         var term = Engine(leader).Term;
         var hasStalled = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -190,7 +175,7 @@ public sealed class LeadershipTransferTests
         var heartbeat = clock.RunAsync(BeatAsync, stall: () =>
         {
             hasStalled.SetResult();
-            Thread.Sleep(Election / 5);
+            Thread.Sleep(election / 5);
         });
         cluster.Network.Delivering = (connection, _) => connection.From == successor.Id ? heartbeat : Task.CompletedTask;
         await Eventually.EndsAsync("the heartbeat to stall", hasStalled.Task);
@@ -256,16 +241,11 @@ public sealed class LeadershipTransferTests
         return cluster;
     }
 
-    /// <summary>Waits until the other members have a new leader. This must take less time than an election timeout.</summary>
+    /// <summary>Waits until the other members have a new leader.</summary>
     private static async Task<TestMember> ReplaceAsync(TestCluster cluster, TestMember leader, Func<Task> stepDown)
     {
-        var began = Stopwatch.GetTimestamp();
         await stepDown();
-        var next = await cluster.WaitForLeaderAsync(member => member != leader);
-        var elapsed = Stopwatch.GetElapsedTime(began);
-        Assert.True(elapsed < Election, $"The transfer took {elapsed}.");
-        TestContext.Current.TestOutputHelper?.WriteLine($"The transfer took {elapsed}.");
-        return next;
+        return await cluster.WaitForLeaderAsync(member => member != leader);
     }
 
     /// <summary>Sends a request to a voter, as the leader does during a transfer.</summary>

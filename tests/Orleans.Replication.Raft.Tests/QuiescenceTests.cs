@@ -1,30 +1,13 @@
 using System.Collections.Concurrent;
-using DotNext.Net.Cluster.Consensus.Raft;
 using Orleans.Replication.Raft.Tests.Cluster;
 using Orleans.Replication.Raft.Tests.Disk;
 
 namespace Orleans.Replication.Raft.Tests;
 
 /// <summary>Tests groups without traffic. Their leaders send one message for all groups instead of heartbeats.</summary>
+/// <remarks>The simulator's <c>IdleGroups</c> check the rules that need punctual heartbeats.</remarks>
 public sealed class QuiescenceTests
 {
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    [Trait("Takes", "long")]
-    public async Task An_idle_group_keeps_its_leader_and_its_lease(bool manyGroups)
-    {
-        await using var cluster = await StartAsync(manyGroups, TestCluster.Patient);
-        var leader = await BecomeQuiescentAsync(cluster);
-        var term = leader.Group.GetStatus().Term;
-
-        // Longer than any election timeout.
-        await Task.Delay(TimeSpan.FromSeconds(4));
-        Assert.All(cluster.Members, member => Assert.Equal((leader.Id, term), (member.Group.GetStatus().Leader, member.Group.GetStatus().Term)));
-        Assert.True(leader.Group.Replica!.Engine.HoldsLease);
-        Assert.All(cluster.Followers, follower => Assert.True(follower.Group.GetStaleness() < TimeSpan.FromSeconds(3)));
-    }
-
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
@@ -38,7 +21,7 @@ public sealed class QuiescenceTests
             await leader.Group.ProposeAsync(KeyValueTable.Put("key", $"{i}"));
             await BecomeQuiescentAsync(cluster);
             foreach (var member in cluster.Members)
-                Assert.Equal($"{i}", await member.ReadLinearizableAsync("key", new CancellationTokenSource(TimeSpan.FromSeconds(5)).Token));
+                Assert.Equal($"{i}", await member.ReadLinearizableAsync("key"));
         }
     }
 
@@ -70,74 +53,10 @@ public sealed class QuiescenceTests
         await Eventually.TrueAsync("the leader to step down", () => !leader.IsLeader);
     }
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    [Trait("Takes", "long")]
-    public async Task A_member_that_restarts_finds_the_leader_of_an_idle_group(bool manyGroups)
-    {
-        await using var cluster = await StartAsync(manyGroups, TestCluster.Patient);
-        var leader = await BecomeQuiescentAsync(cluster);
-        var term = leader.Group.GetStatus().Term;
-        var follower = cluster.Followers.First();
-        await follower.StopAsync();
-        await follower.StartAsync();
-        await cluster.WaitForLeaderAsync();
-        Assert.Equal((leader.Id, term), (follower.Group.GetStatus().Leader, follower.Group.GetStatus().Term));
-        await BecomeQuiescentAsync(cluster);
-    }
-
-    /// <summary>The engine only knows its own heartbeats, which are old then. So it would support the candidate.</summary>
-    [Fact]
-    [Trait("Takes", "long")]
-    public async Task The_leader_of_an_idle_group_supports_no_candidate()
-    {
-        await using var cluster = await TestCluster.StartAsync(3, TestCluster.Patient);
-        var engine = (await BecomeQuiescentAsync(cluster)).Group.Replica!.Engine;
-        await Task.Delay(TimeSpan.FromSeconds(4));
-        var request = new RaftRequest { PreVote = new Vote { Term = engine.Term, LastIndex = engine.LastIndex, LastTerm = engine.Term } };
-        var response = await engine.HandleAsync(cluster.Followers.First().Id, request, snapshots: null!, TestContext.Current.CancellationToken);
-        Assert.Equal((uint)PreVoteResult.RejectedByFollower, response.Result);
-    }
-
-    [Fact]
-    [Trait("Takes", "long")]
-    public async Task A_member_that_receives_no_heartbeats_does_not_replace_a_working_leader()
-    {
-        await using var cluster = await TestCluster.StartAsync(3, TestCluster.Patient);
-        var leader = await BecomeQuiescentAsync(cluster);
-        var term = leader.Group.GetStatus().Term;
-        cluster.Network.MuteTo(leader.Id, cluster.Followers.First().Id);
-        await Task.Delay(TimeSpan.FromSeconds(7));
-        Assert.Equal((true, term), (leader.IsLeader, leader.Group.GetStatus().Term));
-    }
-
-    /// <summary>Shared heartbeats extend the leader's lease, so they need the same promise as all others (SAFETY S9).</summary>
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    [Trait("Takes", "long")]
-    public async Task A_member_of_an_idle_group_does_not_vote_while_it_receives_heartbeats(bool manyGroups)
-    {
-        await using var cluster = await StartAsync(manyGroups);
-        await BecomeQuiescentAsync(cluster);
-
-        // The promises of the last heartbeat before that have ended.
-        await Task.Delay(TimeSpan.FromSeconds(1));
-
-        // On a busy machine, one heartbeat may come after the end of the last promise.
-        var mayVote = AnyMayVote();
-        for (var tries = 0; tries < 10 && mayVote; tries++, mayVote = AnyMayVote())
-            await Task.Delay(TimeSpan.FromMilliseconds(50));
-        Assert.False(mayVote);
-
-        bool AnyMayVote() => cluster.Followers.Any(follower => ((DotNextEngine)follower.Group.Replica!.Engine).Context.MayVoteFor(follower.Id));
-    }
-
     [Fact]
     public async Task A_member_refuses_heartbeats_that_are_not_from_its_leader()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         var leader = await BecomeQuiescentAsync(cluster);
         var engine = cluster.Followers.First().Group.Replica!.Engine;
         Assert.NotNull(Beat(engine, leader.Id, engine.Term));
@@ -150,7 +69,7 @@ public sealed class QuiescenceTests
     [Fact]
     public async Task A_member_gives_no_promise_when_a_vote_changes_its_term_at_the_same_moment()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         var leader = await BecomeQuiescentAsync(cluster);
         var engine = (DotNextEngine)cluster.Followers.First().Group.Replica!.Engine;
         var term = engine.Term;
@@ -245,9 +164,9 @@ public sealed class QuiescenceTests
     private static bool IsQuiescent(TestMember member) =>
         (member.Group.Replica?.Engine as DotNextEngine)?.Rounds.NextSharedHeartbeat() is not null;
 
-    private static async Task<TestCluster> StartAsync(bool manyGroups, Func<RaftGroupOptions, RaftGroupOptions>? configure = null)
+    private static async Task<TestCluster> StartAsync(bool manyGroups)
     {
-        var cluster = await TestCluster.StartAsync(3, configure);
+        var cluster = await TestCluster.StartAsync(3);
         if (manyGroups)
             await AddManyGroupsAsync(cluster);
         return cluster;

@@ -11,7 +11,7 @@ public sealed class RecordWatchTests
     [Fact]
     public async Task A_wait_ends_on_every_replica_when_the_change_can_be_read()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         foreach (var value in (string[])["1", "2", "3"])
         {
             var watches = cluster.Members.Select(member => member.Group.WatchRecord("kv", Key("a"))).ToList();

@@ -34,7 +34,7 @@ public sealed class RestartTests
     [Fact]
     public async Task A_follower_that_was_stopped_catches_up_from_the_log()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         var follower = cluster.Followers.First();
         await follower.StopAsync();
         for (var i = 0; i < 50; i++)
@@ -46,7 +46,7 @@ public sealed class RestartTests
     [Fact]
     public async Task A_follower_that_was_stopped_catches_up_from_a_snapshot_if_the_log_is_gone()
     {
-        await using var cluster = await TestCluster.StartAsync(3, FrequentSnapshots);
+        await using var cluster = await TestCluster.StartSteadyAsync(3, FrequentSnapshots);
         var follower = cluster.Followers.First();
         await follower.StopAsync();
         await WriteAndForgetLogAsync(cluster, entries: 250);

@@ -8,7 +8,7 @@ namespace Orleans.Replication.Recipes.Tests;
 
 /// <summary>The three silos that all tests share. The recipes must work where doubtful grain code is refused.</summary>
 public sealed class StrictSilos()
-    : TestSilos(3, silo => silo.Configure<RaftReplicationOptions>(options => options.StrictGrains = true));
+    : SteadySilos(silo => silo.Configure<RaftReplicationOptions>(options => options.StrictGrains = true));
 
 /// <summary>The grains of a test on the three silos that all tests share. Each test has keys of its own.</summary>
 internal static class RecipeSilos

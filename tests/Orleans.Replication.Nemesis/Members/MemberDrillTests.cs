@@ -5,22 +5,16 @@ using Orleans.Replication.Nemesis.Workloads;
 namespace Orleans.Replication.Nemesis.Members;
 
 /// <summary>The life of a cluster under load: it grows from one to five, and shrinks to three. On the way, every member is replaced.</summary>
-[Collection(MemberCollection.Name)]
+/// <remarks>It only reports the pauses of writes. The simulator's <c>Handovers</c> limit them.</remarks>
 public sealed class MemberDrillTests(ITestOutputHelper output)
 {
-    /// <summary>
-    /// What is promised is 3 s; what a run measured is in its JSON. A build machine with two cores, which run six silos and their clients, can delay an election by seconds without any
-    /// fault of the software. A change that holds up the writers by itself waits for a time-out, of which the shortest that a writer sees is 10 s: that is the bound.
-    /// </summary>
-    private static readonly TimeSpan PauseLimit = TimeSpan.FromSeconds(10);
-
     private readonly Random _random = new(NemesisSettings.Seed);
     private readonly PauseWatch _pauses = new();
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
-    public async Task A_cluster_grows_has_every_member_replaced_and_shrinks_without_losing_a_write_or_pausing()
+    public async Task A_cluster_grows_has_every_member_replaced_and_shrinks_without_losing_a_write()
     {
         output.WriteLine($"NEMESIS_SEED={NemesisSettings.Seed}");
         await using var cluster = new ChangingCluster();
@@ -51,7 +45,6 @@ public sealed class MemberDrillTests(ITestOutputHelper output)
         Assert.True(lost.Count == 0, $"{lost.Count} of {writes.AcknowledgedCount} acknowledged writes are lost, among them: {string.Join(", ", lost.Take(10))}");
         await increments.AssertAppliedExactlyOnceAsync(cluster.Silos, Cancelled);
         registers.AssertLinearizable();
-        Assert.True(_pauses.Longest < PauseLimit, $"No write was acknowledged for {_pauses.Longest} in '{_pauses.LongestPhase.Phase}' (NEMESIS_SEED={NemesisSettings.Seed}).");
     }
 
     private async Task GrowAsync(ChangingCluster cluster, Registers registers, int to)
@@ -103,11 +96,4 @@ public sealed class MemberDrillTests(ITestOutputHelper output)
         await Console.Out.WriteLineAsync(json);
         output.WriteLine(json);
     }
-}
-
-/// <summary>The drill limits the pauses of writes in real time, so no other drill runs beside it.</summary>
-[CollectionDefinition(Name, DisableParallelization = true)]
-public sealed class MemberCollection
-{
-    public const string Name = "members";
 }

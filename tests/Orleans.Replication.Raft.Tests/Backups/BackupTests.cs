@@ -9,7 +9,7 @@ public sealed class BackupTests
     {
         const int Writers = 4;
         using var folder = new BackupFolder();
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         var acknowledged = new int[Writers];
         using var enough = new CancellationTokenSource();
         var writing = Enumerable.Range(0, Writers).Select(WriteAsync).ToList();

@@ -41,6 +41,15 @@ internal sealed class TestCluster : IAsyncDisposable
         return cluster;
     }
 
+    /// <summary>For tests that are not about elections: starts a group that is <see cref="Patient"/> after its first one.</summary>
+    public static async Task<TestCluster> StartSteadyAsync(int members, Func<RaftGroupOptions, RaftGroupOptions>? configure = null)
+    {
+        var cluster = await StartAsync(members, configure);
+        await SteadyLeader.KeepAsync(cluster.Members.Select(member => member.Group));
+        await cluster.WaitForLeaderAsync();
+        return cluster;
+    }
+
     /// <summary>Lengthens the election timeouts of a running group, so that a pause of the process does not replace its leader.</summary>
     /// <remarks>Unlike <see cref="Patient"/>, this does not delay the first election. Followers may forget their leader for a moment.</remarks>
     public Task KeepLeaderAsync(params TestMember[] except) =>
@@ -125,7 +134,7 @@ internal sealed class TestCluster : IAsyncDisposable
         Directory.Delete(_folder, recursive: true);
     }
 
-    private async Task SetElectionTimeoutsAsync(TimeSpan min, TimeSpan max, TestMember[] except)
+    public async Task SetElectionTimeoutsAsync(TimeSpan min, TimeSpan max, params TestMember[] except)
     {
         var longer = await Leader.Group.ChangeSettingsAsync(
             now => now with { MinElectionTimeout = min, MaxElectionTimeout = max });

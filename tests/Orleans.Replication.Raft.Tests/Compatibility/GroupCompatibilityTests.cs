@@ -10,7 +10,7 @@ public sealed class GroupCompatibilityTests
     [Fact]
     public async Task Watches_on_a_follower_end_when_the_change_can_be_read()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         var (writer, watcher) = (cluster.Members[0], cluster.Members[1]);
         using IRecordWatch record = watcher.Group.WatchRecord("kv", "a"u8), table = watcher.Group.WatchTable("kv");
         var (recordChanged, tableChanged) = (record.WaitAsync().AsTask(), table.WaitAsync().AsTask());

@@ -112,7 +112,7 @@ public sealed class ReloadedTableTests
     [Fact]
     public async Task A_table_without_Load_is_reset_only_before_it_runs_a_command_on_stale_memory()
     {
-        await using var cluster = await TestCluster.StartAsync(3, options => options with { Tables = [.. options.Tables, new LazyTable()] });
+        await using var cluster = await TestCluster.StartSteadyAsync(3, options => options with { Tables = [.. options.Tables, new LazyTable()] });
         var total = 0;
         foreach (var member in cluster.Members.Concat(cluster.Members))
         {

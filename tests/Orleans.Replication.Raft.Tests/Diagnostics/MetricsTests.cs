@@ -55,7 +55,7 @@ public sealed class MetricsTests
     [Fact]
     public async Task Both_members_measure_the_transfer_of_a_snapshot()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         using var readings = new Readings();
         var behind = cluster.Followers.First();
         await behind.StopAsync();

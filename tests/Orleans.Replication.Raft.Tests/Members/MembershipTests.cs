@@ -40,7 +40,7 @@ public sealed class MembershipTests
     [Trait("Takes", "long")]
     public async Task A_learner_is_promoted_while_many_clients_write_all_the_time()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         await using var load = new WriteLoad(cluster, writers: 256);
         await load.SomeWritesAsync(2_000);
         for (var voters = 4; voters <= 5; voters++)

@@ -8,7 +8,7 @@ public sealed class BlockingCallerTests
     [Fact]
     public async Task A_caller_that_blocks_its_scheduler_does_not_stop_the_commands_of_the_member()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         var member = cluster.Followers.First();
         await member.Group.ProposeAsync(KeyValueTable.Put("warm", "up"));
         var grain = new ConcurrentExclusiveSchedulerPair().ExclusiveScheduler;

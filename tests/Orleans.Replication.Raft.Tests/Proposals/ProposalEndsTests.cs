@@ -53,13 +53,13 @@ public sealed class ProposalEndsTests
     [Fact]
     public async Task A_cancelled_call_returns_at_once()
     {
-        await using var cluster = new TestCluster(3);
+        await using var cluster = new TestCluster(3, options => options with { ProposalTimeout = TimeSpan.FromMinutes(5) });
         var alone = cluster.Members[0];
         await alone.StartAsync();
         using var given = new CancellationTokenSource();
         var proposal = alone.Group.ProposeAsync(KeyValueTable.Put("key", "value"), given.Token).AsTask();
         await given.CancelAsync();
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => proposal.WaitAsync(TimeSpan.FromSeconds(5)));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => Eventually.EndsAsync("the cancelled call", proposal));
 
         var never = alone.Group.ProposeAsync(KeyValueTable.Put("key", "value"), new CancellationToken(canceled: true)).AsTask();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => never);
@@ -68,14 +68,14 @@ public sealed class ProposalEndsTests
     [Fact]
     public async Task Stopping_a_member_ends_all_its_calls_including_those_that_wait_for_a_session()
     {
-        await using var cluster = new TestCluster(3);
+        await using var cluster = new TestCluster(3, options => options with { ProposalTimeout = TimeSpan.FromMinutes(5) });
         var alone = cluster.Members[0];
         await alone.StartAsync();
         var group = alone.Group;
         var waiting = Enumerable.Range(0, 50).Select(i => group.ProposeAsync(KeyValueTable.Put("key-" + i, "value")).AsTask()).ToList();
         await alone.StopAsync();
         foreach (var caller in waiting)
-            await Assert.ThrowsAsync<GroupUnavailableException>(() => caller.WaitAsync(TimeSpan.FromSeconds(5)));
+            await Assert.ThrowsAsync<GroupUnavailableException>(() => Eventually.EndsAsync("a waiting call", caller));
         await Assert.ThrowsAsync<GroupUnavailableException>(async () => await group.ProposeAsync(KeyValueTable.Put("late", "value")));
     }
 

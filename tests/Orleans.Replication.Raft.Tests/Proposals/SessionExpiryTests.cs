@@ -9,9 +9,7 @@ public sealed class SessionExpiryTests
     [Fact]
     public async Task Commands_of_an_expired_session_are_applied_once_in_a_new_session()
     {
-        await using var cluster = new TestCluster(3);
-        await Task.WhenAll(cluster.Members.Select(member => member.StartAsync()));
-        await cluster.WaitForLeaderAsync();
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         var (silent, busy) = (cluster.Followers.First(), cluster.Leader);
         await silent.Group.ProposeAsync(KeyValueTable.Add("n"));
 
@@ -22,8 +20,7 @@ public sealed class SessionExpiryTests
         await other.StartAsync();
         await other.Group.ProposeAsync(KeyValueTable.Put("other", "value"));
 
-        var results = await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => silent.Group.ProposeAsync(KeyValueTable.Add("n")).AsTask()))
-            .WaitAsync(TimeSpan.FromSeconds(8));
+        var results = await Task.WhenAll(Enumerable.Range(0, 20).Select(_ => silent.Group.ProposeAsync(KeyValueTable.Add("n")).AsTask()));
         Assert.Equal(
             Enumerable.Range(2, 20).Select(i => (long)i),
             results.Select(result => BinaryPrimitives.ReadInt64LittleEndian(result.Payload.Span)).Order());

@@ -80,7 +80,7 @@ public sealed class WrongClockTests
     [Fact]
     public async Task An_operator_can_set_a_wrong_time_back_and_sessions_still_expire()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         var group = cluster.Followers.First().Group;
         await group.ProposeAsync(KeyValueTable.Put("key", "before"));
         await group.SetTimeAsync(DateTimeOffset.UtcNow + TenYears);

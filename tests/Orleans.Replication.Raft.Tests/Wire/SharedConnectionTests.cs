@@ -16,7 +16,7 @@ public sealed class SharedConnectionTests
     [Trait("Takes", "long")]
     public async Task The_number_of_connections_does_not_depend_on_the_number_of_groups()
     {
-        await using var cluster = await TestCluster.StartAsync(3);
+        await using var cluster = await TestCluster.StartSteadyAsync(3);
         var groups = await Task.WhenAll(
             from number in Enumerable.Range(0, 8)
             from member in cluster.Members

@@ -5,7 +5,9 @@ using Orleans.Replication.Cluster.Discovery;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Moves;
 using Orleans.Replication.Cluster.Shards;
+using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Replication.Raft.Adapter;
 using Orleans.Replication.Raft.Engine;
 using Orleans.Replication.Raft.Log;
@@ -97,6 +99,14 @@ internal static class Breaks
             World: "SlowReads.Slow_reads_for_differences_overlap_on_followers"),
         new("a move holds no writes", typeof(MoveGates), nameof(MoveGates.FindReason), nameof(Nothing), World: "moves"),
         new("a move switches before the last changes", typeof(MoveRules), nameof(MoveRules.MaySwitch), nameof(True), World: "moves"),
+        .. Catalog.ScenarioNames.Where(name => name.StartsWith("Handovers.", StringComparison.Ordinal)).Select(name => new Break(
+            $"a successor waits for its timer, in {name}", typeof(Candidacy), nameof(Candidacy.StartElectionAsync), nameof(Done), name)),
+        .. Catalog.ScenarioNames.Where(name => name.StartsWith("IdleGroups.One", StringComparison.Ordinal)).Select(name => new Break(
+            $"shared heartbeats bind no voter, in {name}", typeof(EngineContext), nameof(EngineContext.MayVoteFor), nameof(True), name)),
+        new("a stopping silo waits for a majority", typeof(ShutdownLimit), "BeginAsync", nameof(Done),
+            World: "Restarts.The_last_silo_stops_without_waiting_for_a_majority"),
+        new("an earlier incarnation stays active", typeof(RaftMembershipTable), "IsEarlierIncarnation", nameof(False),
+            World: "Restarts.Silos_start_at_new_addresses_without_waiting_for_the_old_ones"),
     ];
 
     // Harmony finds its arguments by these names. A replacement that returns false skips the product's method.

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Net;
 using HarmonyLib;
+using Orleans.Replication.TestProcesses;
 
 namespace Orleans.Replication.Simulator;
 
@@ -35,8 +36,7 @@ internal static class OrleansHooks
         // Silo addresses are interned, also across seeds. A message is shorter if two of them share their IP address object.
         harmony.Patch(AccessTools.Constructor(typeof(SiloAddress), [typeof(IPEndPoint), typeof(int)]), new HarmonyMethod(Unshare));
 
-        // Each start of a silo forces a full garbage collection, which would take half of the simulator's time.
-        harmony.Patch(Find("Runtime.Catalog", "Runtime").GetConstructors().Single(), transpiler: new HarmonyMethod(WithoutCollection));
+        ForcedCollection.Remove();
     }
 
     /// <summary>Resets the static counters that would carry one seed into the next.</summary>
@@ -78,9 +78,4 @@ internal static class OrleansHooks
     private static void Unshare(ref IPEndPoint __0) => __0 = new(new IPAddress(__0.Address.GetAddressBytes()), __0.Port);
 
     private static bool Skip() => false;
-
-    private static IEnumerable<CodeInstruction> WithoutCollection(IEnumerable<CodeInstruction> code) => code.MethodReplacer(
-        AccessTools.Method(typeof(GC), nameof(GC.GetTotalMemory), [typeof(bool)]), ((Delegate)NoMemory).Method);
-
-    private static long NoMemory(bool _) => 0;
 }

@@ -1,3 +1,5 @@
+using Orleans.Replication.Raft.Tests.Cluster;
+
 namespace Orleans.Replication.Tests.Groups;
 
 /// <summary>
@@ -17,6 +19,7 @@ public sealed class GroupOfThree : IAsyncLifetime, IGroupFixture
     public async ValueTask InitializeAsync()
     {
         _group = await TestGroup.StartAsync(3);
+        await SteadyLeader.KeepAsync(_group.Members.Select(member => member.Group));
         var leader = await _group.WaitForLeaderAsync();
         _followers = [.. _group.Members.Where(member => member != leader)];
     }

@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Raft.Tests.Cluster;
 using Orleans.Runtime;
 using Orleans.TestingHost;
 
@@ -40,7 +41,7 @@ public class TestSilos : IAsyncLifetime
 
     internal TestSilo this[int silo] => new(_silos[silo].SiloHost);
 
-    public async ValueTask InitializeAsync()
+    public virtual async ValueTask InitializeAsync()
     {
         await _cluster.DeployAsync(TestContext.Current.CancellationToken);
         _silos = [.. _cluster.Silos];
@@ -88,5 +89,15 @@ public sealed class OneSilo() : TestSilos(1)
     internal TestSilo Silo => this[0];
 }
 
+/// <summary>Three silos that all keep running, for tests that are not about elections.</summary>
+public abstract class SteadySilos(Action<ISiloBuilder>? configure = null) : TestSilos(3, configure)
+{
+    public override async ValueTask InitializeAsync()
+    {
+        await base.InitializeAsync();
+        await SteadyLeader.KeepAsync(All.Select(silo => silo.Group));
+    }
+}
+
 /// <summary>Three silos, shared by the tests of a class.</summary>
-public sealed class ThreeSilos() : TestSilos(3);
+public sealed class ThreeSilos : SteadySilos;

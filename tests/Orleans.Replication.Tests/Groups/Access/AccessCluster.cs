@@ -23,7 +23,7 @@ public sealed class AccessCluster : IAsyncLifetime
     internal SiloCluster Silos => _silos!;
 
     /// <inheritdoc/>
-    public async ValueTask InitializeAsync() => _silos = await SiloCluster.CreateAsync(3, Serve);
+    public async ValueTask InitializeAsync() => _silos = await SiloCluster.CreateSteadyAsync(3, Serve);
 
     /// <inheritdoc/>
     public async ValueTask DisposeAsync()

@@ -8,7 +8,7 @@ public sealed class RunningCluster : IAsyncLifetime
     internal SiloCluster Cluster => _cluster!;
 
     /// <inheritdoc/>
-    public async ValueTask InitializeAsync() => _cluster = await SiloCluster.CreateAsync(3);
+    public async ValueTask InitializeAsync() => _cluster = await SiloCluster.CreateSteadyAsync(3);
 
     /// <inheritdoc/>
     public ValueTask DisposeAsync() => _cluster!.DisposeAsync();

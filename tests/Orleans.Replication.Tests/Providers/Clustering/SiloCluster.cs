@@ -4,6 +4,7 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Orleans.Configuration;
 using Orleans.Hosting;
+using Orleans.Replication.Raft.Tests.Cluster;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
 
@@ -33,6 +34,14 @@ internal sealed class SiloCluster : IAsyncDisposable
         await Task.WhenAll(Enumerable.Range(0, silos).Select(cluster.StartAsync));
         for (var silo = 0; silo < silos; silo++)
             await cluster.WaitUntilAllSeeAsync(cluster.Address(silo), SiloStatus.Active);
+        return cluster;
+    }
+
+    /// <summary>For tests that are not about elections.</summary>
+    public static async Task<SiloCluster> CreateSteadyAsync(int silos, Action<ISiloBuilder>? configure = null)
+    {
+        var cluster = await CreateAsync(silos, configure);
+        await SteadyLeader.KeepAsync(Enumerable.Range(0, silos).Select(silo => new TestSilo(cluster.Host(silo)).Group));
         return cluster;
     }
 

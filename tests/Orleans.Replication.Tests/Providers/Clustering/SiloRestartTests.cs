@@ -1,14 +1,12 @@
-using System.Diagnostics;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
-using Orleans.Hosting;
 using Orleans.Replication.Tests.Providers.Storage;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Tests.Providers.Clustering;
 
-/// <summary>Silos of a Raft cluster that stop and come back.</summary>
+/// <summary>Silos of a Raft cluster that stop and come back. The simulator's <c>Restarts</c> check how long that takes.</summary>
 [Trait("Takes", "long")]
 public sealed class SiloRestartTests
 {
@@ -37,20 +35,6 @@ public sealed class SiloRestartTests
     }
 
     [Fact]
-    public async Task Silos_that_stop_one_after_another_do_not_wait_for_a_lost_majority()
-    {
-        await using var cluster = await SiloCluster.CreateAsync(3, silo => silo.UseRaftGrainDirectoryAsDefault());
-        await Task.WhenAll(Enumerable.Range(0, 20).Select(i => cluster.Grains(2).GetGrain<IVaultGrain>($"{i}").SetAsync(i)));
-        await cluster.StopAsync(0);
-        await cluster.StopAsync(1);
-        var clock = Stopwatch.StartNew();
-        await cluster.StopAsync(2);
-
-        // The runtime alone would try for a minute to record each of two states of the last silo.
-        Assert.True(clock.Elapsed < TimeSpan.FromSeconds(45), $"The last silo took {clock.Elapsed} to stop.");
-    }
-
-    [Fact]
     public async Task All_silos_can_restart_on_the_same_endpoints()
     {
         await using var cluster = await SiloCluster.CreateAsync(3);
@@ -63,7 +47,7 @@ public sealed class SiloRestartTests
     }
 
     [Fact]
-    public async Task All_silos_can_restart_at_new_addresses_without_waiting_for_the_old_ones()
+    public async Task All_silos_can_restart_at_new_addresses()
     {
         await using var cluster = await SiloCluster.CreateAsync(3);
         await cluster.Grains(0).GetGrain<IVaultGrain>("1").SetAsync(1);
@@ -74,8 +58,7 @@ public sealed class SiloRestartTests
             cluster.Move(i);
         }
 
-        // The runtime would wait for 90 s, until it no longer expects an answer from the last silo's old address.
-        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StartAsync)).WaitAsync(TimeSpan.FromSeconds(45), TestContext.Current.CancellationToken);
+        await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.StartAsync));
         Assert.Equal(1, await cluster.Grains(1).GetGrain<IVaultGrain>("1").GetAsync());
     }
 
