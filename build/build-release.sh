@@ -27,15 +27,14 @@ if [ ! -e "$folder/built" ]; then
   (
     cd "$folder/source"
     rm -rf src/*.Nethermind # Not every package source has its library.
-    dotnet new sln --name Release --format slnx > /dev/null
-    dotnet sln Release.slnx add src/*/*.csproj samples/KeyValue/*.csproj tests/*.Nemesis.Silo/*.csproj > /dev/null
+    print_solution src/*/*.csproj samples/KeyValue/*.csproj tests/*.Nemesis.Silo/*.csproj > Release.slnx
     dotnet build Release.slnx "${options[@]}"
   ) >&2
   touch "$folder/built"
 fi
 if [[ $# -eq 2 && ! -e "$folder/packed" ]]; then
   (cd "$folder/source" &&
-    dotnet pack Release.slnx "${options[@]}" --no-restore --output "$folder/feed" -p:WarnOnPackingNonPackableProject=false) >&2
+    dotnet pack Release.slnx "${options[@]}" --no-build --output "$folder/feed" -p:WarnOnPackingNonPackableProject=false) >&2
   touch "$folder/packed"
 fi
 echo "$folder"

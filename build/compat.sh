@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Checks that programs of each release in build/releases.txt work with the packages of this checkout.
 #   build/compat.sh [COMMIT...]                 (default: all releases)
+#   build/compat.sh --short                     (as in .ci/run: needs a build in Release, and runs only the last samples)
 #   build/compat.sh --behaviours [OLD [NEW]]    (only step 3; default: the last release, and this checkout)
-# 1. Microsoft's ApiCompat compares the public API. build/compat/COMMIT.xml lists the accepted differences, each after
-#    a comment with its reason. Any other difference fails, and so does an entry that is no longer needed.
+# 1. Microsoft's ApiCompat compares the public API with build/compat/COMMIT.api.tar.gz. COMMIT.xml lists the accepted
+#    differences, each after a comment with its reason. Any other fails, and so does an entry that is no longer needed.
 # 2. The unchanged samples of the release are built against the packages. Bank and Consensus run to their end.
 # 3. For the last release, tests/Orleans.Replication.Behaviours is built against its packages and against these. Both
 #    must print the same. build/compat/COMMIT.behaviours lists the accepted differences, each with a quote of the changelog.
@@ -23,7 +24,7 @@ failed=0
 check() {
   local name="$1" start=$SECONDS
   shift
-  if ("$@") > "$work/output" 2>&1 < /dev/null; then
+  if timed "  $name" "$@" > "$work/output" 2>&1 < /dev/null; then
     passed=$((passed + 1))
     echo "ok      $name ($((SECONDS - start)) s)"
   else
@@ -46,9 +47,9 @@ packages_in() {
 }
 
 pack() {
-  dotnet new sln --name Packages --format slnx --output "$work" &&
-    find src -maxdepth 2 -name '*.csproj' ! -name '*.Nethermind.csproj' -exec dotnet sln "$work/Packages.slnx" add --in-root {} + &&
-    dotnet pack "$work/Packages.slnx" --configuration Release --verbosity quiet --output "$work/feed" &&
+  mkdir -p artifacts && cd artifacts || return
+  print_solution $(ls ../src/*/*.csproj | grep -v Nethermind) > Packages.slnx &&
+    dotnet pack Packages.slnx --configuration Release ${short:+--no-build} --verbosity quiet --output "$work/feed" &&
     dotnet tool restore
 }
 
@@ -64,16 +65,13 @@ link_cache() {
 
 # compare_api COMMIT
 compare_api() {
-  local folder id assembly left="" right="" suppressions="$root/build/compat/$1.xml"
-  folder="$(build/build-release.sh "$1")" || return
-  for id in $(cd "$folder/source/src" && grep -L '<IsPackable>false' ./*/*.csproj | cut -d / -f 2); do
+  local folder="$work/api-$1" id left="" right="" suppressions="$root/build/compat/$1.xml"
+  mkdir "$folder" && tar -xzf "build/compat/$1.api.tar.gz" -C "$folder" || return
+  for id in $(ls "$folder"); do
     packages_in "$work/feed" | grep "^$id " > /dev/null || { echo "The package $id no longer exists."; return 1; }
-    # The tool has no API, and its assembly has another name.
-    for assembly in "$folder/source/src/$id"/bin/Release/*/"$id.dll"; do
-      [ -e "$assembly" ] || continue
-      left="$left,$assembly"
-      right="$right,$root/${assembly#"$folder/source/"}"
-    done
+    [ -e "$folder/$id/$id.dll" ] || continue
+    left="$left,$folder/$id/$id.dll"
+    right="$right,$(ls "$root/src/$id"/bin/Release/*/"$id.dll")" || return
   done
   if [ ! -e "$suppressions" ]; then
     dotnet apicompat --left "${left#,}" --right "${right#,}" --enable-rule-cannot-change-parameter-name
@@ -99,16 +97,20 @@ print_reasons() {
     END { exit wrong }' "$1"
 }
 
-# build_against FEED PROJECT [OPTION...]: builds a copy of the repository in the current folder against the packages in FEED.
+# use_packages FEED FOLDER: lets the projects in a copy of the repository use the packages in FEED.
+use_packages() {
+  cp "$root/build/compat/Samples.targets" "$2/Directory.Build.targets"
+  {
+    echo "<Project><ItemGroup>"
+    packages_in "$1" | sed -E 's|(.*) (.*)|<Packed Include="\1" Version="[\2]" />|'
+    echo "</ItemGroup></Project>"
+  } > "$2/Packages.props"
+}
+
+# build_against FEED PROJECT [OPTION...]: builds such projects.
 build_against() {
   local feed="$1" id version restored
   shift
-  cp "$root/build/compat/Samples.targets" Directory.Build.targets
-  {
-    echo "<Project><ItemGroup>"
-    packages_in "$feed" | sed -E 's|(.*) (.*)|<Packed Include="\1" Version="[\2]" />|'
-    echo "</ItemGroup></Project>"
-  } > Packages.props
   # The SDK's own rules change with the SDK. Warnings of the compiler and of the packages are still errors.
   dotnet build "$@" --configuration Release --verbosity quiet -p:EnableNETAnalyzers=false \
     -p:EnforceCodeStyleInBuild=false -p:RestorePackagesPath="$work/cache" -p:RestoreAdditionalProjectSources="$feed" || return
@@ -119,13 +121,16 @@ build_against() {
   done < <(packages_in "$feed")
 }
 
-# build_samples COMMIT
+# build_samples COMMIT...: one build for all, because its start costs more than a sample. The path in an error names the release.
 build_samples() {
-  local folder="$work/$1"
-  mkdir "$folder" && git archive "$1" | tar -x -C "$folder" && cd "$folder" || return
-  rm -rf src tests samples/Nethermind ./*.slnx
-  dotnet new sln --name Samples --format slnx || return
-  find samples -name '*.csproj' -exec dotnet sln Samples.slnx add --in-root {} + || return
+  local commit
+  for commit in "$@"; do
+    mkdir "$work/$commit" && git archive "$commit" | tar -x -C "$work/$commit" || return
+    rm -rf "$work/$commit"/{src,tests,samples/Nethermind}
+    use_packages "$work/feed" "$work/$commit" || return
+  done
+  cp global.json "$work" && cd "$work" || return
+  print_solution $(find "${@/%//samples}" -name '*.csproj') > Samples.slnx
   build_against "$work/feed" Samples.slnx
 }
 
@@ -136,9 +141,9 @@ run_behaviours() {
     release="$(build/build-release.sh "$1" --pack)" || return
     feed="$release/feed" sources="$release/source"
   fi
-  mkdir "$copy" && tar -c --exclude bin --exclude obj global.json Directory.*.props build/Tests.props "tests/$name" |
+  mkdir "$copy" && tar -c --exclude bin --exclude obj global.json Directory.*.props build/Tests.props tests/Shared "tests/$name" |
     tar -x -C "$copy" && cd "$copy" || return
-  build_against "$feed" "tests/$name" -p:Baseline="$2" || return
+  use_packages "$feed" . && build_against "$feed" "tests/$name" -p:Baseline="$2" || return
   # The exit code 1 means that a behaviour has failed, and the comparison reports that. A release has rare faults that can
   # no longer be corrected, so it gets a second run. The checkout does not.
   for _ in 1 2; do
@@ -190,6 +195,8 @@ run_sample() {
 commits=($(sed -E '/^(#|$)/d; s/ .*//' build/releases.txt))
 last="${commits[${#commits[@]} - 1]}"
 only_behaviours=no
+short=
+[ "$*" != --short ] || { short=yes; shift; }
 if [ "${1:-}" = --behaviours ]; then
   only_behaviours=yes
   shift
@@ -214,24 +221,18 @@ if [ "$only_behaviours" = yes ]; then
   finish
 fi
 
-# The samples mostly wait, so the releases are built meanwhile. compare_api repeats a failed build, and shows its errors.
-for commit in "${commits[@]}"; do
-  build/build-release.sh "$commit"
-done > /dev/null 2>&1 &
-
-for commit in "${commits[@]}"; do
-  if git cat-file -e "$commit:samples/Nethermind" 2> /dev/null; then
-    echo "skipped $commit: samples/Nethermind, because not every package source has Nethermind.Libp2p"
-  fi
-  check "$commit: the samples build" build_samples "$commit" || continue
-  for sample in Bank Consensus; do
-    check "$commit: $sample runs to its end" run_sample "$commit" "$sample"
-  done
-done
-
-wait
 for commit in "${commits[@]}"; do
   check "$commit: public API" compare_api "$commit" && sed -n '/^        /p' "$work/output"
 done
+
+echo "skipped samples/Nethermind, because not every package source has Nethermind.Libp2p"
+if check "${commits[*]}: the samples build" build_samples "${commits[@]}"; then
+  for commit in "${commits[@]}"; do
+    [[ -z "$short" || "$commit" == "$last" ]] || continue
+    for sample in Bank Consensus; do
+      check "$commit: $sample runs to its end" run_sample "$commit" "$sample"
+    done
+  done
+fi
 [[ " ${commits[*]} " != *" $last "* ]] || check_behaviours "$last" checkout
 finish

@@ -1,4 +1,4 @@
-# Settings of the scripts that build and test. They read this file with "source". Benchmarks never do.
+# Settings and functions of the scripts that build and test. They read this file with "source". Benchmarks never do.
 
 # The scripts read the output of the SDK, so it has to be English.
 export DOTNET_CLI_UI_LANGUAGE=en DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
@@ -14,3 +14,16 @@ export CreateHardLinksForCopyLocalIfPossible=true
 # build/install-tools.sh puts the server for the test of backups in S3 here, and Azurite into build/azurite.
 seaweed="${XDG_CACHE_HOME:-$HOME/.cache}/orleans-replication/seaweedfs"
 export PATH="$PATH:$seaweed/bin:$PWD/build/azurite/node_modules/.bin"
+
+# print_solution PROJECT...: prints a .slnx file. Each project has a folder of its own, so two may have the same name.
+print_solution() {
+  printf '%s\n' "$@" | awk 'BEGIN { print "<Solution>" } END { print "</Solution>" }
+    { print "<Folder Name=\"/" NR "/\"><Project Path=\"" $0 "\" /></Folder>" }'
+}
+
+# timed NAME COMMAND...: runs the command, and adds a line with its duration and its processor time to the file $DURATIONS.
+timed() (
+  TIMEFORMAT="%0R %0U %0S $1"
+  shift
+  { time "$@" 2>&3 3>&-; } 3>&2 2>> "${DURATIONS:-/dev/null}"
+)

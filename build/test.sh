@@ -68,7 +68,7 @@ run() {
   shift
   [ "$all" = no ] || set -- "$@" --filter-not-trait "Takes=$left_out"
   # A run in which no test ends for ten minutes is stopped, and names the tests that did not end.
-  dotnet test --test-modules "tests/$name/bin/$configuration/net10.0/$name.dll" --no-ansi --no-progress "$@" \
+  timed "  $name" dotnet test --test-modules "tests/$name/bin/$configuration/net10.0/$name.dll" --no-ansi --no-progress "$@" \
     --hangdump --hangdump-type None --hangdump-timeout 10m --results-directory "$logs/$name.results" > "$logs/$name" 2>&1 || status=$?
   echo "$status" > "$logs/$name.status"
   printf '\n== %s\n%s\n' "$name" "$(cat "$logs/$name")"
@@ -78,7 +78,8 @@ run() {
 simulate() {
   local log="$logs/Orleans.Replication.Simulator" status=0 options=(--scenarios --keep-going --workers 1)
   [ "$all" = yes ] || options+=(--only DeposedLeaders)
-  nice -n 19 dotnet "tests/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
+  timed "  scenarios of the simulator (background)" \
+    nice -n 19 dotnet "tests/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
     "${options[@]}" > "$log.output" 2>&1 || status=$?
   printf '\n== Orleans.Replication.Simulator\n%s\n' "$(cat "$log.output")"
   if [ "$status" -eq 3 ]; then
@@ -100,6 +101,10 @@ wait_for_a_turn() {
 
 # Load cannot change the result of a scenario. So they use the processor time that the tests leave.
 simulate &
+if [ "$all" = yes ]; then
+  timed "  precompiling" build/precompile.sh {src,samples,tests}/{*,*/*}/bin/"$configuration"/net10.0 ||
+    echo "Not all libraries are precompiled, so the tests take longer."
+fi
 (
   for name in "${projects[@]}"; do
     wait_for_a_turn

@@ -36,6 +36,11 @@ jobs:
       - run: .ci/run
       - if: github.event_name == 'schedule'
         run: build/test.sh --all --no-build
+      # Runs the samples of the older releases too.
+      - if: github.event_name == 'schedule'
+        run: build/compat.sh
+      - if: github.event_name == 'schedule'
+        run: dotnet format style Orleans.Replication.slnx --no-restore --verify-no-changes --diagnostics IDE0003 IDE0049
 
   # Needs "GitHub Actions" as the source of the repository's Pages.
   publish-site:
