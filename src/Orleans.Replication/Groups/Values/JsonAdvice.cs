@@ -28,6 +28,9 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
     public void KeepsInitialItems(JsonMember member) => Log(
         member.Declared, "gets its initial items again at each read. Start it empty, and add them when you create the state.");
 
+    public void CannotCreate(JsonMember member) => Log(
+        member.Declared, "is not read, because JSON cannot create its object. Give the class a [JsonConstructor] or a [JsonConverter].");
+
     /// <summary>Without a setter and without an [Id], the member is probably a constant.</summary>
     public void IsNotRead(JsonMember member)
     {
@@ -43,13 +46,12 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
     }
 
     /// <summary>Finds the members that need no initial value to get lost.</summary>
-    public void FindUnstored(JsonObjectContract contract)
+    public void FindUnstored(JsonObjectContract contract, object? blank)
     {
         var written = JsonMember.Of(contract).ToList();
         foreach (var member in written.Where(member => member.HoldsValue))
         {
-            if (member is { Property.Writable: true, IsParameter: false, Declared: PropertyInfo { SetMethod.IsPublic: false } }
-                && !member.Property.HasMemberAttribute)
+            if (member.HasPrivateSetter)
                 NeedsContracts(member, "");
             if (member is { Property.Converter: null, Type.Name: "Stack`1" or "ConcurrentStack`1" or "ImmutableStack`1" })
                 Log(member.Declared, "is read in reverse order. Use a list.");
@@ -59,7 +61,13 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
             .ToHashSet(StringComparer.OrdinalIgnoreCase);
         foreach (var (_, _, stored) in StoredMembers.Of(contract.CreatedType)?.All ?? [])
         {
-            if (!names.Contains(MemberNote.Plain(stored.Name)) && !stored.IsDefined(typeof(JsonIgnoreAttribute)))
+            if (names.Contains(MemberNote.Plain(stored.Name)) || stored.IsDefined(typeof(JsonIgnoreAttribute)))
+                continue;
+
+            // JSON fills a private list through a getter that returns it.
+            var held = blank is null || JsonMember.UsesParameters(contract) ? null : (stored as FieldInfo)?.GetValue(blank);
+            if (held is null or string or Array or ValueType
+                || !written.Exists(getter => getter.Type.IsInstanceOfType(held) && ReferenceEquals(getter.ValueIn(blank), held)))
                 Log(stored, "has an [Id], but is not stored. Give it [JsonProperty], or mark it [JsonIgnore].");
         }
     }

@@ -22,11 +22,13 @@ internal sealed class JsonContracts : DefaultContractResolver
     private readonly ConcurrentDictionary<Type, JsonContract> _contracts = [];
     private readonly JsonSerializerSettings _given;
     private readonly InitialValues _initial;
-    private readonly JsonAdvice _advice;
     private Tuple<Delegate, IContractResolver?>? _defaults;
 
-    private JsonContracts(JsonSerializerSettings given, JsonAdvice advice) =>
-        (_given, _advice, _initial) = (given, advice, new(given, base.ResolveContract, advice));
+    private JsonContracts(JsonSerializerSettings given, JsonAdvice advice)
+    {
+        var probe = new JsonProbe(given, base.ResolveContract);
+        (_given, _initial) = (given, new(given, probe, new(probe, advice), advice));
+    }
 
     /// <summary>Returns a copy of Orleans' JSON serializer with these contracts. Returns any other one as it is.</summary>
     public static IGrainStorageSerializer AddTo(IGrainStorageSerializer serializer, InternalParts parts, JsonAdvice advice)
@@ -96,6 +98,15 @@ internal sealed class JsonContracts : DefaultContractResolver
         return contract;
     }
 
+    /// <summary>A dictionary without an empty constructor, such as an immutable one, cannot be read with an <c>$id</c>.</summary>
+    protected override JsonDictionaryContract CreateDictionaryContract(Type objectType)
+    {
+        var contract = base.CreateDictionaryContract(objectType);
+        if (contract.DefaultCreator is null)
+            contract.OnSerializingCallbacks.Add(static (_, _) => JsonWatch.Suspect());
+        return contract;
+    }
+
     /// <summary>A reader can take these keys for its own metadata.</summary>
     protected override string ResolveDictionaryKey(string dictionaryKey)
     {
@@ -115,13 +126,7 @@ internal sealed class JsonContracts : DefaultContractResolver
 
     private JsonContract Prepare(Type type)
     {
-        var contract = base.ResolveContract(type);
-        if (_initial.AsClass(contract) is { } members)
-        {
-            _initial.Mark(members);
-            _advice.FindUnstored(members);
-        }
-
-        return contract;
+        _initial.Mark(type);
+        return base.ResolveContract(type);
     }
 }

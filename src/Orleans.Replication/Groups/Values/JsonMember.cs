@@ -21,6 +21,10 @@ internal sealed record JsonMember(JsonObjectContract Owner, JsonProperty Propert
     /// <summary>False for a getter that computes its value.</summary>
     public bool HoldsValue => IsPlain || IsParameter || Declared is PropertyInfo { SetMethod: not null };
 
+    /// <summary>True if it is only read because it has an [Id].</summary>
+    public bool HasPrivateSetter => Property is { Writable: true, HasMemberAttribute: false } && !IsParameter
+        && Declared is PropertyInfo { SetMethod.IsPublic: false };
+
     public bool MayBeNull => (Declared is PropertyInfo property
         ? new NullabilityInfoContext().Create(property)
         : new NullabilityInfoContext().Create((FieldInfo)Declared)).ReadState != NullabilityState.NotNull;
@@ -38,4 +42,7 @@ internal sealed record JsonMember(JsonObjectContract Owner, JsonProperty Propert
     public static bool IsOfApplication(Type type) =>
         type.Namespace?.Split('.')[0] is not (nameof(System) or nameof(Orleans))
         || type.Assembly.GetCustomAttribute<AssemblyCompanyAttribute>()?.Company.Split(' ')[0] != nameof(Microsoft);
+
+    /// <returns>Null also if the getter throws.</returns>
+    public object? ValueIn(object? owner) => owner is null ? null : JsonProbe.Try(() => Property.ValueProvider!.GetValue(owner));
 }

@@ -63,6 +63,26 @@ public sealed class JsonContractsTests : IDisposable
     }
 
     [Fact]
+    public void Singletons_are_not_changed_and_an_unchanged_one_keeps_its_identity()
+    {
+        var changed = ReadBack(new Customer { Points = 20, Bought = Tier.Gold, Status = Status.Paid });
+
+        Assert.Equal(("gold", "basic", "open"), (changed.Bought.Name, Tier.Basic.Name, Status.Open.Name));
+        Assert.Same(Tier.Basic, ReadBack(new Customer()).Bought);
+        Assert.Single(_log.Of(LogLevel.Warning, "Customer.Status is not read"));
+    }
+
+    [Fact]
+    public void What_a_class_derives_behind_a_private_setter_still_works()
+    {
+        var read = Ours.Deserialize<Customer>(_stock.Serialize(new Customer { Points = 1, Items = { 1 } }))!;
+        read.Items.Add(2);
+
+        Assert.Same(Status.Paid, read.Derived);
+        Assert.Equal([1, 2], read.View);
+    }
+
+    [Fact]
     public void Other_classes_keep_their_bytes_and_their_comparers()
     {
         var plain = new Plain { Link = new(null, default), Names = { "a" }, Lines = null! };
@@ -78,8 +98,9 @@ public sealed class JsonContractsTests : IDisposable
         ReadBack(ReadBack(new Remaining { Address = null }));
 
         Assert.All(
-            (string[])["Hidden", "Set", "Map", "Fixed", "Address", "Undo", "Created", "Inner"],
+            (string[])["Hidden", "Set", "Map", "Fixed", "Address", "Undo", "Created"],
             name => Assert.Single(_log.Of(LogLevel.Warning, $"Remaining.{name} ")));
+        Assert.Contains("Enclosed.Inner", Assert.Single(_log.Of(LogLevel.Warning, "Enclosed")), StringComparison.Ordinal);
     }
 
     [Fact]
@@ -199,17 +220,16 @@ public sealed class JsonContractsTests : IDisposable
 
         public List<int> Lines { get; set; } = [];
 
+        public ImmutableList<int> Started { get; set; } = [1];
+
         public ImmutableArray<int> Frozen { get; set; } = [];
 
         public HashSet<string> Names { get; } = new(StringComparer.OrdinalIgnoreCase);
     }
 
-    [GenerateSerializer]
     internal sealed class Remaining
     {
-#pragma warning disable ORLEANS0004 // The missing id is the subject of the test.
         public int Hidden { get; private set; }
-#pragma warning restore ORLEANS0004
 
         [Id(0)] public HashSet<int> Set { get; set; } = [1];
 
@@ -223,7 +243,56 @@ public sealed class JsonContractsTests : IDisposable
 
         [Id(5)] public Guid Created { get; } = Guid.NewGuid();
 
-        [Id(6)] internal int Inner { get; set; }
+        public Enclosed Enclosed { get; set; } = new();
+    }
+
+    [GenerateSerializer]
+    internal sealed class Enclosed
+    {
+        [Id(1)] private readonly List<int> _items = [];
+
+        public IReadOnlyList<int> Items => _items;
+
+        [Id(0)] internal int Inner { get; set; }
+    }
+
+    internal sealed class Tier(string name)
+    {
+        public static Tier Basic { get; } = new("basic");
+
+        public static Tier Gold { get; } = new("gold");
+
+        [Id(0)] public string Name { get; private set; } = name;
+    }
+
+    internal sealed class Status
+    {
+        private Status(string name) => Name = name;
+
+        public static Status Open { get; } = new("open");
+
+        public static Status Paid { get; } = new("paid");
+
+        [Id(0)] public string Name { get; private set; }
+    }
+
+    internal sealed class Customer
+    {
+        public Customer() => View = Items.AsReadOnly();
+
+        public Tier Earned => Points > 10 ? Tier.Gold : Tier.Basic;
+
+        public Tier Bought { get; set; } = Tier.Basic;
+
+        public Status Status { get; set; } = Status.Open;
+
+        [Id(0)] public Status? Derived { get; private set; }
+
+        public int Points { get; set => (field, Derived) = (value, Status.Paid); }
+
+        public List<int> Items { get; } = [];
+
+        [Id(1)] public IReadOnlyList<int> View { get; private set; }
     }
 
     internal sealed class Validated

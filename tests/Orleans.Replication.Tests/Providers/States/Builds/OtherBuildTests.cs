@@ -70,7 +70,8 @@ public sealed class OtherBuildTests
     {
         var state = new Rollout(typeof(Tally), typeof(ExactTally), isStrict: false).State<int>();
 
-        var error = await Assert.ThrowsAsync<OperationNotYetAvailableException>(state.ApplyAsync(new Tally(), Cancelled).AsTask);
+        var error = await Assert.ThrowsAsync<OperationNotYetAvailableException>(
+            async () => await state.ApplyAsync(new Tally(), Cancelled));
 
         Assert.Contains(" Item", error.Message, StringComparison.Ordinal);
         Assert.DoesNotContain("hash", error.Message, StringComparison.Ordinal);
