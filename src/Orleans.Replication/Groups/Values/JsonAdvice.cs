@@ -17,7 +17,7 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.Grains);
 
     /// <summary>It grows only with the members of the program.</summary>
-    private readonly ConcurrentDictionary<(Type Owner, string Member, string Problem), bool> _logged = [];
+    private readonly ConcurrentDictionary<(Type Owner, string Member, string? Topic), bool> _logged = [];
 
     /// <summary>True while states move to another provider, which will read them without the <see cref="JsonContracts"/>.</summary>
     public bool IsMovingOut { get; init; }
@@ -41,8 +41,9 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
     /// <param name="settings">What <see cref="JsonPropertyAttribute"/> needs to have the same effect.</param>
     public void NeedsContracts(JsonMember member, string settings)
     {
+        var problem = $"can be misread after the migration out. Before you switch, give it [JsonProperty({settings})].";
         if (IsMovingOut)
-            Log(member.Declared, $"can be misread after the migration out. Before you switch, give it [JsonProperty({settings})].");
+            Log(member.Declared, problem, topic: settings);
     }
 
     /// <summary>Finds the members that need no initial value to get lost.</summary>
@@ -74,13 +75,14 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
 
     public void OwnResolver(Type resolver)
     {
-        if (_logged.TryAdd((resolver, "", ""), true))
+        if (_logged.TryAdd((resolver, "", null), true))
             LogOwnResolver(resolver);
     }
 
-    private void Log(MemberInfo member, string problem)
+    /// <param name="topic">A member gets one warning for each topic.</param>
+    private void Log(MemberInfo member, string problem, string? topic = null)
     {
-        if (_logged.TryAdd((member.DeclaringType!, member.Name, problem), true))
+        if (_logged.TryAdd((member.DeclaringType!, member.Name, topic), true))
             LogMember(member.DeclaringType!, member.Name, problem);
     }
 
