@@ -80,7 +80,7 @@ internal sealed class JsonContracts : DefaultContractResolver
         if (!JsonMember.IsOfApplication(member.DeclaringType!))
             return property;
         property.Writable |= member is PropertyInfo { SetMethod: not null } && member.IsDefined(typeof(IdAttribute));
-        if (Type.GetTypeCode(property.PropertyType) == TypeCode.Object)
+        if (property.PropertyType is ({ IsValueType: false } or { IsGenericType: true }) and var type && type != typeof(string))
         {
             var isWanted = property.ShouldSerialize;
             property.ShouldSerialize = owner => JsonWatch.MayGoDeeper() && isWanted?.Invoke(owner) != false;
