@@ -32,7 +32,9 @@ internal static class StorageSerializers
         if (serializer?.GetType() != typeof(JsonGrainStorageSerializer))
             return null;
         parts.Require("A provider that stores JSON", Json, Settings);
-        return (JsonSerializerSettings?)parts.Find(Settings)!.GetValue(parts.Find(Json)!.GetValue(serializer));
+        return parts.Find(Json)!.GetValue(serializer) is { } json
+            ? (JsonSerializerSettings?)parts.Find(Settings)!.GetValue(json)
+            : null;
     }
 
     /// <summary>Finds a field by its type, so that a later Orleans may rename it.</summary>
