@@ -84,11 +84,17 @@ public sealed class GroupTransaction
         return this;
     }
 
-    /// <summary>Adds a step that runs an operation on the state. An exception rejects the whole transaction, but a result of false does not.</summary>
+    /// <summary>
+    /// Adds a step that runs an operation on the state.
+    /// An exception rejects the whole transaction, but a result of false does not.
+    /// </summary>
     public GroupTransaction Apply<TState, TResult>(StateReference<TState> state, IReplicatedOperation<TState, TResult> operation) =>
         Apply(state, operation, out _);
 
-    /// <summary>Adds a step that runs an operation on the state. An exception rejects the whole transaction, but a result of false does not.</summary>
+    /// <summary>
+    /// Adds a step that runs an operation on the state.
+    /// An exception rejects the whole transaction, but a result of false does not.
+    /// </summary>
     /// <param name="state">The state.</param>
     /// <param name="operation">The operation.</param>
     /// <param name="step">Identifies the operation's result for <see cref="TransactionResult.ResultOf"/>.</param>
@@ -164,12 +170,18 @@ public sealed class GroupTransaction
         return this;
     }
 
-    /// <summary>Adds a step that runs an operation on a dictionary. An exception rejects the whole transaction, but a result of false does not.</summary>
+    /// <summary>
+    /// Adds a step that runs an operation on a dictionary.
+    /// An exception rejects the whole transaction, but a result of false does not.
+    /// </summary>
     public GroupTransaction Apply<TKey, TValue, TResult>(
         DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation) =>
         Apply(dictionary, operation, out _);
 
-    /// <summary>Adds a step that runs an operation on a dictionary. An exception rejects the whole transaction, but a result of false does not.</summary>
+    /// <summary>
+    /// Adds a step that runs an operation on a dictionary.
+    /// An exception rejects the whole transaction, but a result of false does not.
+    /// </summary>
     /// <param name="step">Identifies the operation's result for <see cref="TransactionResult.ResultOf"/>.</param>
     public GroupTransaction Apply<TKey, TValue, TResult>(
         DictionaryReference<TKey, TValue> dictionary, IDictionaryOperation<TKey, TValue, TResult> operation, out TransactionStep<TResult> step)

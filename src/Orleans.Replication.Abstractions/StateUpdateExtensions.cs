@@ -118,7 +118,8 @@ public static class StateUpdateExtensions
         async Task<TState> AttemptAsync(TState before) => (last = await update(before).ConfigureAwait(false)).State;
     }
 
-    /// <inheritdoc cref="UpdateWithResultAsync{TState, TResult}(IReplicatedState{TState}, Func{TState, Task{ValueTuple{TState, TResult}}}, TimeSpan?, CancellationToken)"/>
+    /// <inheritdoc cref="UpdateWithResultAsync{TState, TResult}(IReplicatedState{TState},
+    /// Func{TState, Task{ValueTuple{TState, TResult}}}, TimeSpan?, CancellationToken)"/>
     public static ValueTask<TResult> UpdateWithResultAsync<TState, TResult>(
         this IReplicatedState<TState> state,
         Func<TState, (TState State, TResult Result)> update,

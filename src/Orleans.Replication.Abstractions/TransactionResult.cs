@@ -15,7 +15,10 @@ public sealed class TransactionResult
         Conflicts = conflicts;
     }
 
-    /// <summary>True when the transaction was committed. Otherwise nothing was changed: a condition did not hold, or a step has cancelled it.</summary>
+    /// <summary>
+    /// True when the transaction was committed.
+    /// Otherwise nothing was changed: a condition did not hold, or a step has cancelled it.
+    /// </summary>
     public bool Committed => Conflicts.Count == 0 && CancelledBy is null;
 
     /// <summary>
@@ -68,7 +71,8 @@ public sealed class TransactionResult
     private InvalidOperationException NotCommitted() => new(CancelledBy is { } step
         ? $"The transaction was not committed, so it has no results: an operation on state '{step.StateName}' of {step.Grain} "
             + $"returned false. Check {nameof(Committed)} first."
-        : $"The transaction was not committed, so it has no results: state '{Conflicts[0].StateName}' of {Conflicts[0].Grain} had version {Conflicts[0].ActualVersion}"
+        : $"The transaction was not committed, so it has no results: state '{Conflicts[0].StateName}' of {Conflicts[0].Grain} "
+        + $"had version {Conflicts[0].ActualVersion}"
         + $"{(Conflicts[0].ExpectedVersion is { } expected ? $", and {expected} was required" : ", and was required to exist")}. Check {nameof(Committed)} first.");
 }
 

@@ -237,7 +237,8 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
         if (bytes.Length > _maxEventBytes)
         {
             throw new ArgumentException(
-                $"The event has {bytes.Length} bytes; the maximum is {_maxEventBytes}. Raise smaller events, or increase RaftReplicationOptions.MaxCommandBytes.",
+                $"The event has {bytes.Length} bytes; the maximum is {_maxEventBytes}. "
+                + "Raise smaller events, or increase RaftReplicationOptions.MaxCommandBytes.",
                 nameof(entry));
         }
 
