@@ -229,7 +229,7 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
     }
 
     [Fact]
-    public async Task A_bug_in_an_operation_is_logged_once_with_its_stack_and_a_refusal_only_for_debugging()
+    public async Task A_bug_in_an_operation_is_logged_with_its_stack_and_a_refusal_only_for_debugging()
     {
         var group = lenient.Services(0).GetRequiredService<IReplicationGroup>();
         var hits = group.GetState(new StateReference<Hits>(GrainId.Create("no class", _key), "hits"));
@@ -245,8 +245,10 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
 
         var warnings =
             lenient.Log.Of(LogLevel.Warning, _key).Where(text => text.Contains(nameof(LengthOf), StringComparison.Ordinal));
+
+        // On a slow machine, a bug is logged again after ten seconds, with another stack. OperationFaultsTests has that limit.
         Assert.Collection(
-            warnings.Distinct(),
+            warnings.DistinctBy(text => text[..text.IndexOf(" has thrown", StringComparison.Ordinal)]),
             text => Assert.Contains("Hits.Redeem on state 'hits'", text, StringComparison.Ordinal),
             text => Assert.Contains(nameof(Buggy), text, StringComparison.Ordinal));
         Assert.Contains(lenient.Log.Of(LogLevel.Debug, _key), text => text.Contains("Hits.Redeem", StringComparison.Ordinal));

@@ -18,8 +18,9 @@ internal sealed partial class OperationFaults(ILogger logger, TimeProvider time)
     private static readonly TimeSpan Interval = TimeSpan.FromSeconds(10);
 
     private readonly Lock _lock = new();
-    private readonly HashSet<(LogLevel Level, string Operation, Type Error)> _logged = [];
-    private long _began = time.GetTimestamp();
+
+    /// <summary>When each entry was logged. It is not logged again for one <see cref="Interval"/>.</summary>
+    private readonly Dictionary<(LogLevel Level, string Operation, Type Error), long> _logged = [];
 
     /// <summary>Does not throw.</summary>
     /// <param name="operation">Its name.</param>
@@ -54,13 +55,10 @@ internal sealed partial class OperationFaults(ILogger logger, TimeProvider time)
     {
         lock (_lock)
         {
-            if (time.GetElapsedTime(_began) >= Interval)
-            {
-                _logged.Clear();
-                _began = time.GetTimestamp();
-            }
-
-            return _logged.Count(one => one.Level == level) < MaxEntries && _logged.Add((level, operation, error));
+            foreach (var (entry, _) in _logged.Where(one => time.GetElapsedTime(one.Value) >= Interval))
+                _logged.Remove(entry);
+            return _logged.Count(one => one.Key.Level == level) < MaxEntries
+                && _logged.TryAdd((level, operation, error), time.GetTimestamp());
         }
     }
 
