@@ -144,7 +144,8 @@ internal sealed class ConvertedState<TState, TKey, TValue>(
                 return 0;
         }
 
-        // An empty state that was loaded replaces the items too. Without a state, the items may have been loaded alone.
+        // If an import has stored an empty state, the former items must go too, so clear them.
+        // If no state exists (version 0), keep the items: an import may have stored only them.
         var marking = state.Phase == ConversionPhase.Whole && version > 0 ? At(version).Clear(Items.Reference) : At(version);
         var marked = await group.TransactAsync(marking.Write(whole.Reference, new TState().In(ConversionPhase.Converted)));
         return marked.Committed ? marked.Version : 0;

@@ -106,8 +106,9 @@ internal interface IGroupClient
     /// <param name="state">The state (<see cref="StateKey"/>).</param>
     /// <param name="consistency">How up to date the record must be.</param>
     /// <param name="maxStaleness">
-    /// Maximum age of the replica's data, or null. A replica that is older fails a <see cref="ReadConsistency.Stale"/>
-    /// read. A <see cref="ReadConsistency.Linearizable"/> one then asks the leader, and otherwise does not.
+    /// Maximum age of the replica's data, or null. Within this age, the replica answers without the leader.
+    /// Beyond it, a <see cref="ReadConsistency.Stale"/> read fails, and a <see cref="ReadConsistency.Linearizable"/>
+    /// read asks the leader.
     /// </param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
     /// <returns>The record; version 0 when it does not exist.</returns>

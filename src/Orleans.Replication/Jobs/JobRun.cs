@@ -49,7 +49,7 @@ internal sealed partial class JobRun(LedGroup led, string subject, TimeProvider 
     /// <remarks>A job that never ends, such as the clock of an expiry, recovers by failing no more.</remarks>
     private Failure? Current => _failure is { } failure && time.GetElapsedTime(failure.Last) < 2 * Patience ? failure : null;
 
-    /// <summary>True for the errors of a group or another store that may pass.</summary>
+    /// <summary>True for errors of a group or another store that can be transient.</summary>
     public static bool MayPass(Exception error) =>
         error is RaftException or ReplicationException or LoadRejectedException or RpcException
             or IOException or ObjectDisposedException;

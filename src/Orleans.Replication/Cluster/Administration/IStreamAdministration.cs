@@ -2,7 +2,10 @@ using Orleans.Replication.Cluster.Messages;
 
 namespace Orleans.Replication.Cluster.Administration;
 
-/// <summary>What operators see and change of the stream providers, which are a higher layer. Missing on a silo without one.</summary>
+/// <summary>
+/// The operators' commands for streams. The stream providers, which are a higher layer, implement it. It is not
+/// registered on a silo without such a provider.
+/// </summary>
 internal interface IStreamAdministration
 {
     /// <summary>Asks all silos, with a short time limit, and joins their answers. Needs no majority.</summary>

@@ -21,7 +21,7 @@ internal sealed partial class ExpiryKeeper(
     private static readonly TimeSpan MinTick = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan MaxTick = TimeSpan.FromMinutes(1);
 
-    /// <summary>How soon a longer period of another silo ends a tick.</summary>
+    /// <summary>How often a tick checks whether a silo declares a longer period. If so, it ends early.</summary>
     private static readonly TimeSpan Glance = TimeSpan.FromSeconds(1);
 
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.StateRules);

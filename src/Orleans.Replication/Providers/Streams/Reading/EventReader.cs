@@ -30,7 +30,8 @@ internal sealed partial class EventReader(
     /// <summary>The last page. New cursors mostly start in it. It ends at -1 until the checkpoint is read.</summary>
     private EventPage _recent = new(-1, -1, Array.Empty<EventBatch>().ToLookup(batch => batch.StreamId));
 
-    // Positions (EventPack). Checkpoint <= _given <= _recent.To. The agent has processed the news before _given.
+    // A position in the log (see EventPack). The agent knows of all streams that have events before it.
+    // Checkpoint <= _given <= _recent.To.
     private long _given;
 
     /// <summary>True if the agent delivers several batches in one call.</summary>

@@ -213,7 +213,10 @@ internal sealed class RewindStore(OffsetLog store)
         return all;
     }
 
-    /// <summary>Replaces all rewinds. Only the last item removes the former ones, so a failure loses none.</summary>
+    /// <summary>
+    /// Replaces all stored rewinds, which can take several appends. Only the last append removes the old items, so
+    /// a failure before it loses no rewind.
+    /// </summary>
     public async Task WriteAsync(List<(Guid Subscription, long Position)> all)
     {
         var parts = all.Chunk(_maxInItem).DefaultIfEmpty([]).ToList();
