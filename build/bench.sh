@@ -10,6 +10,8 @@
 #   build/bench.sh against COMMIT [--quick]               the same calls of grain storage on silos of this checkout beside silos of a commit; also an operation
 #                                                         of a replicated grain, and a method beside an operation as a class (--parts operations)
 #     ... --round-trip-ms 1 --flush-ms 1.5                storage or against: with the links and disks of a real cluster, for all systems (needs a C compiler)
+#     ... --hot-grain                                     storage or against: all callers change one replicated grain, beside an ordinary
+#                                                         and a batching grain on Redis, and one key of etcd
 #     ... --states 300000 [--read-ms 5]                   storage or against: writes of more states than the caches hold, also with slow disk reads
 #   build/bench.sh shards [--quick] [--json FILE]         the same grain storage write on a set of 16 shards beside one group, on the same three silos
 #   build/bench.sh kommander [--quick] [--json FILE]      16 Raft groups without Orleans beside 16 partitions of Kommander (NuGet): proposals of 256 bytes, and the start

@@ -11,13 +11,14 @@ internal static class WarmUp
 
     private static readonly TimeSpan Step = TimeSpan.FromSeconds(2);
 
-    public static async Task WarmUpAsync(this ILoadedSystem system, int callers, CancellationToken cancellationToken)
+    /// <param name="quietSteps">The steps in a row in which hardly any method may be compiled.</param>
+    public static async Task WarmUpAsync(
+        this ILoadedSystem system, int callers, CancellationToken cancellationToken, int quietSteps = 1)
     {
-        for (var step = 0; step < MaxSteps; step++)
+        for (var (step, quiet) = (0, 0); step < MaxSteps && quiet < quietSteps; step++)
         {
             var round = await system.RunAsync(callers, Step, cancellationToken);
-            if (step > 0 && round.CompiledMethods <= FewMethods)
-                return;
+            quiet = step > 0 && round.CompiledMethods <= FewMethods ? quiet + 1 : 0;
         }
     }
 }

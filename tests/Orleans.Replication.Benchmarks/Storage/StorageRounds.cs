@@ -19,8 +19,10 @@ internal sealed record StoragePlan
 }
 
 /// <summary>One operation, on the systems that are compared. The first is the one that the others are compared with.</summary>
+/// <param name="QuietSteps">See <see cref="WarmUp.WarmUpAsync"/>.</param>
 internal sealed record StorageComparison(
-    string Operation, IReadOnlyList<ILoadedSystem> Systems, int MaxCallers = int.MaxValue, bool Writes = true);
+    string Operation, IReadOnlyList<ILoadedSystem> Systems, int MaxCallers = int.MaxValue, bool Writes = true,
+    int QuietSteps = 1);
 
 /// <summary>All rounds of one system with one number of callers. Its figures are the medians over the rounds.</summary>
 internal sealed record StorageMeasurement(string Operation, int Callers, string System)
@@ -76,7 +78,7 @@ internal sealed class StorageRounds(StoragePlan plan, IReadOnlyList<StorageCompa
         {
             await progress.WriteLineAsync($"Filling and warming up {system.Name} …");
             await system.FillAsync(cancellationToken);
-            await system.WarmUpAsync(Math.Min(64, comparison.MaxCallers), cancellationToken);
+            await system.WarmUpAsync(Math.Min(64, comparison.MaxCallers), cancellationToken, comparison.QuietSteps);
             if (comparison.Writes)
                 await plan.Delays.CheckAsync(system, progress, cancellationToken);
         }

@@ -55,17 +55,46 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
         }
 
         List<StorageComparison> comparisons = [Compare(Write, writes)];
-        if (isWanted("etcd") && await FindAsync("etcd", "etcd", "etcd-server") is { } etcd)
-        {
-            var cluster = await EtcdCluster.StartAsync(etcd, Path.Combine(folder, "etcd"), delays.SlowLinksTo, cancellationToken);
-            var members = Keep(new EtcdTarget(Keep(cluster)));
+        if (isWanted("etcd") && await StartEtcdAsync(cancellationToken) is { } members)
             comparisons.Add(Compare(Apply, [pair[0].Silos.Target<IAppliedGrain>(ThisLibrary, load.Keys), members]));
-        }
 
         var calls = new ApplicationCalls(pair, load);
         if (isWanted("hot-reads"))
             comparisons.AddRange(await calls.CompareHotReadsAsync(cancellationToken));
         return [.. comparisons, .. CompareOtherCalls(pair, isWanted), .. calls.CompareWrites(isWanted)];
+    }
+
+    /// <summary>One replicated grain that all callers change, beside grains on Redis and one key of etcd.</summary>
+    /// <param name="program">This program, built from another commit. It replaces the other systems.</param>
+    /// <param name="isWanted">Of the <see cref="Parts"/>, only etcd applies.</param>
+    /// <param name="stop">Ends the wait.</param>
+    public async Task<IReadOnlyList<StorageComparison>> CompareHotGrainAsync(
+        string? program, Func<string, bool> isWanted, CancellationToken stop)
+    {
+        var own = await StartSilosAsync(ThisLibrary, SiloStore.Raft, null, Defaults, () => [], stop);
+        List<Func<int, ILoadTarget>> sides = [bytes => new HotAccount<IReplicatedAccountGrain>(ThisLibrary, own, bytes)];
+        if (program is not null)
+        {
+            var plan = BenchSilo.Plan(Path.Combine(folder, "other"), 3).Select(silo => silo with { Program = program });
+            var other = await StartSilosAsync([.. plan], Defaults, () => [], stop);
+            sides.Add(bytes => new HotAccount<IReplicatedAccountGrain>("other build", other, bytes));
+        }
+        else if (await FindAsync("Redis", "redis-server", "redis-server") is { } redis)
+        {
+            var other = await StartRedisAsync(redis, replicas: 0, stop);
+            sides.Add(bytes => new HotAccount<IOrdinaryAccountGrain>("Redis, ordinary grain", other, bytes));
+            sides.Add(bytes => new HotAccount<IBatchingAccountGrain>("Redis, batching grain", other, bytes));
+        }
+
+        if (program is null && isWanted("etcd") && await StartEtcdAsync(stop) is { } etcd)
+            sides.Add(_ => etcd);
+
+        // Each step of the warm-up calls another silo.
+        return [Beside(256) with { QuietSteps = 3 }, Beside(16 << 10)];
+
+        StorageComparison Beside(int bytes) => new(
+            $"one grain, {bytes} bytes",
+            [.. sides.Select(side => new ClosedLoop(side(bytes), load with { Keys = 1, ValueBytes = bytes }))]);
     }
 
     /// <summary>This library with default settings beside the same with one environment variable each.</summary>
@@ -193,6 +222,15 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
     {
         while (_running.TryPop(out var system))
             await system.DisposeAsync();
+    }
+
+    /// <returns>Null if it is not installed.</returns>
+    private async Task<EtcdTarget?> StartEtcdAsync(CancellationToken stop)
+    {
+        if (await FindAsync("etcd", "etcd", "etcd-server") is not { } program)
+            return null;
+        var cluster = await EtcdCluster.StartAsync(program, Path.Combine(folder, "etcd"), delays.SlowLinksTo, stop);
+        return Keep(new EtcdTarget(Keep(cluster)));
     }
 
     private async Task<SiloCluster> StartRedisAsync(string program, int replicas, CancellationToken cancellationToken)
