@@ -252,19 +252,9 @@ internal static class EffectFormat
     /// <summary>Counts the equal bytes of two values: first from the start, then from the end of the remaining bytes.</summary>
     private static (long Start, long End) InCommon(in ReadOnlySequence<byte> before, in ReadOnlySequence<byte> after)
     {
-        var left = Whole(before).Span;
-        var right = Whole(after).Span;
-        var start = left.CommonPrefixLength(right);
-        left = left[start..];
-        right = right[start..];
-        var end = 0;
-        const int Step = 256;
-        while (end + Step <= Math.Min(left.Length, right.Length) && left[^(end + Step)..^end].SequenceEqual(right[^(end + Step)..^end]))
-            end += Step;
-        return (start, end);
+        var start = CommonBytes.AtStart(before, after);
+        return (start, CommonBytes.AtEnd(before.Slice(start), after.Slice(start)));
     }
-
-    private static ReadOnlyMemory<byte> Whole(in ReadOnlySequence<byte> value) => value.IsSingleSegment ? value.First : value.ToArray();
 
     private static void Write(ArrayBufferWriter<byte> entry, in ReadOnlySequence<byte> value)
     {

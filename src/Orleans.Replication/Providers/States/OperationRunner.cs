@@ -14,6 +14,7 @@ using Orleans.Replication.Model;
 using Orleans.Replication.Providers.States.Builds;
 using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Raft.StateMachine;
 using Orleans.Replication.Tables;
 using Orleans.Serialization;
@@ -319,7 +320,7 @@ internal sealed class OperationType<TState, TResult>(
         // The state may have changed even if the object is the same: an operation may change the object that it receives, and return it.
         // A record of an earlier release lacks the types of the members at its end.
         var mayOnlyLook = ReferenceEquals(state, after) || operation is IMethodCall;
-        var isSame = mayOnlyLook && unchanged.Length <= record.Length && record.Span.StartsWith(unchanged.Whole().Span);
+        var isSame = mayOnlyLook && CommonBytes.AtStart(unchanged, new(record)) == unchanged.Length;
 
         // Another build has written the record. An operation that only looks must not drop the members that this build lacks.
         if (!isSame && (mayOnlyLook || typeof(TState).IsValueType) && !before.IsEmpty
