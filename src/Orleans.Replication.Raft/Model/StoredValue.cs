@@ -86,10 +86,10 @@ internal static class RecordFormat
 internal static class SharedPieces
 {
     /// <summary>The minimum size of a part that is stored separately, in bytes.</summary>
-    public const int PageBytes = 4 << 10;
+    public const int PageBytes = 512;
 
     /// <summary>Smaller values are always copied.</summary>
-    public const int MinBytes = 4 * PageBytes;
+    public const int MinBytes = 16 << 10;
 
     /// <summary>The maximum number of parts of a value. A value with more parts is copied, because each part makes reading slower.</summary>
     public const int MaxPieces = 32;
