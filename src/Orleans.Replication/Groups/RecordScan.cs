@@ -40,6 +40,12 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     /// </summary>
     public RecordName? Subject { get; init; }
 
+    /// <summary>
+    /// The <see cref="RecordPage.Counter"/> of an earlier scan of this group, for the same call. A local replica with that
+    /// version has all writes from before the call, so it need not ask the leader again.
+    /// </summary>
+    public long? ConfirmedVersion { get; init; }
+
     /// <summary>Returns the rest of this scan after a key. Ranges must have no <see cref="RecordRange.MaxRecords"/>.</summary>
     public RecordScan After(ReadOnlySpan<byte> key)
     {
@@ -70,8 +76,10 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     /// <exception cref="ReplicationException">The group is unavailable, or the data has left it.</exception>
     public async IAsyncEnumerable<RecordPage> RunAsync(RaftGroup group, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
+        var isConfirmed = LocalGroupClient.AppliedVersionOf(group).Number >= ConfirmedVersion;
+        var consistency = isConfirmed ? ReadConsistency.Stale : ReadConsistency.Linearizable;
         using var pin = await LocalGroupClient
-            .ReadAsync(group, ReadConsistency.Linearizable, maxStaleness: null, group, Pin, cancellationToken)
+            .ReadAsync(group, consistency, maxStaleness: null, group, Pin, cancellationToken)
             .ConfigureAwait(false);
         RequireSubject(group);
 

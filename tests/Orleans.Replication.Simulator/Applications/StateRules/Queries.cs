@@ -59,6 +59,32 @@ internal static class Queries
     }
 
     [Scenario]
+    public static async Task A_page_on_a_silo_has_the_last_write_after_one_round_trip(Simulation sim)
+    {
+        var it = await RuledCluster.StartAsync(sim, settings => settings with { Expiry = Never });
+        await it.WriteAsync("a", true, "fixed");
+        await it.RequireHitsAsync(true, "fixed:a");
+        var roundTrip = sim.Network.RoundTrip = Ms(50);
+        await sim.Delay(Seconds(3));
+        var query = new IndexQuery<string> { Range = ItemRange.Only("fixed") };
+        foreach (var silo in it.Silos)
+        {
+            List<double> waits = [];
+            for (var round = 0; round < 5; round++)
+            {
+                await it.WriteAsync("a", true, "fixed", $"{round}");
+                var began = sim.Now;
+                var page = await silo.CallAsync(services =>
+                    services.GetRequiredService<IStateIndexes>().QueryStatesAsync(VisitorGrain.ReplicatedTags, query));
+                waits.Add((sim.Now - began) / roundTrip);
+                sim.Require(page.Hits is [var hit] && hit.State.Tags[1] == $"{round}", "The page lacks the last write.");
+            }
+
+            sim.Require(waits.Order().ElementAt(2) < 1.5, $"The pages took {string.Join(", ", waits)} round trips.");
+        }
+    }
+
+    [Scenario]
     public static async Task Each_leader_repairs_the_entries_of_another_build_and_queries_keep_answering(Simulation sim)
     {
         var it = await RuledCluster.StartAsync(sim, settings => settings with { More = Declare(tag => tag) });

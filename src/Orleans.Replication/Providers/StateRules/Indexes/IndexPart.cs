@@ -9,6 +9,9 @@ namespace Orleans.Replication.Providers.StateRules.Indexes;
 /// <param name="Gap">Why entries may be missing; null if none is.</param>
 internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, string? Gap)
 {
+    /// <summary>The group's version at which the positions were read.</summary>
+    public long Version { get; private init; }
+
     public static string NotCreated(string group) =>
         $"Group '{group}' does not have it yet. It is created once all silos with replicas call AddStateIndex, the cluster "
         + $"version is {SiloRules.SinceVersion}, and no migration copies its states. 'orleans-replication "
@@ -26,8 +29,10 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
             Subject = index.Source.Sample,
         };
         var (header, positions, gap) = (default(IndexHeader), new List<byte[]>(), default(string));
+        var counter = 0L;
         await foreach (var page in group.ScanAsync(scan, cancellationToken).ConfigureAwait(false))
         {
+            counter = page.Counter;
             foreach (var (key, version, value, _) in page.Records)
             {
                 if (key.Span.SequenceEqual(head.First.Span))
@@ -39,7 +44,7 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
             }
         }
 
-        return header switch
+        IndexPart part = header switch
         {
             null => new(null, [], NotCreated(group.Name)),
             _ when header.Id != index.Id => new(null, [], $"Group '{group.Name}' has another index with this name."),
@@ -49,5 +54,6 @@ internal sealed record IndexPart(IndexHeader? Header, List<byte[]> Positions, st
             _ => new(header, [],
                 $"Group '{group.Name}' erases it, for a rebuild or after a rollback. It returns if all silos declare it."),
         };
+        return part with { Version = counter };
     }
 }

@@ -108,9 +108,10 @@ internal sealed class StateIndexes(
     /// <summary>Reads the records of some grains, with one scan of each group that has any.</summary>
     /// <inheritdoc cref="RecordFetch" path="/param"/>
     private static async Task<Dictionary<GrainId, ScannedRecord>> FetchAsync(
-        StateSource source, List<IGroupClient> groups, IReadOnlyList<GrainId> grains, int maxBytes,
+        StateSource source, AskedGroups asked, IReadOnlyList<GrainId> grains, int maxBytes,
         CancellationToken cancellationToken)
     {
+        var (groups, versions) = asked;
         var keys = grains.ToLookup(
             grain => groups[groups.Count == 1 ? 0 : ShardKey.GetShard(grain, groups.Count)],
             grain => source.KeyOf(grain.Key.AsSpan()));
@@ -128,6 +129,7 @@ internal sealed class StateIndexes(
                     ValuesAfter = RecordScan.NoValues,
                     SmallBytes = maxBytes,
                     Subject = source.Sample,
+                    ConfirmedVersion = versions[group],
                 };
                 await foreach (var page in group.ScanAsync(scan, stop).ConfigureAwait(false))
                 {
@@ -194,7 +196,7 @@ internal sealed class StateIndexes(
         }
     }
 
-    private async Task<(FoundPositions Found, List<IGroupClient> Groups)> ReadAsync(
+    private async Task<(FoundPositions Found, AskedGroups Groups)> ReadAsync(
         IndexHeader index, EncodedQuery query, CancellationToken cancellationToken)
     {
         if (!routes.View.IsConfirmed || places.GroupsOf(index.Source).Count == 0
@@ -206,6 +208,7 @@ internal sealed class StateIndexes(
         }
 
         var (positions, isPartial) = (new List<List<byte[]>>(), false);
+        Dictionary<IGroupClient, long> versions = [];
         Accept(places.FindObstacle(index.Source));
         var groups = places.GroupsOf(index.Source).Select(routes.ClientOf).ToList();
         if (groups.Count == 0)
@@ -221,16 +224,19 @@ internal sealed class StateIndexes(
             IsDescending = query.Descending,
         };
         await ForEachAsync(groups, (group, stop) => AddAsync(group, range, stop), cancellationToken).ConfigureAwait(false);
-        return (query.Merge(positions, isPartial), groups);
+        return (query.Merge(positions, isPartial), new(groups, versions));
 
         async Task AddAsync(IGroupClient group, RecordRange? entries, CancellationToken stop)
         {
-            var (_, found, gap) = await IndexPart.ReadAsync(group, index, entries, stop).ConfigureAwait(false);
-            Accept(gap);
+            var part = await IndexPart.ReadAsync(group, index, entries, stop).ConfigureAwait(false);
+            Accept(part.Gap);
             if (entries is null)
                 return;
             lock (positions)
-                positions.Add(found);
+            {
+                positions.Add(part.Positions);
+                versions[group] = part.Version;
+            }
         }
 
         void Accept(string? gap)
@@ -239,4 +245,7 @@ internal sealed class StateIndexes(
                 isPartial = query.AllowPartial ? true : throw Incomplete(index.Name, gap);
         }
     }
+
+    /// <summary>The groups of an index in the order of their shards, and the version at which each has answered.</summary>
+    private sealed record AskedGroups(List<IGroupClient> All, Dictionary<IGroupClient, long> Versions);
 }
