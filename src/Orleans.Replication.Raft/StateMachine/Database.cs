@@ -424,6 +424,10 @@ internal sealed class Database
             blocks.Handle, Native.Instance.rocksdb_filterpolicy_create_bloom_full(BitsPerKey));
         Native.Instance.rocksdb_block_based_options_set_index_type(blocks.Handle, TwoLevelIndex);
         Native.Instance.rocksdb_block_based_options_set_partition_filters(blocks.Handle, 1);
+
+        // Neighbouring keys differ only at their ends. By default, a file's index has each one whole, and fills the cache.
+        const int KeysWithOnePrefix = 16;
+        Native.Instance.rocksdb_block_based_options_set_index_block_restart_interval(blocks.Handle, KeysWithOnePrefix);
         return blocks;
     }
 
