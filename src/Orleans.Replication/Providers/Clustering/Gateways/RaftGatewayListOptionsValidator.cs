@@ -33,8 +33,9 @@ internal sealed class RaftGatewayListOptionsValidator(IOptions<RaftGatewayListOp
         {
             throw Invalid(
                 nameof(value.AccessToken),
-                $"is missing, so the client cannot check who answers at {SiloSeeds.Show(name)}. Write the AccessToken of the silos here, "
-                + "or in Orleans:Replication:AccessToken. A client that only calls grains can use their GatewayToken instead. "
+                $"is missing, so the client cannot check who answers at {SiloSeeds.Show(name)}. "
+                + "To call grains, write the GatewayToken of the silos in Orleans:Replication:GatewayToken instead. "
+                + "Only a client that calls AddRaftReplication needs their AccessToken, which opens all data. "
                 + "Or write the seed with its peer id: /ip4/10.0.0.1/tcp/4001/p2p/12D3KooW…");
         }
 
