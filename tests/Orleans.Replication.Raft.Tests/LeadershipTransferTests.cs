@@ -171,6 +171,11 @@ public sealed class LeadershipTransferTests
         var term = Engine(leader).Term;
         var hasStalled = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
 
+        // The write did not need the successor. Until that has stored its longer promise, a heartbeat leaves its thread.
+        var context = ((Raft.Adapter.DotNextEngine)Engine(successor)).Context;
+        await Eventually.TrueAsync(
+            "the longer promise", () => context.Options.MinElectionTimeout == election && !context.Promise.NeedsDisk);
+
         // After a shorter stall, a follower would not pass the heartbeat on to its election timer.
         var heartbeat = clock.RunAsync(BeatAsync, stall: () =>
         {
