@@ -40,6 +40,8 @@ internal sealed partial class CopyNotices(
         InternalParts.AddTo(services);
         services.AddSingleton<LocalActivations>().AddSingleton<HeldCopies>().AddSingleton<CopyNotices>()
             .AddSingleton<IGrainPropertiesProvider, Announcer>().AddGrainService<CopyHolder>();
+        services.AddSingleton<MigratingCopies>()
+            .AddSingleton<IConfigureGrainContextProvider>(provider => provider.GetRequiredService<MigratingCopies>());
     }
 
     public ChangeNotice Create(ChangeCause cause, NoticedEntry[] entries) =>

@@ -15,7 +15,7 @@ internal sealed class Deactivations(LocalActivations activations, ITimerRegistry
     private static readonly TimeSpan RequestInterval = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan AlarmAfter = TimeSpan.FromMinutes(1);
 
-    private static readonly DeactivationReason Reason = new(
+    public static readonly DeactivationReason Reason = new(
         DeactivationReasonCode.ApplicationRequested, "Its state has expired, or an operator has changed it.");
 
     private readonly CancellationTokenSource _stopping = new();

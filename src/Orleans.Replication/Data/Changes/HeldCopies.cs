@@ -12,8 +12,8 @@ namespace Orleans.Replication.Data;
 /// loss of the sender leaves no copy behind. Thread-safe.
 /// </summary>
 internal sealed partial class HeldCopies(
-    LocalActivations activations, StateListing listing, ITimerRegistry timers, [SiloClock] TimeProvider time,
-    ILoggerFactory loggers) : IDisposable
+    LocalActivations activations, MigratingCopies migrating, StateListing listing, ITimerRegistry timers,
+    [SiloClock] TimeProvider time, ILoggerFactory loggers) : IDisposable
 {
     private static readonly TimeSpan LookInterval = TimeSpan.FromSeconds(1);
 
@@ -47,7 +47,7 @@ internal sealed partial class HeldCopies(
     /// <returns>False if a grain was still busy after the <paramref name="patience"/>. It is deactivated later.</returns>
     public async Task<bool> DoneAsync(string id, GrainId[] changed, TimeSpan patience)
     {
-        var ending = changed.Select(activations.Find).OfType<IGrainContext>().Select(_deactivations.End).ToList();
+        var ending = migrating.Note(id, changed, activations.Find).ConvertAll(_deactivations.End);
         lock (_lock)
             _watches.GetValueOrDefault(id)?.Finish(changed, ending.Select(one => one.Ended));
         var begun = Task.WhenAll(ending.Select(one => one.Begun));

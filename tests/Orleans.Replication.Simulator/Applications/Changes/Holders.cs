@@ -132,6 +132,38 @@ internal sealed class Holders(Simulation sim, RuledCluster cluster)
         sim.Require(!await it.ExistsAsync(saver), "The save at the deactivation has brought the state back.");
     }
 
+    [Scenario]
+    public static async Task A_grain_that_migrates_during_the_change_leaves_its_copy_behind(Simulation sim, Way way)
+    {
+        var transit = TimeSpan.Zero;
+        var it = new Holders(sim, await RuledCluster.StartAsync(sim, settings => OneSiloAndWorker(settings) with
+        {
+            More = silo => (way == Way.Expiry ? Expire(silo) : silo).AddOutgoingGrainCallFilter(async call =>
+            {
+                await Task.Delay(call.MethodName == "AcceptMigratingGrains" ? transit : TimeSpan.Zero);
+                await call.Invoke();
+            }),
+        }));
+
+        // The change comes before the grain has packed its state, and then while that is on its way.
+        var slow = Seconds(25);
+        foreach (var farewell in new[] { slow, TimeSpan.Zero })
+        {
+            transit = slow - farewell;
+            var mover = await it.PrepareAsync(Holder.Idle);
+            await it.OnWorkerAsync(mover, grain => DoneAsync(grain.Migrate(farewell)));
+            await it.ChangeAsync(way, mover);
+            var copy = await it.OnWorkerAsync(mover, grain => grain.ReadCopy());
+            sim.Require(copy == ResultOf(way), $"With {transit} in transit, the grain reads {copy}.");
+
+            // A later migration keeps what the grain has not saved.
+            transit = TimeSpan.Zero;
+            await it.OnWorkerAsync(mover, grain => DoneAsync(grain.Change(both: true)));
+            await it.OnWorkerAsync(mover, grain => DoneAsync(grain.Migrate(TimeSpan.Zero)));
+            sim.Require(await it.OnWorkerAsync(mover, grain => grain.ReadCopy()) == copy + 1, "The migration has lost a change.");
+        }
+    }
+
     private static Settings OneSiloAndWorker(Settings settings) => settings with { Silos = 1, HasWorker = true };
 
     private static ISiloBuilder Expire(ISiloBuilder silo) => silo.ExpireState<VisitorGrain>(VisitorGrain.Stored, Period)

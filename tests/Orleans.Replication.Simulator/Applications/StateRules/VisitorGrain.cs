@@ -29,6 +29,9 @@ internal interface IVisitor : IGrainWithStringKey
 
     Task<int> ReadNotes();
 
+    /// <summary>Begins a migration to another silo, with a deactivation that takes this time.</summary>
+    Task Migrate(TimeSpan farewell);
+
     /// <summary>Keeps the grain busy until the next <see cref="Signal"/>.</summary>
     Task Work();
 
@@ -42,6 +45,7 @@ internal abstract class VisitorBase(
     IPersistentState<Visit>? stored, IReplicatedState<Visit>? replicated, IPersistentState<Visit>? notes = null) : Grain, IVisitor
 {
     private TaskCompletionSource<bool> _signal = new();
+    private TimeSpan _farewell;
 
     public async Task Write(bool isReplicated, Visit visit)
     {
@@ -75,6 +79,16 @@ internal abstract class VisitorBase(
 
     public Task<int> ReadNotes() => Task.FromResult(notes!.State.Number);
 
+    public Task Migrate(TimeSpan farewell)
+    {
+        var silos = ServiceProvider.GetRequiredService<ISiloStatusOracle>();
+        var other = silos.GetActiveSilos().First(silo => !silo.Equals(silos.SiloAddress));
+        RequestContext.Set(Orleans.Runtime.Placement.IPlacementDirector.PlacementHintKey, other);
+        _farewell = farewell;
+        MigrateOnIdle();
+        return Task.CompletedTask;
+    }
+
     public async Task Work()
     {
         if (await (_signal = new()).Task)
@@ -85,6 +99,8 @@ internal abstract class VisitorBase(
 
     public override async Task OnDeactivateAsync(DeactivationReason reason, CancellationToken cancellationToken)
     {
+        if (_farewell > TimeSpan.Zero)
+            await Task.Delay(_farewell, cancellationToken);
         if (!this.GetPrimaryKeyString().StartsWith(VisitorGrain.Saver, StringComparison.Ordinal))
             return;
         await stored!.WriteStateAsync(cancellationToken);
