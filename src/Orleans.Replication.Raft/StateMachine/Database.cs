@@ -206,14 +206,14 @@ internal sealed class Database
 
     /// <exception cref="RaftStorageException">The data on disk has a wrong checksum.</exception>
     /// <exception cref="IOException">The disk cannot be read.</exception>
-    public byte[]? Get(ReadOnlySpan<byte> key, Snapshot? snapshot = null)
+    public byte[]? Get(ReadOnlySpan<byte> key, DatabaseSnapshot? snapshot = null)
     {
         Platform.Current.BeforeRead(key);
         try
         {
             if (snapshot is null)
                 return _rocks.Get(key);
-            var options = new ReadOptions().SetSnapshot(snapshot);
+            var options = snapshot.LookupOptions;
             var value = _rocks.Get(key, readOptions: options);
 
             // The binding passes only a native handle to RocksDB. Without this call, the garbage collector could free the options during the read.
@@ -289,18 +289,19 @@ internal sealed class Database
         }
     }
 
-    public Snapshot CreateSnapshot() => _rocks.CreateSnapshot();
+    public DatabaseSnapshot CreateSnapshot() => new(_rocks.CreateSnapshot());
 
     /// <summary>Returns all entries whose key starts with <paramref name="prefix"/>, sorted by key.</summary>
-    public IEnumerable<KeyValuePair<byte[], byte[]>> Scan(ReadOnlyMemory<byte> prefix, Snapshot? snapshot = null) =>
+    public IEnumerable<KeyValuePair<byte[], byte[]>> Scan(ReadOnlyMemory<byte> prefix, DatabaseSnapshot? snapshot = null) =>
         Read(prefix, StateKeys.EndOfPrefix(prefix.Span), snapshot);
 
     /// <summary>Returns all entries whose key is at least <paramref name="first"/> and less than <paramref name="end"/>, sorted by key.</summary>
-    public IEnumerable<KeyValuePair<byte[], byte[]>> ScanRange(ReadOnlyMemory<byte> first, ReadOnlyMemory<byte> end, Snapshot? snapshot = null) =>
+    public IEnumerable<KeyValuePair<byte[], byte[]>> ScanRange(
+        ReadOnlyMemory<byte> first, ReadOnlyMemory<byte> end, DatabaseSnapshot? snapshot = null) =>
         first.Span.SequenceCompareTo(end.Span) < 0 ? Read(first, end.ToArray(), snapshot) : [];
 
     /// <summary>Like <see cref="ScanRange"/>, from the last entry to the first.</summary>
-    public IEnumerable<KeyValuePair<byte[], byte[]>> ScanBackwards(byte[] first, byte[] end, Snapshot snapshot) =>
+    public IEnumerable<KeyValuePair<byte[], byte[]>> ScanBackwards(byte[] first, byte[] end, DatabaseSnapshot snapshot) =>
         first.AsSpan().SequenceCompareTo(end) < 0 ? Read(first, end, snapshot, isBackwards: true) : [];
 
     /// <summary>Writes all data in memory to disk.</summary>
@@ -433,11 +434,9 @@ internal sealed class Database
 
     /// <summary>Without an upper bound, RocksDB would step over all deleted keys after the range, up to the next live one.</summary>
     private IEnumerable<KeyValuePair<byte[], byte[]>> Read(
-        ReadOnlyMemory<byte> first, byte[]? end, Snapshot? snapshot, bool isBackwards = false)
+        ReadOnlyMemory<byte> first, byte[]? end, DatabaseSnapshot? snapshot, bool isBackwards = false)
     {
-        var options = new ReadOptions();
-        if (snapshot is not null)
-            options.SetSnapshot(snapshot);
+        var options = snapshot?.CreateOptions() ?? new ReadOptions();
         if (end is not null)
             options.SetIterateUpperBound(end);
         if (isBackwards)

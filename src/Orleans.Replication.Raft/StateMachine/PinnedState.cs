@@ -1,5 +1,4 @@
 using Orleans.Replication.Raft.Model;
-using RocksDbSharp;
 
 namespace Orleans.Replication.Raft.StateMachine;
 
@@ -10,7 +9,7 @@ namespace Orleans.Replication.Raft.StateMachine;
 internal sealed class PinnedState : IDisposable
 {
     private readonly Database _database;
-    private Snapshot? _snapshot;
+    private DatabaseSnapshot? _snapshot;
 
     /// <param name="database">The database. It is released when the pin is disposed, or cannot be made.</param>
     public PinnedState(Database database)
@@ -45,7 +44,7 @@ internal sealed class PinnedState : IDisposable
         }
     }
 
-    private Snapshot Current => _snapshot ?? throw new ObjectDisposedException(nameof(PinnedState));
+    private DatabaseSnapshot Current => _snapshot ?? throw new ObjectDisposedException(nameof(PinnedState));
 
     /// <summary>Opens a database that no process has open, for example an unpacked backup. May write to the folder.</summary>
     /// <exception cref="RaftStorageException">The folder cannot be used.</exception>

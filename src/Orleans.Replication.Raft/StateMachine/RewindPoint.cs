@@ -14,7 +14,7 @@ internal sealed class RewindPoint(StateStore store, Database database, AppliedPo
 {
     private const int MaxBatchBytes = 1 << 20;
 
-    private readonly Snapshot _snapshot = database.CreateSnapshot();
+    private readonly DatabaseSnapshot _snapshot = database.CreateSnapshot();
     private readonly HashSet<byte[]> _changed = new([StateKeys.Position.ToArray(), StateKeys.Digest.ToArray()], ByteKeyComparer.Instance);
     private bool _isDisposed;
 

@@ -1,5 +1,4 @@
 using Orleans.Replication.Raft.Model;
-using RocksDbSharp;
 
 namespace Orleans.Replication.Raft.StateMachine;
 
@@ -46,7 +45,7 @@ internal sealed class TableReader(StateStore store, byte[] prefix) : IStateReade
     }
 
     internal static IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> Scan(
-        Database database, byte[] prefix, ReadOnlyMemory<byte> keyPrefix, RocksDbSharp.Snapshot? snapshot)
+        Database database, byte[] prefix, ReadOnlyMemory<byte> keyPrefix, DatabaseSnapshot? snapshot)
     {
         byte[] full = [.. prefix, .. keyPrefix.Span];
         foreach (var (key, value) in database.Scan(full, snapshot))
@@ -54,7 +53,7 @@ internal sealed class TableReader(StateStore store, byte[] prefix) : IStateReade
     }
 
     internal static IEnumerable<KeyValuePair<ReadOnlyMemory<byte>, StateRecord>> ScanRange(
-        Database database, byte[] prefix, ReadOnlyMemory<byte> first, ReadOnlyMemory<byte>? end, RocksDbSharp.Snapshot? snapshot)
+        Database database, byte[] prefix, ReadOnlyMemory<byte> first, ReadOnlyMemory<byte>? end, DatabaseSnapshot? snapshot)
     {
         var (fullFirst, fullEnd) = FullRange(prefix, first, end);
         foreach (var (key, value) in database.ScanRange(fullFirst, fullEnd, snapshot))
@@ -70,7 +69,7 @@ internal sealed class TableSnapshot : IStateSnapshot
 {
     private readonly byte[] _prefix;
     private readonly Database _database;
-    private Snapshot? _snapshot;
+    private DatabaseSnapshot? _snapshot;
 
     /// <param name="database">The database. The snapshot releases it when it is disposed.</param>
     /// <param name="prefix">The table's key prefix.</param>
@@ -81,7 +80,7 @@ internal sealed class TableSnapshot : IStateSnapshot
         _snapshot = database.CreateSnapshot();
     }
 
-    private Snapshot Current => _snapshot ?? throw new ObjectDisposedException(nameof(TableSnapshot));
+    private DatabaseSnapshot Current => _snapshot ?? throw new ObjectDisposedException(nameof(TableSnapshot));
 
     public bool TryGet(ReadOnlySpan<byte> key, out StateRecord record)
     {

@@ -20,6 +20,8 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
     /// <summary>The approximate size of a record in a page, without its key and its value.</summary>
     private const int OverheadBytes = 64;
 
+    private const int ShortPageRecords = 64;
+
     /// <summary>Scans a whole table.</summary>
     public RecordScan(string table)
         : this(table, [new RecordRange(default, null)])
@@ -92,8 +94,9 @@ internal sealed record RecordScan(string Table, IReadOnlyList<RecordRange> Range
             yield return pages.Current;
             cancellationToken.ThrowIfCancellationRequested();
 
-            // The disk is read on this thread. Other work gets its turn after each page.
-            await Task.Yield();
+            // The disk is read on this thread. Other work gets its turn after each page, unless a short one ends the scan.
+            if (pages.Current is not { IsLast: true, Records.Count: <= ShortPageRecords })
+                await Task.Yield();
         }
     }
 

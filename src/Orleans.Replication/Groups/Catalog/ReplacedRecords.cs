@@ -12,6 +12,8 @@ internal sealed class ReplacedRecords(IStateReader table, IStateReader copies, R
     /// <summary>Returns the records of a table. Every read of the parts of an entry must start here.</summary>
     public static IStateReader Of(PinnedState pin, string table)
     {
+        if (DataKinds.OfTable(table) is not { HasParts: true })
+            return pin.Table(table);
         var copies = pin.Table(ReplacementTable.TableName);
         return ReplacementTable.Find(copies, ReplacementTable.CurrentKey) is { Version: > 0 } copy && copy.Table == table
             ? new ReplacedRecords(pin.Table(table), copies, copy)

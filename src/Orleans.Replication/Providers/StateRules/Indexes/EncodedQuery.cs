@@ -127,7 +127,9 @@ internal sealed record FoundPositions(List<byte[]> All, int Count, bool IsPartia
 {
     /// <summary>Returns the encoded keys and the grains of the page.</summary>
     public IEnumerable<(byte[] Key, GrainId Grain)> Split(GrainType type) =>
-        from position in All.Take(Count)
-        let hit = IndexKeys.Split(position)
-        select (hit.Key, new GrainId(type, new IdSpan(hit.GrainKey)));
+        All.Take(Count).Select(position =>
+        {
+            var (key, grainKey) = IndexKeys.Split(position);
+            return (key, new GrainId(type, new IdSpan(grainKey)));
+        });
 }

@@ -64,8 +64,8 @@ internal sealed record IndexHeader(string Name, StateSource Source, string Codec
 /// <code>
 /// 0 | name                              the header
 /// 1 | name | 1 | key | 0 0 | grain key  an entry, without a value
-/// 1 | name | 2 | key of the state       the reverse record: the keys of the state's entries, or nothing for a skipped
-/// state 1 | name | 3 | key of the state       why the state is skipped
+/// 1 | name | 2 | key of the state       the reverse record: the keys of the state's entries, or nothing for a skipped state
+/// 1 | name | 3 | key of the state       why the state is skipped
 /// </code>
 /// In an entry, each byte 0 of the key is followed by 255. So entries sort by their keys, whatever grain key follows.
 /// </remarks>
@@ -104,7 +104,10 @@ internal sealed class IndexKeys(string name)
     /// <summary>The inverse of <see cref="PositionOf"/>.</summary>
     public static (byte[] Key, byte[] GrainKey) Split(ReadOnlySpan<byte> position)
     {
-        var (key, at) = (new List<byte>(position.Length), 0);
+        var at = position.IndexOf((byte)0);
+        if (position[at + 1] == 0)
+            return (position[..at].ToArray(), position[(at + 2)..].ToArray());
+        List<byte> key = [.. position[..at]];
         for (; position[at..] is not [0, 0, ..]; at += position[at] == 0 ? 2 : 1)
             key.Add(position[at]);
         return ([.. key], position[(at + 2)..].ToArray());

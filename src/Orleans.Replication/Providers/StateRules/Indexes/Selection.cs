@@ -32,12 +32,16 @@ internal readonly record struct Selection(IReadOnlyList<byte[]> Keys, string? Pr
     /// <summary>Runs the selector of an index, and checks the limits.</summary>
     public static Selection Of(StateIndex index, object state, GrainId grain)
     {
-        var (keys, bytes) = (new SortedSet<byte[]>(ByteKeyComparer.Instance), 0);
+        var (keys, bytes) = (new List<byte[]>(1), 0);
         string? excess = null;
         try
         {
-            foreach (var key in index.KeysOf(state, grain).Where(keys.Add))
+            foreach (var key in index.KeysOf(state, grain))
             {
+                var place = keys.BinarySearch(key, ByteKeyComparer.Instance);
+                if (place >= 0)
+                    continue;
+                keys.Insert(~place, key);
                 excess = key.Length > StateIndex.MaxKeyBytes
                     ? $"has a key of {key.Length} bytes, and the limit is {StateIndex.MaxKeyBytes}"
                     : keys.Count > StateIndex.MaxKeys ? $"has more than {StateIndex.MaxKeys} keys"
@@ -48,7 +52,7 @@ internal readonly record struct Selection(IReadOnlyList<byte[]> Keys, string? Pr
                     return Refuse(excess, cause: null);
             }
 
-            return new([.. keys]);
+            return new(keys);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {

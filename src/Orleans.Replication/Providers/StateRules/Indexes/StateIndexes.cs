@@ -115,7 +115,7 @@ internal sealed class StateIndexes(
         var keys = grains.ToLookup(
             grain => groups[groups.Count == 1 ? 0 : ShardKey.GetShard(grain, groups.Count)],
             grain => source.KeyOf(grain.Key.AsSpan()));
-        Dictionary<GrainId, ScannedRecord> records = [];
+        Dictionary<GrainId, ScannedRecord> records = new(grains.Count);
         await ForEachAsync(groups.FindAll(keys.Contains), ScanAsync, cancellationToken).ConfigureAwait(false);
         return records;
 

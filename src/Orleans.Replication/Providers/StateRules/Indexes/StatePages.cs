@@ -1,6 +1,7 @@
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.StateMachine;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.StateRules.Indexes;
@@ -24,14 +25,14 @@ internal sealed class StatePages<TState, TKey>(StateIndex<TState, TKey> index, S
             return new([], null, found.IsPartial);
         var (records, count) = await FetchAsync(wanted.ConvertAll(hit => hit.Grain), cancellationToken).ConfigureAwait(false);
         var (hits, isPartial) = (new List<StateHit<TState, TKey>>(count), found.IsPartial);
-        Dictionary<GrainId, (object? State, IReadOnlyList<byte[]> Keys)> states = [];
+        Dictionary<GrainId, (object? State, IReadOnlyList<byte[]> Keys)> states = new(count);
         foreach (var (key, grain) in wanted.Take(count))
         {
             if (!states.TryGetValue(grain, out var read))
                 states[grain] = read = await DecodeAsync(grain).ConfigureAwait(false);
 
             // The state may have changed since the index was read.
-            if (read.Keys.Any(own => own.AsSpan().SequenceEqual(key)))
+            if (read.Keys.Contains(key, ByteKeyComparer.Instance))
                 hits.Add(new(KeyCodec.Decode<TKey>(key), grain, (TState)read.State!));
         }
 
