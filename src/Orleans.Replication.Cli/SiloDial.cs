@@ -28,6 +28,9 @@ internal static class SiloDial
         + "A single silo answers this tool only on its own machine, and on port 4001 only if it has an AdminToken and the port is free. "
         + "To choose the address, set Orleans:Replication:ListenAddresses, for example to /ip4/127.0.0.1/tcp/4002.";
 
+    private const string TokenRemedy =
+        $"Check the token in {RemoteCommand.TokenVariable} or --token-file. It must be an operator's, or the AdminToken.";
+
     /// <summary>Connects to one of several silos. The addresses with a peer id are tried first, in their order.</summary>
     /// <exception cref="AdminException">No silo can be reached, or none proves the token.</exception>
     public static async Task<ISiloLink> ConnectAsync(DialSettings settings, CancellationToken cancellationToken)
@@ -95,9 +98,8 @@ internal static class SiloDial
         if (result.Silo is not { } silo)
         {
             problems.Add($"The silo at {string.Join(", ", at.Names.Select(SiloSeeds.Show))} "
-                + $"{(result.IsRefused ? "has not proven the token" : "cannot be reached")}. Nothing was requested. {result.Problem}");
-            if (!result.IsRefused)
-                problems.Add(Remedy);
+                + $"{(result.IsRefused ? "does not know this token" : "cannot be reached")}. Nothing was requested. {result.Problem}");
+            problems.Add(result.IsRefused ? TokenRemedy : Remedy);
             throw new AdminException(result.IsRefused ? ExitCodes.NotDone : ExitCodes.Unavailable, string.Join(Environment.NewLine, problems));
         }
 

@@ -294,8 +294,12 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
 
     private string DescribeBusy(long commands, long bytes) =>
         $"Group '{_options.Name}' is busy: {commands} proposals with {bytes} bytes are waiting on this member. "
-        + $"The limits are {_options.MaxQueuedProposals} proposals and {_options.MaxQueuedBytes} bytes, or less if the heap is small or "
-        + "the group is slow. Nothing was written. Retry with an increasing delay.";
+        + $"The limits are {_options.MaxQueuedProposals} proposals ({nameof(_options.MaxQueuedProposals)}) and "
+        + $"{_options.MaxQueuedBytes} bytes ({nameof(_options.MaxQueuedBytes)}), or less if the heap is small. "
+        + (_pace.MaxCommands is var paced && paced < _options.MaxQueuedProposals
+            ? $"At its present speed, the group takes only {paced} proposals. "
+            : "")
+        + "Nothing was written. Retry with an increasing delay.";
 
     private void RefuseLate(PendingCommand pending)
     {

@@ -99,6 +99,7 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
         var wrong = await ToolRun.StartAsync("another token of a test", status);
         Assert.Equal(1, wrong.ExitCode);
         Assert.Contains("The silo has another AdminToken", wrong.Errors, StringComparison.Ordinal);
+        Assert.Contains("ORLEANS_REPLICATION_TOKEN or --token-file", wrong.Errors, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -130,7 +130,8 @@ internal static class FoundersRules
                 + "If most of the founders have lost theirs, delete those of the others: there is nothing in them yet.";
         return new(
             FoundersAction.Wait,
-            Reason: $"This silo has agreed to found the cluster with {own}, and waits for {string.Join(", ", missing)}. {advice}");
+            Reason: $"This silo has agreed to found the cluster with {own}, and waits for {string.Join(", ", missing)}. "
+                + $"That is normal while they start. {advice}");
     }
 
     /// <summary>Chooses a list for a silo that has none, or whose list will never be final.</summary>
