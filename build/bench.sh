@@ -51,6 +51,7 @@
 #                                                         under load, a restore, and the deletion by type; each with its time and the peak memory of tool and silos
 #   build/bench.sh data [COUNT] --replace                 only its last step: replaces a dictionary of COUNT items, and one of a tenth
 #   build/bench.sh against COMMIT data [COUNT]            only its import, with the silos and the tool of this commit and of another one in turn
+#   build/bench.sh against COMMIT indexes                 queries, writes and a build of an index, on silos of both commits in turn
 #   build/bench.sh points [--states N...] [--writes N]    recovery points with 100,000 and a million states: their size, 'merge' and 'state revert'; then
 #                                                         writes with and without points, and the holds of one group and of 16 shards. About 12 minutes
 set -euo pipefail
@@ -75,7 +76,7 @@ case "$command" in
     dotnet build "$other" -c Release -v q --nologo -p:RunAnalyzers=false >&2
     arguments=(--work "$root/artifacts/against" --against "$other/bin/Release/net10.0/Orleans.Replication.Benchmarks.dll")
     command=storage
-    [ "${1:-}" != data ] || { command=data; shift; }
+    case "${1:-}" in data | indexes) command="$1"; shift ;; esac
     ;;
   kommander)
     dotnet build "$project/Kommander" -c Release -v q --nologo >&2

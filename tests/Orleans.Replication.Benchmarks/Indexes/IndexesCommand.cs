@@ -20,11 +20,13 @@ internal sealed class IndexesCommand : Command
         new("--states") { Description = "The smaller number of states.", DefaultValueFactory = _ => 100_000 };
     private readonly Option<int> _rounds =
         new("--rounds") { Description = "Rounds of each comparison.", DefaultValueFactory = _ => 9 };
+    private readonly Option<FileInfo?> _against =
+        new("--against") { Description = "Compares the smaller number of states with the benchmarks of another build." };
     private readonly List<Row> _rows = [];
 
     public IndexesCommand() : base("indexes", "Measures an index of states, beside PostgreSQL.")
     {
-        foreach (var option in (Option[])[_work, _states, _rounds])
+        foreach (var option in (Option[])[_work, _states, _rounds, _against])
             Options.Add(option);
         SetAction(RunAsync);
     }
@@ -53,6 +55,16 @@ internal sealed class IndexesCommand : Command
         }
     }
 
+    private static async Task ReadStateFilesAsync(string folder, CancellationToken cancellationToken)
+    {
+        var states = Directory.GetDirectories(folder, "state", SearchOption.AllDirectories);
+        foreach (var path in states.SelectMany(state => Directory.GetFiles(state, "*.sst", SearchOption.AllDirectories)))
+        {
+            await using var file = File.OpenRead(path);
+            await file.CopyToAsync(Stream.Null, cancellationToken);
+        }
+    }
+
     private static async Task<double> RateAsync(ClosedLoop loop, int callers, CancellationToken cancellationToken) =>
         await loop.RunAsync(callers, RoundTime, cancellationToken) is var round && round.Errors > 0
             ? throw new InvalidOperationException($"{round.Errors} calls of '{loop.Name}' have failed: {round.FirstError}")
@@ -68,7 +80,10 @@ internal sealed class IndexesCommand : Command
             return 2;
         }
 
-        await MeasureAsync(programs, folder, few, rounds, cancellationToken);
+        if (arguments.GetValue(_against) is { } other)
+            await CompareBuildsAsync(other.FullName, folder, few, rounds, cancellationToken);
+        else
+            await MeasureAsync(programs, folder, few, rounds, cancellationToken);
         _work.Empty(arguments);
         var table = new Table().Border(TableBorder.Simple).AddColumns("measurement", "case", "value", "beside the first case");
         foreach (var row in _rows)
@@ -114,6 +129,11 @@ internal sealed class IndexesCommand : Command
         ];
         await CompareAsync("pages of 20/s, 16 callers", pages, 16, rounds, stop);
         await CompareAsync("pages of 20/s, 1 caller", pages, 1, rounds, stop);
+
+        // The other clusters and PostgreSQL may have pushed these states out of the page cache.
+        await ReadStateFilesAsync(Path.Combine(folder, "large"), stop);
+        await CompareAsync("pages of 20/s, 16 callers, warm files", pages[..2], 16, 2 * rounds, stop);
+        await CompareAsync("pages of 20/s, 1 caller, warm files", pages[..2], 1, 2 * rounds, stop);
         List<(double Few, double Many)> counts = [];
         while (counts.Count < Math.Min(rounds, 3))
         {
@@ -143,8 +163,38 @@ internal sealed class IndexesCommand : Command
                 none.Writes("PostgreSQL", "few", few, changesKey: true)],
             ProfileCluster.Callers, rounds, stop);
         await besideLarge.WarmUpAsync(ProfileCluster.Callers, stop);
-        var first = await BuildAsync(small, besideSmall, few, first: null, stop);
-        await BuildAsync(large, besideLarge, many, first, stop);
+        var first = await BuildAsync(small, besideSmall, $"{few:N0} states", first: null, stop);
+        await BuildAsync(large, besideLarge, $"{many:N0} states", first, stop);
+    }
+
+    private async Task CompareBuildsAsync(string program, string folder, int count, int rounds, CancellationToken stop)
+    {
+        var withIndex = (Profile.IndexVariable, "1");
+        await using var other = await ProfileCluster.StartAsync(Path.Combine(folder, "other"), withIndex, stop, program);
+        await using var own = await ProfileCluster.StartAsync(Path.Combine(folder, "own"), withIndex, stop);
+        (string Name, ProfileCluster Silos)[] builds = [("other build", other), ("this build", own)];
+        foreach (var (_, silos) in builds)
+        {
+            await silos.FillAsync(Profile.Indexed, count, stop);
+            await silos.FillAsync(Profile.Plain, count, stop);
+            await silos.WaitUntilReadyAsync(stop);
+        }
+
+        var queries = Array.ConvertAll(builds, build => build.Silos.Queries(build.Name, count));
+        await CompareAsync("queries/s, 64 callers", queries, ProfileCluster.Callers, rounds, stop);
+        await CompareAsync("queries/s, 1 caller", queries, 1, rounds, stop);
+        var plain = await CompareWritesAsync("other states", Profile.Plain, changesKey: false);
+        await CompareWritesAsync("same keys", Profile.Indexed, changesKey: false);
+        await CompareWritesAsync("new keys", Profile.Indexed, changesKey: true);
+        var first = await BuildAsync(other, plain[0], builds[0].Name, first: null, stop);
+        await BuildAsync(own, plain[1], builds[1].Name, first, stop);
+
+        async Task<ClosedLoop[]> CompareWritesAsync(string what, string type, bool changesKey)
+        {
+            var writes = Array.ConvertAll(builds, build => build.Silos.Writes(build.Name, type, count, changesKey));
+            await CompareAsync($"writes/s, 64 callers, {what}", writes, ProfileCluster.Callers, rounds, stop);
+            return writes;
+        }
     }
 
     /// <summary>A ratio is the median of the rounds.</summary>
@@ -164,7 +214,7 @@ internal sealed class IndexesCommand : Command
     /// <summary>Builds the index again, while 64 callers write other states all the time.</summary>
     /// <returns>The seconds of the build.</returns>
     private async Task<double> BuildAsync(
-        ProfileCluster cluster, ClosedLoop others, int count, double? first, CancellationToken stop)
+        ProfileCluster cluster, ClosedLoop others, string name, double? first, CancellationToken stop)
     {
         List<double> before = [], during = [];
         while (before.Count < 5)
@@ -175,10 +225,10 @@ internal sealed class IndexesCommand : Command
             during.Add(await RateAsync(others, ProfileCluster.Callers, stop));
         while (!building.IsCompleted);
         var seconds = (await building).TotalSeconds;
-        Add(new("build, seconds", $"{count:N0} states", seconds, seconds / (first ?? seconds)));
-        Add(new("other writes/s during the build, beside before", $"{count:N0} states", during.Median(),
+        Add(new("build, seconds", name, seconds, seconds / (first ?? seconds)));
+        Add(new("other writes/s during the build, beside before", name, during.Median(),
             during.Median() / before.Median()));
-        Add(new("peak MiB of a silo", $"{count:N0} states", await cluster.GetPeakMebibytesAsync(), null));
+        Add(new("peak MiB of a silo", name, await cluster.GetPeakMebibytesAsync(), null));
         return seconds;
     }
 

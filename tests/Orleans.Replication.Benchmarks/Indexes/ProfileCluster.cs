@@ -23,15 +23,17 @@ internal sealed class ProfileCluster(SiloCluster cluster) : IAsyncDisposable
     private readonly Dictionary<string, string?[]> _etags = [];
 
     /// <param name="variable">The name and the value of an environment variable of <see cref="Profile"/>.</param>
+    /// <param name="program">The benchmarks of another build; null for this one.</param>
     public static async Task<ProfileCluster> StartAsync(
-        string folder, (string Name, string Value) variable, CancellationToken cancellationToken)
+        string folder, (string Name, string Value) variable, CancellationToken cancellationToken, string? program = null)
     {
         var environment = new Dictionary<string, string>
         {
             [variable.Name] = variable.Value,
             ["DOTNET_GCHeapHardLimit"] = $"{HeapMebibytes << 20:x}",
         };
-        return new(await SiloCluster.StartAsync(BenchSilo.Plan(folder, 3), environment, () => [], cancellationToken));
+        var plan = BenchSilo.Plan(folder, 3).Select(silo => silo with { Program = program });
+        return new(await SiloCluster.StartAsync([.. plan], environment, () => [], cancellationToken));
     }
 
     /// <summary>Loads the states on the leader, so that no silo has to forward them.</summary>
