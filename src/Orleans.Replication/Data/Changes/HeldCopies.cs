@@ -13,7 +13,7 @@ namespace Orleans.Replication.Data;
 /// </summary>
 internal sealed partial class HeldCopies(
     LocalActivations activations, MigratingCopies migrating, StateListing listing, ITimerRegistry timers,
-    [SiloClock] TimeProvider time, ILoggerFactory loggers) : IDisposable
+    ISiloStatusOracle silos, [SiloClock] TimeProvider time, ILoggerFactory loggers) : IDisposable
 {
     private static readonly TimeSpan LookInterval = TimeSpan.FromSeconds(1);
 
@@ -47,7 +47,9 @@ internal sealed partial class HeldCopies(
     /// <returns>False if a grain was still busy after the <paramref name="patience"/>. It is deactivated later.</returns>
     public async Task<bool> DoneAsync(string id, GrainId[] changed, TimeSpan patience)
     {
-        var ending = migrating.Note(id, changed, activations.Find).ConvertAll(_deactivations.End);
+        var running = silos.GetApproximateSiloStatuses()
+            .Where(silo => silo.Value is not (SiloStatus.Joining or SiloStatus.Dead)).Select(silo => silo.Key);
+        var ending = migrating.Note(id, changed, [.. running], activations.Find).ConvertAll(_deactivations.End);
         lock (_lock)
             _watches.GetValueOrDefault(id)?.Finish(changed, ending.Select(one => one.Ended));
         var begun = Task.WhenAll(ending.Select(one => one.Begun));

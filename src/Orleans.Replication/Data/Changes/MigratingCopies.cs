@@ -1,4 +1,7 @@
 using System.Diagnostics.CodeAnalysis;
+using System.IO.Hashing;
+using Microsoft.Extensions.Options;
+using Orleans.Configuration;
 using Orleans.Core.Internal;
 using Orleans.Metadata;
 using Orleans.Replication.Model;
@@ -11,22 +14,28 @@ namespace Orleans.Replication.Data;
 /// remembers the recent changes. A grain carries the ids of those that it is known to have followed. If one is missing at
 /// its arrival, it ends at once, and the next call reads the stored state. Thread-safe.
 /// </summary>
-internal sealed class MigratingCopies([SiloClock] TimeProvider time) : IConfigureGrainContextProvider, IConfigureGrainContext
+internal sealed class MigratingCopies(
+    ILocalSiloDetails self, IOptions<SiloMessagingOptions> messaging, [SiloClock] TimeProvider time)
+    : IConfigureGrainContextProvider, IConfigureGrainContext
 {
+    private const string OriginKey = "replication.origin";
     private const string FollowedKey = "replication.followed-changes";
     private const string StaleKey = "replication.stale";
 
-    /// <summary>Longer than a grain is under way. By default, Orleans drops its message after 30 seconds.</summary>
-    private static readonly TimeSpan MaxAge = TimeSpan.FromMinutes(2);
+    /// <summary>Twice the time after which Orleans gives up a migration. The upper limit bounds the memory.</summary>
+    private readonly TimeSpan _maxTransit =
+        TimeSpan.FromMinutes(Math.Clamp(2 * messaging.Value.SystemResponseTimeout.TotalMinutes, 1, 60));
 
+    private readonly SiloAddress _address = self.SiloAddress;
     private readonly Lock _lock = new();
     private readonly Queue<Change> _recent = [];
 
     /// <summary>Remembers a change, and marks this silo's activations of its grains as stale.</summary>
+    /// <param name="silos">The silos that run now. A grain on a later one has read its state after the change.</param>
     /// <returns>Those activations.</returns>
-    public List<IGrainContext> Note(string id, GrainId[] changed, Func<GrainId, IGrainContext?> find)
+    public List<IGrainContext> Note(string id, GrainId[] changed, SiloAddress[] silos, Func<GrainId, IGrainContext?> find)
     {
-        var change = new Change(id, time.GetTimestamp(), Array.ConvertAll(changed, grain => grain.GetUniformHashCode()));
+        var change = new Change(id, time.GetTimestamp(), silos, Array.ConvertAll(changed, HashOf));
         lock (_lock)
         {
             ForgetOld();
@@ -59,24 +68,31 @@ internal sealed class MigratingCopies([SiloClock] TimeProvider time) : IConfigur
         context.ObservableLifecycle.AddMigrationParticipant(traveller);
     }
 
-    private string[] FindChanges(GrainId grain, bool onlyMarked)
+    private static ulong HashOf(GrainId grain) => XxHash3.HashToUInt64(grain.Key.AsSpan(), grain.Type.GetUniformHashCode());
+
+    private bool HasMissedChange(GrainId grain, SiloAddress origin, string[] followed) =>
+        FindChanges(grain, change => time.GetElapsedTime(change.At) <= _maxTransit && change.Silos.Contains(origin))
+            .Except(followed).Any();
+
+    private string[] FindChanges(GrainId grain, Func<Change, bool> counts)
     {
-        var hash = grain.GetUniformHashCode();
+        var hash = HashOf(grain);
         lock (_lock)
         {
             ForgetOld();
-            return [.. _recent.Where(one => (one.IsMarked || !onlyMarked) && one.Grains.Contains(hash)).Select(one => one.Id)];
+            return [.. _recent.Where(change => change.Grains.Contains(hash) && counts(change)).Select(change => change.Id)];
         }
     }
 
+    /// <summary>Keeps a change for longer than other silos ask for it, since they may have heard of it later.</summary>
     private void ForgetOld()
     {
-        while (_recent.TryPeek(out var oldest) && time.GetElapsedTime(oldest.At) > MaxAge)
+        while (_recent.TryPeek(out var oldest) && time.GetElapsedTime(oldest.At) > 2 * _maxTransit)
             _recent.Dequeue();
     }
 
-    /// <param name="Grains">Hashes, so that a million deleted grains take 4 MB.</param>
-    private sealed record Change(string Id, long At, uint[] Grains)
+    /// <param name="Grains">Hashes, so that a million deleted grains take 8 MB.</param>
+    private sealed record Change(string Id, long At, SiloAddress[] Silos, ulong[] Grains)
     {
         public bool IsMarked { get; set; }
     }
@@ -87,7 +103,8 @@ internal sealed class MigratingCopies([SiloClock] TimeProvider time) : IConfigur
 
         public void OnDehydrate(IDehydrationContext dehydrationContext)
         {
-            var followed = copies.FindChanges(activation.GrainId, onlyMarked: true);
+            var followed = copies.FindChanges(activation.GrainId, change => change.IsMarked);
+            dehydrationContext.TryAddValue(OriginKey, copies._address);
             if (IsStale)
                 dehydrationContext.TryAddValue(StaleKey, true);
             else if (followed.Length > 0)
@@ -96,9 +113,12 @@ internal sealed class MigratingCopies([SiloClock] TimeProvider time) : IConfigur
 
         public void OnRehydrate(IRehydrationContext rehydrationContext)
         {
+            // An earlier release sends none of this. While one runs, a LoadNotice follows the grain like any call.
+            if (!rehydrationContext.TryGetValue(OriginKey, out SiloAddress? origin) || origin is null)
+                return;
             rehydrationContext.TryGetValue(FollowedKey, out string[]? followed);
-            var missed = copies.FindChanges(activation.GrainId, onlyMarked: false).Except(followed ?? []);
-            if (rehydrationContext.TryGetValue(StaleKey, out bool _) || missed.Any())
+            var isStale = rehydrationContext.TryGetValue(StaleKey, out bool _);
+            if (isStale || copies.HasMissedChange(activation.GrainId, origin, followed ?? []))
                 activation.ObservableLifecycle.Subscribe(nameof(MigratingCopies), GrainLifecycleStage.First, EndAsync);
         }
 

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Microsoft.Extensions.DependencyInjection;
+using Orleans.Configuration;
 using Orleans.Replication.Data;
 
 namespace Orleans.Replication.Simulator.Applications;
@@ -158,10 +159,45 @@ internal sealed class Holders(Simulation sim, RuledCluster cluster)
 
             // A later migration keeps what the grain has not saved.
             transit = TimeSpan.Zero;
-            await it.OnWorkerAsync(mover, grain => DoneAsync(grain.Change(both: true)));
-            await it.OnWorkerAsync(mover, grain => DoneAsync(grain.Migrate(TimeSpan.Zero)));
-            sim.Require(await it.OnWorkerAsync(mover, grain => grain.ReadCopy()) == copy + 1, "The migration has lost a change.");
+            await it.RequireKeptInMigrationAsync(mover);
         }
+    }
+
+    [Scenario]
+    public static async Task A_grain_that_migrates_for_minutes_leaves_its_copy_behind(Simulation sim)
+    {
+        var transit = Seconds(150);
+        var it = await StartWithDelayAsync(sim, "AcceptMigratingGrains", transit, timeout: 2 * transit);
+        var mover = await it.PrepareAsync(Holder.Idle);
+        await it.OnWorkerAsync(mover, grain => DoneAsync(grain.Migrate(TimeSpan.Zero)));
+        await it.ChangeAsync(Way.Delete, mover);
+        await sim.Delay(transit);
+        sim.Require(await it.OnWorkerAsync(mover, grain => grain.ReadCopy()) == 0, "The grain has its deleted state.");
+    }
+
+    [Scenario]
+    public static async Task A_grain_that_migrates_from_a_silo_that_is_newer_than_the_change_keeps_its_copy(Simulation sim)
+    {
+        var cluster = await RuledCluster.StartAsync(sim, OneSiloAndWorker);
+        var it = new Holders(sim, cluster);
+        var mover = await it.PrepareAsync(Holder.Idle);
+        await it.ChangeAsync(Way.Put, mover);
+        await cluster.World.Deployment.RollOutAsync(cluster.World.Settings, [it.Worker]);
+
+        // One of the two starts at the new silo.
+        await it.RequireKeptInMigrationAsync(mover);
+        await it.RequireKeptInMigrationAsync(mover);
+    }
+
+    [Scenario]
+    public static async Task A_grain_that_migrates_while_the_silos_forget_the_change_keeps_its_copy(Simulation sim)
+    {
+        // The worker hears of the change later, and so it forgets later.
+        var it = await StartWithDelayAsync(sim, nameof(ICopyHolder.Done), Seconds(4), timeout: Seconds(30));
+        var mover = await it.PrepareAsync(Holder.Idle);
+        await it.ChangeAsync(Way.Put, mover);
+        for (var second = 0; second < 130; second++, await sim.Delay(Seconds(1)))
+            await it.RequireKeptInMigrationAsync(mover);
     }
 
     private static Settings OneSiloAndWorker(Settings settings) => settings with { Silos = 1, HasWorker = true };
@@ -186,6 +222,26 @@ internal sealed class Holders(Simulation sim, RuledCluster cluster)
                     ? throw error
                     : call.Invoke()),
         }));
+
+    private static async Task<Holders> StartWithDelayAsync(Simulation sim, string method, TimeSpan delay, TimeSpan timeout) =>
+        new(sim, await RuledCluster.StartAsync(sim, settings => OneSiloAndWorker(settings) with
+        {
+            More = silo => silo.Configure<SiloMessagingOptions>(options => options.SystemResponseTimeout = timeout)
+                .Configure<GrainCollectionOptions>(options => options.DeactivationTimeout = timeout)
+                .AddOutgoingGrainCallFilter(async call =>
+                {
+                    await Task.Delay(call.MethodName == method ? delay : TimeSpan.Zero);
+                    await call.Invoke();
+                }),
+        }));
+
+    private async Task RequireKeptInMigrationAsync(Target mover)
+    {
+        var before = await OnWorkerAsync(mover, grain => grain.ReadCopy());
+        await OnWorkerAsync(mover, grain => DoneAsync(grain.Change(both: true)));
+        await OnWorkerAsync(mover, grain => DoneAsync(grain.Migrate(TimeSpan.Zero)));
+        sim.Require(await OnWorkerAsync(mover, grain => grain.ReadCopy()) == before + 1, "The migration has lost a change.");
+    }
 
     private async Task RunCellAsync(Way way, Holder holder)
     {
