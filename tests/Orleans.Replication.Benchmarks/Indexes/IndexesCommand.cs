@@ -60,8 +60,15 @@ internal sealed class IndexesCommand : Command
         var states = Directory.GetDirectories(folder, "state", SearchOption.AllDirectories);
         foreach (var path in states.SelectMany(state => Directory.GetFiles(state, "*.sst", SearchOption.AllDirectories)))
         {
-            await using var file = File.OpenRead(path);
-            await file.CopyToAsync(Stream.Null, cancellationToken);
+            try
+            {
+                await using var file = File.OpenRead(path);
+                await file.CopyToAsync(Stream.Null, cancellationToken);
+            }
+            catch (FileNotFoundException)
+            {
+                // A merge has replaced it with a file that is still in the cache.
+            }
         }
     }
 
