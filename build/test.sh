@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds and runs the quick tests, and the simulator's scenarios of deposed leaders (docs/internals/testing.md).
-#   build/test.sh [--long | --all] [--configuration Debug|Release] [--no-build]      (default: Release)
+#   build/test.sh [--medium | --long | --all] [--configuration Debug|Release] [--no-build]      (default: Release)
+# With --medium also the tests that take some seconds each, as in 'dotnet test'.
 # With --long also the long tests, all scenarios, and a drill for each kind of fault: real silos are killed, paused and cut off from each other.
 # With --all also the other drills.
 # Needs the .NET SDK. With Node as well, the tests against independent JavaScript peers run; without it they are skipped.
@@ -13,14 +14,15 @@ source build/environment.sh
 configuration=Release
 build=yes
 all=no
-left_out=nothing
+left_out=(Takes=medium 'Takes=long*')
 while [ $# -gt 0 ]; do
   case "$1" in
-    --long) all=yes left_out=longest; shift ;;
-    --all) all=yes; shift ;;
+    --medium) left_out=('Takes=long*'); shift ;;
+    --long) all=yes left_out=(Takes=longest); shift ;;
+    --all) all=yes left_out=(Takes=nothing); shift ;;
     -c | --configuration) configuration="$2"; shift 2 ;;
     --no-build) build=no; shift ;;
-    *) echo "usage: build/test.sh [--long | --all] [--configuration Debug|Release] [--no-build]" >&2; exit 2 ;;
+    *) echo "usage: build/test.sh [--medium | --long | --all] [--configuration Debug|Release] [--no-build]" >&2; exit 2 ;;
   esac
 done
 
@@ -66,7 +68,7 @@ wait "$installation"
 run() {
   local name="$1" status=0
   shift
-  [ "$all" = no ] || set -- "$@" --filter-not-trait "Takes=$left_out"
+  set -- "$@" --filter-not-trait "${left_out[@]}"
   # A run in which no test ends for ten minutes is stopped, and names the tests that did not end.
   timed "  $name" dotnet test --test-modules "tests/$name/bin/$configuration/net10.0/$name.dll" --no-ansi --no-progress "$@" \
     --hangdump --hangdump-type None --hangdump-timeout 10m --results-directory "$logs/$name.results" > "$logs/$name" 2>&1 || status=$?
@@ -76,10 +78,11 @@ run() {
 
 # Runs the simulator's scenarios, and reports them as the test runner does.
 simulate() {
-  local log="$logs/Orleans.Replication.Simulator" status=0 options=(--scenarios --keep-going --workers 1)
-  [ "$all" = yes ] || options+=(--only DeposedLeaders)
+  local log="$logs/Orleans.Replication.Simulator" status=0 niceness=19 options=(--scenarios --keep-going --workers 1)
+  # At the lowest priority, the few scenarios of a quick run would hardly advance on a busy machine.
+  [ "$all" = yes ] || niceness=0 options+=(--only DeposedLeaders)
   timed "  scenarios of the simulator (background)" \
-    nice -n 19 dotnet "tests/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
+    nice -n "$niceness" dotnet "tests/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
     "${options[@]}" > "$log.output" 2>&1 || status=$?
   printf '\n== Orleans.Replication.Simulator\n%s\n' "$(cat "$log.output")"
   if [ "$status" -eq 3 ]; then

@@ -122,5 +122,5 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 22
-      - run: build/test.sh
+      - run: build/test.sh --medium
         shell: bash

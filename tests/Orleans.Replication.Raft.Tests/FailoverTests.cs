@@ -6,6 +6,7 @@ namespace Orleans.Replication.Raft.Tests;
 public sealed class FailoverTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_majority_continues_without_an_isolated_leader_which_serves_no_reads_or_writes()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -29,6 +30,7 @@ public sealed class FailoverTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Increments_are_applied_once_during_many_changes_of_leadership()
     {
         await using var cluster = await TestCluster.StartAsync(3);

@@ -14,6 +14,7 @@ public sealed class LeadershipTransferTests
     private static readonly TimeSpan Election = TimeSpan.FromSeconds(4);
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_chosen_successor_leads_while_others_write()
     {
         await using var cluster = await StartWithLongTimeoutsAsync();
@@ -31,6 +32,7 @@ public sealed class LeadershipTransferTests
 
     /// <summary>A voter with that entry would refuse the successor, and may not vote for another member either.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task An_append_that_is_delayed_during_a_transfer_is_refused()
     {
         await using var cluster = await StartWithLongTimeoutsAsync();
@@ -57,6 +59,7 @@ public sealed class LeadershipTransferTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Reads_by_lease_return_every_acknowledged_write_while_leadership_is_transferred()
     {
         await using var cluster = await StartWithLongTimeoutsAsync();

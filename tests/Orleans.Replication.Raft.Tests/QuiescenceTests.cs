@@ -44,6 +44,7 @@ public sealed class QuiescenceTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "medium")]
     public async Task An_idle_leader_steps_down_without_a_majority(bool manyGroups)
     {
         await using var cluster = await StartAsync(manyGroups);
@@ -54,6 +55,7 @@ public sealed class QuiescenceTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_member_refuses_heartbeats_that_are_not_from_its_leader()
     {
         await using var cluster = await TestCluster.StartSteadyAsync(3);
@@ -67,6 +69,7 @@ public sealed class QuiescenceTests
 
     /// <summary>The promise of a heartbeat extends the leader's lease, so it must not follow a vote for another member (SAFETY S9).</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_member_gives_no_promise_when_a_vote_changes_its_term_at_the_same_moment()
     {
         await using var cluster = await TestCluster.StartSteadyAsync(3);
@@ -81,6 +84,7 @@ public sealed class QuiescenceTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task With_many_groups_a_group_stays_quiescent_during_writes_and_replaces_a_lost_leader()
     {
         await using var cluster = await StartAsync(manyGroups: true);
@@ -99,6 +103,7 @@ public sealed class QuiescenceTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_shared_heartbeat_does_not_make_a_member_fresh_that_lacks_committed_entries()
     {
         await using var cluster = await TestCluster.StartAsync(3, options => options with { MinElectionTimeout = TimeSpan.FromSeconds(2), MaxElectionTimeout = TimeSpan.FromSeconds(4) });
@@ -114,6 +119,7 @@ public sealed class QuiescenceTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_leader_whose_disk_hangs_during_a_write_sends_no_shared_heartbeats()
     {
         await using var cluster = new TestCluster(3);

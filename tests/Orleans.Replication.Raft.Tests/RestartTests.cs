@@ -14,6 +14,7 @@ public sealed class RestartTests
     [Theory]
     [InlineData(1)]
     [InlineData(3)]
+    [Trait("Takes", "medium")]
     public async Task A_group_keeps_its_state_when_all_members_are_stopped_and_started(int members)
     {
         await using var cluster = await TestCluster.StartAsync(members);
@@ -44,6 +45,7 @@ public sealed class RestartTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_follower_that_was_stopped_catches_up_from_a_snapshot_if_the_log_is_gone()
     {
         await using var cluster = await TestCluster.StartSteadyAsync(3, FrequentSnapshots);
@@ -89,6 +91,7 @@ public sealed class RestartTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_wiped_member_does_not_vote_for_a_member_without_all_committed_entries()
     {
         await using var cluster = await TestCluster.StartAsync(3);

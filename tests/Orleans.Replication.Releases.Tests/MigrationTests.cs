@@ -25,6 +25,7 @@ public sealed partial class MigrationTests : IDisposable
     public void Dispose() => _data.Dispose();
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_silo_refuses_the_folder_and_changes_nothing()
     {
         // Also where 'members' is lost: the rest must not be taken for damage, and moved to quarantine.
@@ -121,6 +122,7 @@ public sealed partial class MigrationTests : IDisposable
     [InlineData("Member", "\"another\"", "not a majority")]
     [InlineData("Admitted", "false", "not a majority")]
     [InlineData("Version", "2", "Only folders of format version 1")]
+    [Trait("Takes", "medium")]
     public Task A_foreign_folder_does_not_make_a_majority(string field, string value, string reason)
     {
         var path = Path.Combine(GroupOf(Stopped[1]), "members");

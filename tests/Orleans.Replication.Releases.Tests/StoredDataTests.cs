@@ -17,6 +17,7 @@ public sealed class StoredDataTests
 
     [Theory]
     [MemberData(nameof(ReleasesSinceFormat2))]
+    [Trait("Takes", "medium")]
     public async Task Folders_that_were_stopped_in_good_order_have_every_record(string release)
     {
         using var data = new ReleaseData(release);

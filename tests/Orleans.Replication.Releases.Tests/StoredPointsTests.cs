@@ -68,6 +68,7 @@ public sealed class StoredPointsTests : IDisposable
 
     [Theory]
     [MemberData(nameof(Harms))]
+    [Trait("Takes", "medium")]
     public async Task A_harmed_point_stops_the_merge_and_the_named_one_can_be_merged(Harm harm, int fromEnd)
     {
         var files = await UnpackAsync();

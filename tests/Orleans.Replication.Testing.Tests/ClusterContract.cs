@@ -29,6 +29,7 @@ public abstract class ClusterContract
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Calls_succeed_at_once_after_each_leader_is_killed_and_after_it_is_back()
     {
         await using var cluster = await DeployAsync(3);
@@ -54,6 +55,7 @@ public abstract class ClusterContract
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_separated_leader_serves_only_old_data_until_it_is_healed()
     {
         await using var cluster = await DeployAsync(3, options => options.ReadTimeout = TimeSpan.FromSeconds(2));
@@ -115,6 +117,7 @@ public abstract class ClusterContract
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Mistakes_are_refused_with_the_remedy_and_change_nothing()
     {
         await using var cluster = Build(2);
@@ -136,6 +139,7 @@ public abstract class ClusterContract
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task An_invalid_option_on_one_silo_fails_the_start_of_all()
     {
         var silos = 0;
@@ -165,6 +169,7 @@ public abstract class ClusterContract
 public sealed class InProcessTestClusterTests : ClusterContract
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Clusters_that_run_at_the_same_time_have_their_own_data()
     {
         var totals = await Task.WhenAll(Enumerable.Range(1, 3).Select(async amount =>
@@ -214,6 +219,7 @@ public sealed class InProcessTestClusterTests : ClusterContract
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_error_about_a_folder_in_use_names_the_call_on_the_builder()
     {
         await using var first = await DeployAsync(1);

@@ -17,6 +17,7 @@ public sealed class FakeClockTests
     private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_silos_work_and_only_an_expiry_waits_for_that_clock()
     {
         var (clock, registered) = (new WatchedClock(), default(IServiceCollection));

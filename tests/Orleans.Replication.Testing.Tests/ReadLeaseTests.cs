@@ -8,6 +8,7 @@ namespace Orleans.Replication.Testing.Tests;
 public sealed class ReadLeaseTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Code_outside_grains_reads_an_immutable_value_from_memory_and_sees_each_change()
     {
         var builder = new InProcessTestClusterBuilder(1).AddRaftReplication();

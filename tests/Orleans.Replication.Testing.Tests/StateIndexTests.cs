@@ -17,6 +17,7 @@ public sealed class StateIndexTests
     private static CancellationToken Stop => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_test_cluster_finds_large_states_and_lets_them_expire()
     {
         var deleted = 0L;
@@ -81,12 +82,14 @@ public sealed class StateIndexTests
     [InlineData("member", "items", "Collections, journals and transactional states are not supported")]
     [InlineData("member", "stored", "Use that type in the index")]
     [InlineData("member`1[[string]]", "stored", "generic grain type")]
+    [Trait("Takes", "medium")]
     public async Task A_wrong_index_stops_the_start(string grainType, string stateName, string remedy) => Assert.Contains(
         remedy, await FailToStartAsync(
             silo => silo.AddStateIndex(new StateIndex<string, int>("a", grainType, stateName, text => text.Length))),
         StringComparison.Ordinal);
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Wrong_rules_stop_the_start()
     {
         var day = TimeSpan.FromDays(1);
@@ -129,6 +132,7 @@ public sealed class StateIndexTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_page_ends_at_four_mebibytes_of_states_but_has_at_least_one()
     {
         await using var cluster = Build(silo => silo.AddStateIndex(ByCity)

@@ -19,6 +19,7 @@ public sealed class UnknownEventTests : IDisposable
     public void Dispose() => _services.Dispose();
 
     [Fact]
+    [Trait("Takes", "medium")]
     public void Readable_events_keep_their_tokens_and_the_objects_that_they_share_with_unreadable_ones() =>
         Gen.Select(Gen.Int[0, 4], Gen.Int[0, 99], Gen.Int[0, 99]).Array[1, 60].Sample(steps =>
         {

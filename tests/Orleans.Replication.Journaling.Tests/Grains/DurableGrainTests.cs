@@ -12,6 +12,7 @@ using Orleans.Runtime.Placement;
 namespace Orleans.Replication.Journaling.Tests.Grains;
 
 /// <summary>Orleans' durable grains on the provider.</summary>
+[Trait("Takes", "medium")]
 public sealed class DurableGrainTests
 {
     [Fact]

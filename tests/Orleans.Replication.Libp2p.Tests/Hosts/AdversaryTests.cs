@@ -69,6 +69,7 @@ public sealed class AdversaryTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_handshake_that_sends_single_bytes_ends_by_its_timeout_and_delays_no_other_peer()
     {
         // The other peer has the same limit, and must not miss it on a busy machine.

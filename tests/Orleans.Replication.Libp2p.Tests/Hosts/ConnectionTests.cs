@@ -185,6 +185,7 @@ public sealed class ConnectionTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Only_connections_without_streams_are_closed_after_the_idle_timeout()
     {
         // The busy peer must open its stream within this time.

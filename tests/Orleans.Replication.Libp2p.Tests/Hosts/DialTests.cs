@@ -193,6 +193,7 @@ public sealed class DialTests
     [InlineData(LinkFault.None, LinkFault.Drop)]
     [InlineData(LinkFault.Drop, LinkFault.None)]
     [InlineData(LinkFault.Hold, LinkFault.Hold)]
+    [Trait("Takes", "medium")]
     public async Task The_loss_of_a_silent_peer_is_detected_and_the_peer_is_dialled_again(LinkFault forth, LinkFault back)
     {
         static void Impatient(Libp2pOptions options)

@@ -118,6 +118,7 @@ public sealed class RefusalTests
     [InlineData("GET / HTTP/1.1\r\nHost: a\r\n\r\n")]
     [InlineData("\u0013/multistream/1.0.0\n\u0007/noise\nGARBAGE-GARBAGE-GARBAGE-GARBAGE")]
     [InlineData("\u0013/multistream/1.0.0\n\u000b/plaintext\n")]
+    [Trait("Takes", "medium")]
     public async Task A_remote_end_with_another_protocol_is_disconnected(string greeting)
     {
         await using var server = await TestHost.StartAsync(options => options.HandshakeTimeout = TimeSpan.FromSeconds(1));

@@ -8,6 +8,7 @@ public sealed class SlowLinkKeepAliveTests
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_connection_stays_open_when_one_frame_and_the_pings_behind_it_need_longer_than_the_time_limit()
     {
         var protocol = new ProtocolId("/slow/1.0.0");

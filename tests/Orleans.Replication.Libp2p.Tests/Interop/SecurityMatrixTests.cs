@@ -46,6 +46,7 @@ public sealed class SecurityMatrixTests(JsPeer js) : IAsyncLifetime
 
     [Theory]
     [MemberData(nameof(Matrix))]
+    [Trait("Takes", "medium")]
     public async Task Js_dials_this_host(string security, bool jsEarly, bool early)
     {
         await js.StartAsync(Name(security, jsEarly), security, jsEarly);

@@ -23,6 +23,7 @@ public sealed class HolePunchingTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_peer_that_announces_a_direct_address_is_dialled_there()
     {
         var client = await StartAsync();
@@ -35,6 +36,7 @@ public sealed class HolePunchingTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Peers_that_announce_no_direct_address_dial_each_other_at_the_same_time()
     {
         var pairs = new List<(Libp2pHost Client, Libp2pHost Target)>();
@@ -54,6 +56,7 @@ public sealed class HolePunchingTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Two_peers_that_keep_each_other_connected_through_the_relay_get_a_direct_connection()
     {
         var first = await StartBehindRelayAsync(AnnounceOnlyTheRelay);
@@ -113,6 +116,7 @@ public sealed class HolePunchingTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_dialler_also_tries_when_only_it_can_reach_the_other_peer()
     {
         var client = await StartAsync(AnnounceOnlyTheRelay);
@@ -124,6 +128,7 @@ public sealed class HolePunchingTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_hole_is_punched_although_the_relay_was_dialled_from_another_port()
     {
         using var first = await OccupyPortsAsync();

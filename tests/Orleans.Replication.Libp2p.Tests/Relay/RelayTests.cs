@@ -43,6 +43,7 @@ public sealed class RelayTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Two_peers_behind_the_same_relay_connect_in_both_directions_at_the_same_time()
     {
         var first = await StartBehindRelayAsync();
@@ -79,6 +80,7 @@ public sealed class RelayTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_reservation_is_renewed_before_it_expires()
     {
         _server.ReservationDuration = TimeSpan.FromSeconds(2);

@@ -63,6 +63,7 @@ public sealed class EchoSampleTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Unreachable_peers_and_invalid_addresses_are_reported()
     {
         using var nobody = PeerIdentity.Generate();

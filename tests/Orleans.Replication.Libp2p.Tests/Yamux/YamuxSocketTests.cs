@@ -56,6 +56,7 @@ public sealed class YamuxSocketTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Thousands_of_short_streams_leave_no_resources_behind()
     {
         _ = EchoAllAsync();

@@ -44,6 +44,7 @@ public sealed class EntryCostTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public void Deferred_records_give_the_same_state_changes_and_hash()
     {
         var values = Enumerable.Range(0, 4).Select(_ => new string('x', RecordBytes)).ToArray();

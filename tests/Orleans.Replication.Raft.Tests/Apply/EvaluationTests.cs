@@ -128,6 +128,7 @@ public sealed class EvaluationTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public void Random_commands_give_the_same_records_as_a_dictionary()
     {
         var values = Gen.OneOf(Gen.String[Gen.Char['a', 'c'], 0, 20], Gen.Select(Gen.Int[3_000, 40_000], Gen.Int[0, 3_000], Gen.Char['a', 'z'], (length, at, other) =>

@@ -7,6 +7,7 @@ namespace Orleans.Replication.Raft.Tests.Apply;
 public sealed class PipelinedEvaluationTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public void The_entries_are_the_same_however_late_they_are_applied()
     {
         using Leader prompt = new(), late = new();

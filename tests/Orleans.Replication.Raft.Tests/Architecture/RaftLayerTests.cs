@@ -3,6 +3,7 @@ using static Orleans.Replication.Raft.Tests.Architecture.PackageLayers;
 namespace Orleans.Replication.Raft.Tests.Architecture;
 
 /// <summary>Holds the layers of the Raft package (docs/internals/architecture.md). An exception that is no longer needed fails too.</summary>
+[Trait("Takes", "medium")]
 public sealed class RaftLayerTests
 {
     private static readonly PackageLayers Layers = new(

@@ -5,6 +5,7 @@ namespace Orleans.Replication.Raft.Tests.Backups;
 public sealed class BackupTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_backup_under_load_is_a_prefix_of_the_history_with_all_earlier_acknowledged_writes()
     {
         const int Writers = 4;

@@ -48,6 +48,7 @@ public sealed class IncarnationTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Members_restored_from_different_backups_refuse_each_other()
     {
         using var folder = new BackupFolder();
@@ -68,6 +69,7 @@ public sealed class IncarnationTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_group_is_recovered_from_one_survivor_and_refuses_its_former_members()
     {
         await using var cluster = await TestCluster.StartAsync(3);

@@ -22,6 +22,7 @@ public sealed class RestoreTests
     [Theory]
     [InlineData(1)]
     [InlineData(3)]
+    [Trait("Takes", "medium")]
     public async Task A_restored_group_works_and_its_versions_continue(int members)
     {
         using var folder = new BackupFolder();
@@ -53,6 +54,7 @@ public sealed class RestoreTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_folder_with_data_is_moved_aside_only_on_request()
     {
         using var folder = new BackupFolder();

@@ -27,6 +27,7 @@ public sealed class ReloadedTableTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_command_that_was_never_committed_leaves_nothing_in_the_memory()
     {
         await using var cluster = await StartAsync(3);
@@ -71,6 +72,7 @@ public sealed class ReloadedTableTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_command_that_hangs_stops_only_its_own_table()
     {
         using var release = new ManualResetEventSlim();
@@ -110,6 +112,7 @@ public sealed class ReloadedTableTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_table_without_Load_is_reset_only_before_it_runs_a_command_on_stale_memory()
     {
         await using var cluster = await TestCluster.StartSteadyAsync(3, options => options with { Tables = [.. options.Tables, new LazyTable()] });

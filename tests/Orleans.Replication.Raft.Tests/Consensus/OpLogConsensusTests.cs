@@ -99,6 +99,7 @@ public sealed class OpLogConsensusTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_inconsistent_state_survives_a_restart_and_can_be_replaced_by_any_state()
     {
         await using var cluster = await StartAsync(3);
@@ -130,6 +131,7 @@ public sealed class OpLogConsensusTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Members_with_different_KeptRevisions_have_equal_records()
     {
         await using var cluster = await ConsensusCluster<OpLog, Counter>.StartAsync(3, made => new("counter", new Counter(0)) { KeptRevisions = 2 + (made * 3) });
@@ -145,6 +147,7 @@ public sealed class OpLogConsensusTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Operations_continue_after_the_loss_of_the_leader_and_each_is_applied_once()
     {
         await using var cluster = await StartAsync(3);

@@ -7,6 +7,7 @@ public sealed class OlderCopyTests
 {
     /// <summary>The leader and one follower acknowledge a write. Then the follower's folder is replaced by an older copy, and the leader stops.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_member_with_an_older_copy_of_its_folder_does_not_vote_until_its_peers_have_repaired_it()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -74,6 +75,7 @@ public sealed class OlderCopyTests
 
     /// <summary>An operator has copied the identity key of a silo to a new silo, and both are running.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task If_two_running_members_have_the_same_identity_the_first_goes_out_of_service_with_advice()
     {
         await using var cluster = await TestCluster.StartAsync(3);

@@ -56,6 +56,7 @@ public sealed class QuarantineTests
 
     /// <summary>The third member is stopped. If the two damaged members counted as new, they would be a majority: they would found a new group, and all data would be lost.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Two_damaged_members_do_not_found_a_new_group()
     {
         await using var cluster = await TestCluster.StartAsync(3);

@@ -10,6 +10,7 @@ public sealed class QuarantineUndoTests
     [Theory]
     [InlineData(2)]
     [InlineData(3)]
+    [Trait("Takes", "medium")]
     public async Task A_majority_in_quarantine_gets_its_data_back(int count)
     {
         await using var cluster = await StartAsync();

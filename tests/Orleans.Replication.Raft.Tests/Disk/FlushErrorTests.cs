@@ -12,6 +12,7 @@ public sealed class FlushErrorTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "medium")]
     public async Task After_a_failed_flush_a_member_goes_out_of_service_and_reopens_its_files(bool leads)
     {
         await using var cluster = new TestCluster(3, options => options with

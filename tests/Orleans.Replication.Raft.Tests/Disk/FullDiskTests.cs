@@ -58,6 +58,7 @@ public sealed class FullDiskTests
 
     /// <summary>Before a member has read its log and asked its peers, it does not know its earlier votes, or whether its folder is an older copy.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_reopened_member_answers_no_requests_before_it_has_started()
     {
         await using var cluster = await TestCluster.StartAsync(3, options => new()

@@ -61,6 +61,7 @@ public sealed class LowDiskTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_leader_with_room_lends_only_a_part_of_the_reserve_of_its_followers()
     {
         using var disks = new Disks(2);

@@ -9,6 +9,7 @@ public sealed class DigestHistoryTests
     private static readonly Gen<(int Key, int Value)[]> Changes = Gen.Select(Gen.Int[0, 20], Gen.Int[-1, 5]).Array[0, 6];
 
     [Fact]
+    [Trait("Takes", "medium")]
     public void Equal_histories_have_equal_hashes() =>
         Gen.Select(Gen.Select(Changes, Gen.Int[1, 700], Gen.Int[0, 5]).Array[1, 25], Gen.Int).Sample(
             (entries, seed) =>

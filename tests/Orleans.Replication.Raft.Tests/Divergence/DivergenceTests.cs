@@ -8,6 +8,7 @@ public sealed class DivergenceTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "medium")]
     public async Task A_replica_that_differs_from_a_majority_is_quarantined_and_repaired(bool leads)
     {
         var whims = new byte?[3];
@@ -57,6 +58,7 @@ public sealed class DivergenceTests
 
     /// <summary>Quarantined files stay on disk. A table that always differs on this member must not fill the disk.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_member_that_diverges_again_and_again_stays_out_of_service()
     {
         var whims = new byte?[3];

@@ -31,6 +31,7 @@ public sealed class CommitFaultsTests
     /// rely on that.
     /// </summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task S3_An_entry_of_an_earlier_term_is_not_committed_only_because_a_majority_has_it()
     {
         await using var group = await ScriptedGroup.StartAsync();

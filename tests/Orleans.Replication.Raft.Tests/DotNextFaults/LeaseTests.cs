@@ -133,6 +133,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_leader_has_no_lease_before_an_entry_of_its_term_is_committed()
     {
         await using var group = await ScriptedGroup.StartAsync();
@@ -213,6 +214,7 @@ public sealed class LeaseTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_member_does_not_vote_for_itself_before_its_promise_ends()
     {
         await using var cluster = await StartAsync();

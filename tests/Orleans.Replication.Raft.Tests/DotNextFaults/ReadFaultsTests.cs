@@ -37,6 +37,7 @@ public sealed class ReadFaultsTests
 
     /// <summary>SAFETY S18: the engine ends the wait for a round too early when another waiting caller cancels. Then nobody has confirmed the leader.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task S18_A_leader_without_a_majority_returns_no_read_index_when_another_read_is_cancelled()
     {
         await using var cluster = await TestCluster.StartAsync(3);

@@ -49,6 +49,7 @@ public sealed class SnapshotsAndRoundsTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task S7_A_transfer_with_many_interruptions_completes()
     {
         await using var cluster = await TestCluster.StartAsync(3, Slow);
@@ -65,6 +66,7 @@ public sealed class SnapshotsAndRoundsTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_new_leader_continues_the_transfer_of_a_snapshot()
     {
         await using var cluster = await TestCluster.StartAsync(3, Slow);
@@ -97,6 +99,7 @@ public sealed class SnapshotsAndRoundsTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_transfer_continues_with_its_snapshot_after_a_newer_one_and_an_interruption()
     {
         await using var cluster = await TestCluster.StartAsync(3, Slow);

@@ -9,6 +9,7 @@ public sealed class FoundingTests
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(3);
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Two_of_three_voters_wait_for_the_third_and_report_its_name()
     {
         await using var cluster = new TestCluster(3);
@@ -67,6 +68,7 @@ public sealed class FoundingTests
 
     /// <summary>All voters were killed during the founding. One had written that the group is founded, the others only that they agree.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Voters_that_were_killed_during_the_founding_continue_with_the_same_agreement()
     {
         await using var cluster = await TestCluster.StartAsync(3);

@@ -9,6 +9,7 @@ namespace Orleans.Replication.Raft.Tests.Leases;
 public sealed class LeaseAndMembersTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task After_a_voter_was_added_the_old_majority_is_not_enough_for_a_lease()
     {
         await using var cluster = await StartAsync();

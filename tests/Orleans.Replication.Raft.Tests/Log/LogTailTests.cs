@@ -59,6 +59,7 @@ public sealed class LogTailTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_member_that_has_missed_a_snapshot_and_a_restart_of_all_others_gets_only_entries()
     {
         await using var cluster = await TestCluster.StartAsync(3);

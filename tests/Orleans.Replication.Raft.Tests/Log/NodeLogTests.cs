@@ -126,6 +126,7 @@ public sealed class NodeLogTests
 
     /// <summary>Regression: after a crash at this moment, the log contained entries of two leaders, and the members' logs could differ.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public void A_crash_during_a_conflict_leaves_the_old_log_or_the_new_one()
     {
         var found = new HashSet<string>();

@@ -9,6 +9,7 @@ public sealed class AddedGroupTests
     private const string Name = "orders.7";
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_group_moves_from_one_member_to_another_while_the_nodes_run()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -63,6 +64,7 @@ public sealed class AddedGroupTests
 
     /// <summary>A member that has lost its folder does not count as a founder any more (SAFETY 12).</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_group_that_others_decide_to_found_is_founded_only_with_the_folders_in_the_agreement()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -113,6 +115,7 @@ public sealed class AddedGroupTests
 
     /// <summary>The silos of a shard open their replicas in this way.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Restored_members_found_the_group_again_when_their_settings_list_only_the_others()
     {
         using var folder = new BackupFolder();

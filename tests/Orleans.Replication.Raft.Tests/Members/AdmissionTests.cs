@@ -10,6 +10,7 @@ public sealed class AdmissionTests
 
     /// <summary>Regression: the missing answer of a member that is out of service was treated like an empty log.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_wiped_member_does_not_treat_the_group_as_new_if_another_member_is_out_of_service()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -34,6 +35,7 @@ public sealed class AdmissionTests
 
     /// <summary>If a member has entries of a group but was never admitted, the group is not new.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_member_with_entries_that_is_not_admitted_does_not_found_a_group_with_a_new_member()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -56,6 +58,7 @@ public sealed class AdmissionTests
 
     /// <summary>Before the loss of its disk, the member may have voted for another leader, or acknowledged entries of another leader. So it could help an old leader to continue.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_wiped_member_follows_a_leader_only_after_a_majority_of_the_voters_has_confirmed_it()
     {
         await using var cluster = await TestCluster.StartAsync(3);

@@ -73,6 +73,7 @@ public sealed class AutopilotTests
 
     /// <summary>The second process asks the leader, the third and the fourth ask a follower.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Processes_become_voters_up_to_MaxVoters_and_the_others_stay_learners()
     {
         await using var cluster = await TestCluster.StartAsync(1, Admitting);
@@ -96,6 +97,7 @@ public sealed class AutopilotTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_learner_replaces_a_dead_voter_which_comes_back_as_a_learner()
     {
         await using var cluster = await TestCluster.StartAsync(3, Replacing);
@@ -117,6 +119,7 @@ public sealed class AutopilotTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_voter_that_comes_back_within_the_grace_period_stays_a_voter()
     {
         await using var cluster = await TestCluster.StartAsync(3, options => options with

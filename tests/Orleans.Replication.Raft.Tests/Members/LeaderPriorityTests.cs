@@ -8,6 +8,7 @@ public sealed class LeaderPriorityTests
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(50);
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_voter_with_the_highest_priority_becomes_the_leader_without_a_lost_write()
     {
         await using var cluster = await StartAsync(0, 10, 20);
@@ -20,6 +21,7 @@ public sealed class LeaderPriorityTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_preferred_voter_leads_again_after_its_return()
     {
         await using var cluster = await StartAsync(0, 0, 20);
@@ -48,6 +50,7 @@ public sealed class LeaderPriorityTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Leadership_does_not_move_between_voters_with_equal_priority()
     {
         await using var cluster = await StartAsync(7, 7, 7);

@@ -12,6 +12,7 @@ public sealed class MembershipTests
     private static readonly TimeSpan LeavingLimit = TimeSpan.FromSeconds(3);
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_group_grows_from_one_to_five_members_and_shrinks_to_one_under_load()
     {
         await using var cluster = await TestCluster.StartAsync(1);
@@ -58,6 +59,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Every_member_can_be_replaced_under_load()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -79,6 +81,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_change_that_is_not_committed_in_time_has_an_unknown_result()
     {
         await using var cluster = await TestCluster.StartAsync(3, options => options with
@@ -145,6 +148,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_leader_is_removed_although_its_first_transfer_fails()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -220,6 +224,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_learner_does_not_count_for_majorities_and_is_never_a_candidate()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -245,6 +250,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_removed_member_learns_of_its_removal_and_does_not_disturb_the_group()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -307,6 +313,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_member_that_missed_the_commit_of_its_removal_learns_it_from_another_member()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -330,6 +337,7 @@ public sealed class MembershipTests
 
     /// <summary>This is a well-known bug of many Raft libraries: answers from the first membership are counted in the second one.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Late_answers_from_before_a_removal_do_not_count_after_it()
     {
         await using var cluster = await TestCluster.StartAsync(3, TestCluster.Patient);
@@ -356,6 +364,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_change_by_an_isolated_leader_is_undone_and_blocks_other_changes_until_then()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -382,6 +391,7 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_snapshot_contains_the_members()
     {
         await using var cluster = await TestCluster.StartAsync(1, options => options with { SnapshotEntries = 100 });
@@ -423,6 +433,7 @@ public sealed class MembershipTests
 
     /// <summary>After the promotion, the group has four voters and needs three votes. The promoted member may not know of its promotion yet.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_promoted_member_can_vote_before_it_has_received_its_promotion()
     {
         await using var cluster = await TestCluster.StartAsync(3);
@@ -447,6 +458,7 @@ public sealed class MembershipTests
 
     /// <summary>The member knows only one of the current members, which informs it about the others.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_member_that_was_away_finds_the_members_that_have_replaced_the_old_ones()
     {
         await using var cluster = await TestCluster.StartAsync(3);

@@ -10,6 +10,7 @@ public sealed class CostlyCommandTests
     [Theory]
     [InlineData(true, 64 << 10)] // Each large command fills an entry.
     [InlineData(false, 1 << 20)]
+    [Trait("Takes", "medium")]
     public async Task A_small_command_overtakes_those_of_a_large_record_which_keep_their_order(bool onLeader, int entryBytes)
     {
         using var gate = new ManualResetEventSlim();

@@ -35,6 +35,7 @@ public sealed class FatalCommandTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_command_survives_any_number_of_leadership_changes()
     {
         using var end = new ManualResetEventSlim();

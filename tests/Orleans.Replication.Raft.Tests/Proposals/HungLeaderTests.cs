@@ -9,6 +9,7 @@ public sealed class HungLeaderTests
     private static readonly TimeSpan LongBefore = TimeSpan.FromSeconds(60);
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Proposals_to_a_leader_that_hangs_are_sent_to_the_next_leader()
     {
         await using var cluster = await StartAsync();

@@ -6,6 +6,7 @@ namespace Orleans.Replication.Raft.Tests.Proposals;
 public sealed class OverloadTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Writes_above_the_limits_are_refused_as_busy_and_every_accepted_write_is_applied_once()
     {
         const int Queue = 64;

@@ -13,6 +13,7 @@ public sealed class ProposalEndsTests
     };
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Without_a_leader_all_callers_learn_that_nothing_was_written()
     {
         await using var cluster = new TestCluster(3, Impatient);
@@ -30,6 +31,7 @@ public sealed class ProposalEndsTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task An_isolated_leader_reports_an_unknown_result_for_a_command_in_its_log()
     {
         await using var cluster = await TestCluster.StartAsync(3, Impatient);
@@ -80,6 +82,7 @@ public sealed class ProposalEndsTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Stopping_a_leader_under_load_ends_all_its_calls()
     {
         await using var cluster = await TestCluster.StartAsync(3);

@@ -30,6 +30,7 @@ public sealed class ProposalLimitsTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Bytes_above_the_limit_are_refused_until_earlier_proposals_have_finished()
     {
         await using var cluster = await TestCluster.StartAsync(3, options => options with

@@ -114,6 +114,7 @@ public sealed class GroupSettingsTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Every_member_accepts_commands_up_to_the_groups_limit_even_if_its_own_options_are_lower()
     {
         await using var cluster = await TestCluster.StartAsync(3, options => options with { MaxCommandBytes = 4096, MaxQueuedBytes = 4096 });

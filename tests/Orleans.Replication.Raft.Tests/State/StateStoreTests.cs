@@ -113,6 +113,7 @@ public sealed class StateStoreTests
     [Theory]
     [InlineData(0)]
     [InlineData(LargeRecords.MinBytes)]
+    [Trait("Takes", "medium")]
     public async Task A_read_never_returns_an_older_value_than_before(int padding)
     {
         using var folder = new TemporaryState();
@@ -166,6 +167,7 @@ public sealed class StateStoreTests
 
     /// <summary>A record that changes often is written to the database only once for several entries. A large change is written at once.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public void The_waiting_changes_are_limited_in_entries_and_bytes()
     {
         var pending = new PendingChanges();

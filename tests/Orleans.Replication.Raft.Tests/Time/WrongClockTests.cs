@@ -78,6 +78,7 @@ public sealed class WrongClockTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task An_operator_can_set_a_wrong_time_back_and_sessions_still_expire()
     {
         await using var cluster = await TestCluster.StartSteadyAsync(3);

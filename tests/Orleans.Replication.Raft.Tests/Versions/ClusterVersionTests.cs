@@ -45,6 +45,7 @@ public sealed class ClusterVersionTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_version_stays_after_the_last_upgrade_and_nothing_new_is_stored()
     {
         using var backups = new BackupFolder();
@@ -63,6 +64,7 @@ public sealed class ClusterVersionTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_group_that_was_founded_with_an_older_member_waits_for_the_hold_time()
     {
         await using var cluster = new TestCluster(3, Configure);
@@ -80,6 +82,7 @@ public sealed class ClusterVersionTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_version_rises_after_the_hold_time()
     {
         _hold = TimeSpan.FromSeconds(1);
@@ -91,6 +94,7 @@ public sealed class ClusterVersionTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_command_names_members_that_are_older_or_silent_and_learners_count()
     {
         await using var cluster = await TestCluster.StartAsync(3, Configure);

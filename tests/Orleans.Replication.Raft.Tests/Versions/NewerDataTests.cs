@@ -14,6 +14,7 @@ public sealed class NewerDataTests
     [Theory]
     [InlineData("nothing")]
     [InlineData("format")]
+    [Trait("Takes", "medium")]
     public async Task A_newer_folder_is_refused_by_the_start_and_by_every_offline_command(string deleted)
     {
         using var backups = new BackupFolder();

@@ -107,6 +107,7 @@ public sealed class GroupChannelTests
     /// wrong bytes.
     /// </summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_request_that_was_cancelled_during_sending_never_arrives_changed()
     {
         var received = new List<byte[]>();

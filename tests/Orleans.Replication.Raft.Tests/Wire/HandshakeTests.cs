@@ -80,6 +80,7 @@ public sealed class HandshakeTests
     [InlineData("older", "'member-2' speaks cluster versions up to 2, but the cluster has risen to version")]
     [InlineData("newer", "the receiving member speaks cluster versions up to")]
     [InlineData("missing", "the channel is closed")]
+    [Trait("Takes", "medium")]
     public async Task An_invalid_channel_is_refused_and_the_other_channels_of_its_connection_continue(string wrong, string reason)
     {
         await using var cluster = await StartWithoutMember2Async();

@@ -53,6 +53,7 @@ public sealed class SharedConnectionTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_channel_that_is_reset_or_disposed_does_not_end_the_requests_of_others()
     {
         await using var peer = new ScriptedPeer(_network, async (_, connection) =>
@@ -127,6 +128,7 @@ public sealed class SharedConnectionTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Large_requests_of_many_groups_on_a_slow_link_all_succeed_and_let_small_ones_pass()
     {
         const int Groups = 50;

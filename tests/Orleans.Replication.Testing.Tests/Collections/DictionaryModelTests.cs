@@ -7,6 +7,7 @@ namespace Orleans.Replication.Testing.Tests.Collections;
 public sealed class DictionaryModelTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Keys_of_each_type_come_back_in_their_order()
     {
         await InOrderAsync("", "\0", "\0\0", "\u0001", "A", "a", "a\0", "ab", "ä", "€", "\ud800", "😀", "\uffff");
@@ -72,6 +73,7 @@ public sealed class DictionaryModelTests
 
     /// <summary>Scans skip the ranges that the header calls empty. A mistake there would hide items.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public Task Any_changes_leave_the_items_of_the_model_and_a_watch_builds_the_same() =>
         Gen.Select(Gen.Int[0, 20], Gen.Int[0, 15], Gen.Int[1, 6]).List[80].SampleAsync(RunAsync, iter: 25, threads: 1);
 

@@ -7,6 +7,7 @@ using Orleans.TestingHost;
 namespace Orleans.Replication.Testing.Tests.Indexes;
 
 /// <summary>An index, while grains get another class than the Raft provider.</summary>
+[Trait("Takes", "medium")]
 public sealed class HiddenStateTests
 {
     private static readonly StateIndex<Member, string> ByCity = new("city", "member", "stored", member => member.City);

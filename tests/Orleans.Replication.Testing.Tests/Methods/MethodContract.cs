@@ -209,6 +209,7 @@ public abstract partial class MethodContract(IReplicationGroup group)
 
 public sealed class InMemoryMethodTests() : MethodContract(new InMemoryReplicationGroup());
 
+[Trait("Takes", "medium")]
 public sealed class ClientMethodTests(SiloMethodTests.Silos silos)
     : MethodContract(
         silos.Cluster.Client.ServiceProvider.GetRequiredService<IReplicationGroup>()), IClassFixture<SiloMethodTests.Silos>;

@@ -6,6 +6,7 @@ namespace Orleans.Replication.Testing.Tests.Methods;
 /// <summary>
 /// Calls during a rollout. A call on a class of <see cref="Older"/> runs on that of <see cref="Newer"/>, and the reverse.
 /// </summary>
+[Trait("Takes", "medium")]
 public sealed class TwoBuildsTests(TwoBuilds builds) : IClassFixture<TwoBuilds>
 {
     private static readonly Dictionary<string, Action<Newer.Cart>> Uses = new()

@@ -4,6 +4,7 @@ using static Orleans.Replication.Raft.Tests.Architecture.PackageLayers;
 namespace Orleans.Replication.Tests.Architecture;
 
 /// <summary>Holds the layers of the silo package (docs/internals/architecture.md). An exception that is no longer needed fails too.</summary>
+[Trait("Takes", "medium")]
 public sealed class SiloLayerTests
 {
     private static readonly PackageLayers Layers = new(

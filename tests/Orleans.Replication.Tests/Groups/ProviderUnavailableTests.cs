@@ -33,6 +33,7 @@ public sealed class ProviderUnavailableTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "medium")]
     public async Task Without_a_majority_every_operation_reports_that_the_group_is_unavailable(bool fromOutside)
     {
         await using var group = new TestGroup(3, Impatient);

@@ -18,6 +18,7 @@ namespace Orleans.Replication.Tests.Hosting;
 /// A silo refuses or warns while an internal part of Orleans is missing. <see cref="WebServerFirstTests"/> has those of
 /// the host.
 /// </summary>
+[Trait("Takes", "medium")]
 public sealed class MissingPartsTests : IDisposable
 {
     private readonly TestFolder _folder = new();

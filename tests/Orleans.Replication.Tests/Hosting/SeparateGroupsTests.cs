@@ -12,6 +12,7 @@ namespace Orleans.Replication.Tests.Hosting;
 public sealed class SeparateGroupsTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_silo_with_a_group_of_its_own_does_not_start_and_the_running_one_continues()
     {
         using var folder = new TestFolder();

@@ -29,6 +29,7 @@ public sealed class SettingDoubtsTests : IDisposable
     [InlineData("has Seeds", "Seeds=/ip4/127.0.0.1/tcp/1", "Peers=")]
     [InlineData("'ORLEANS_REPLICATION_DISCOVERY', which is not read", "ORLEANS_REPLICATION_DISCOVERY=localhost:1")]
     [InlineData("UNSET_FOLDER is not set", "DataDirectory=${UNSET_FOLDER}/data")]
+    [Trait("Takes", "medium")]
     public async Task A_new_single_silo_is_refused_before_it_creates_a_file(string reason, params string[] settings)
     {
         await AssertRefusedAsync(reason, Create(0, settings));

@@ -15,6 +15,7 @@ using Orleans.Replication.Tests.Silos;
 namespace Orleans.Replication.Tests.Hosting;
 
 /// <summary>A web application with a silo, as docs/operate/monitoring.md has it.</summary>
+[Trait("Takes", "medium")]
 public sealed class WebServerFirstTests : IDisposable
 {
     private readonly TestFolder _folder = new();

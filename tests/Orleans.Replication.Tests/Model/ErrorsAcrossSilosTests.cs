@@ -4,6 +4,7 @@ using Orleans.Replication.Tests.Silos;
 namespace Orleans.Replication.Tests.Model;
 
 /// <summary>The errors keep their types and what they say from one real silo to another.</summary>
+[Trait("Takes", "medium")]
 public sealed class ErrorsAcrossSilosTests(ThreeSilos silos) : IClassFixture<ThreeSilos>
 {
     [Fact]

@@ -26,6 +26,7 @@ public sealed class EveryOptionTests
     private static readonly Gen<string> Name = Gen.Int[1, 999].Select(number => $"silo{number}:4001");
 
     [Fact]
+    [Trait("Takes", "medium")]
     public void Each_value_is_used_as_meant()
     {
         Assert.Contains(All, option => option.Path == ":Limits:MaxConnections");

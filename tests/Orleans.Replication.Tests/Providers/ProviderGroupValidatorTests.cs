@@ -8,6 +8,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Providers;
 
 /// <summary>What a provider says whose group is not there. The silo is built but not started.</summary>
+[Trait("Takes", "medium")]
 public sealed class ProviderGroupValidatorTests
 {
     private static readonly Dictionary<string, Action<ISiloBuilder, string>> Add = new()

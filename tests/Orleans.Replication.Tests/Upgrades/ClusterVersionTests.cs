@@ -76,6 +76,7 @@ public sealed class ClusterVersionTests
     [InlineData(Old, Old)]
     [InlineData(New, Old)]
     [InlineData(New, 3)]
+    [Trait("Takes", "medium")]
     public async Task An_older_client_continues_while_the_states_keep_their_layout(int version, int ofClient)
     {
         _speaks = version;

@@ -16,6 +16,7 @@ public sealed class AdminProtocolTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
+    [Trait("Takes", "medium")]
     public async Task An_answer_reaches_a_caller_that_reads_it_late(bool isAllowed)
     {
         using var folder = new TestFolder();

@@ -7,6 +7,7 @@ using Orleans.Replication.Tests.Silos;
 namespace Orleans.Replication.Tests.Cluster.Administration;
 
 /// <summary>The members of a group, changed from the process of one of its silos.</summary>
+[Trait("Takes", "medium")]
 public sealed class MemberManagerTests(ThreeSilos silos) : IClassFixture<ThreeSilos>
 {
     private const string Group = ReplicationGroups.Default;

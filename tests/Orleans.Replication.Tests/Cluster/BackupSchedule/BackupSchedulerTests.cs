@@ -43,6 +43,7 @@ public sealed class BackupSchedulerTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Settings_alone_take_verified_backups_and_delete_only_their_own()
     {
         var foreign = Path.Combine(Directory.CreateDirectory(Backups).FullName, "test-20010101T030000Z-0123abcd.backup");

@@ -18,6 +18,7 @@ public sealed class CatalogTests
     private static readonly GrainId Cart = GrainId.Create("cart`1[[int]]", "1");
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_silo_with_another_group_does_not_start_until_the_change_is_allowed()
     {
         await using var silos = new CatalogSilos();
@@ -35,6 +36,7 @@ public sealed class CatalogTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_first_call_after_a_place_was_set_back_waits_for_the_end_of_its_fence()
     {
         await using var silos = new CatalogSilos();
@@ -76,6 +78,7 @@ public sealed class CatalogTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_group_refuses_a_state_that_has_left_it_to_callers_that_do_not_know_the_catalog()
     {
         await using var silos = new CatalogSilos { GrainClass = typeof(CartGrain<>) };

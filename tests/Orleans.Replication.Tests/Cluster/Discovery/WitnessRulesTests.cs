@@ -55,6 +55,7 @@ public sealed class WitnessRulesTests
     [Theory]
     [InlineData(3)]
     [InlineData(5)]
+    [Trait("Takes", "medium")]
     public void A_cluster_forms_when_a_minority_of_the_disks_is_lost(int voters)
     {
         var witnessed = 0;

@@ -7,6 +7,7 @@ using Orleans.Replication.Tests.Silos;
 namespace Orleans.Replication.Tests.Cluster.Joining;
 
 /// <summary>The join service of a real silo, and callers that may or may not know the token.</summary>
+[Trait("Takes", "medium")]
 public sealed class JoinServiceTests : IAsyncLifetime
 {
     private const string Token = "what those share who may join";

@@ -24,6 +24,7 @@ public sealed class MoveTests
     private const string Storage = "storage/" + Provider;
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Storage_moves_to_new_shards_with_its_etags_and_a_restart_with_the_same_settings_finds_it()
     {
         await using var silos = new CatalogSilos { Options = options => options.MaxCommandBytes = 1 << 20 };

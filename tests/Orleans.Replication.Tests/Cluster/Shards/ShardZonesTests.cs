@@ -6,6 +6,7 @@ namespace Orleans.Replication.Tests.Cluster.Shards;
 public sealed class ShardZonesTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public void Replicas_spread_as_far_as_the_zones_allow_and_come_to_rest()
     {
         foreach (var random in Enumerable.Range(0, 60).Select(seed => new Random(seed)))

@@ -251,6 +251,7 @@ public sealed class ShardedGrainTests
 
     /// <summary>Each election adds a log entry without a command, so the log index is ahead of the versions.</summary>
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_watch_of_a_shard_without_a_version_starts_with_the_next_change()
     {
         using var folder = new TestFolder();

@@ -39,6 +39,7 @@ public sealed class StoreMoveTests : StoreMoveSteps
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Writes_to_the_old_store_are_copied_or_reported_as_conflicts()
     {
         var old = new FakeStates(OldKeys.Redis);

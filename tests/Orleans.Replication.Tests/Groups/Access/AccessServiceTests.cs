@@ -12,6 +12,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Groups.Access;
 
 /// <summary>The access service of a real silo, and callers that may or may not know the token.</summary>
+[Trait("Takes", "medium")]
 public sealed class AccessServiceTests : IAsyncLifetime
 {
     private const string Token = "what clients and silos share";

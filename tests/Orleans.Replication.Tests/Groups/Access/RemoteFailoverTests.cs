@@ -11,6 +11,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Groups.Access;
 
 /// <summary>What a client does when a silo does not answer as it should: real silos, and peers that fail in one way each. Each test has a state of its own.</summary>
+[Trait("Takes", "medium")]
 public sealed class RemoteFailoverTests(AccessCluster cluster) : IClassFixture<AccessCluster>
 {
     private static int _lastGrain;

@@ -21,6 +21,7 @@ using MessageStream = Orleans.Replication.Network.Rpc.MessageStream;
 namespace Orleans.Replication.Tests.Groups.Access;
 
 /// <summary>A group as the providers of a silo without a replica use it: real doors of a real group, and peers that fail in one way each.</summary>
+[Trait("Takes", "medium")]
 public sealed class RemoteGroupClientTests
 {
     private static readonly GrainId Grain = GrainId.Create("account", "1");

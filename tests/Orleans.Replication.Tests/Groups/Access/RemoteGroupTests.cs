@@ -8,6 +8,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Groups.Access;
 
 /// <summary>A client uses a group of three silos without a grain call. Each test has states of its own.</summary>
+[Trait("Takes", "medium")]
 public sealed class RemoteGroupTests(AccessCluster cluster) : IClassFixture<AccessCluster>, IAsyncLifetime
 {
     private static int _lastGrain;

@@ -19,6 +19,7 @@ public sealed class WatchLimitTests
     [Theory]
     [InlineData(3, ShardSets.MaxCount, WatchLimits.Basic + ShardSets.MaxCount)]
     [InlineData(2, 40, WatchLimits.Basic / 2)]
+    [Trait("Takes", "medium")]
     public async Task All_journals_follow_and_the_application_keeps_its_watches(int clusterVersion, int shards, int watches)
     {
         var options = new RaftReplicationOptions { Shards = { ["set"] = new() { Count = shards } } };

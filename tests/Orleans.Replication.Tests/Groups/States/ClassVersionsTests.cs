@@ -44,6 +44,7 @@ public sealed class ClassVersionsTests(OrdinaryCodeTests.Strict silo) : IClassFi
     [InlineData(Position.Member, 2)]
     [InlineData(Position.ListItem, 3)]
     [InlineData(Position.DictionaryValue, 4)]
+    [Trait("Takes", "medium")]
     public void A_read_has_the_stored_meaning_or_is_refused_with_the_member(Position position, int seed)
     {
         var (random, faults, refusals) = (new Random(seed), new List<string>(), 0);

@@ -4,6 +4,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Groups.States;
 
 /// <summary>What a state was at a version, on a real group of three.</summary>
+[Trait("Takes", "medium")]
 public sealed class PastStateTests : IAsyncLifetime
 {
     private readonly StateReference<Basket> _state = new(GrainId.Create("past", "a"), "basket");

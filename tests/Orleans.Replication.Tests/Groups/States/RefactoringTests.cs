@@ -22,6 +22,7 @@ using static Orleans.Replication.Tests.Groups.States.StockVersions.Around;
 namespace Orleans.Replication.Tests.Groups.States;
 
 /// <summary>A state is written with one class and read with another, as after an edit.</summary>
+[Trait("Takes", "medium")]
 public sealed class RefactoringTests(RefactoringTests.Silo silo) : IClassFixture<RefactoringTests.Silo>
 {
     private readonly GrainId _grain = NewGrain();
@@ -282,6 +283,7 @@ public sealed class RefactoringOnClientsTests(AccessCluster cluster) : IClassFix
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_first_read_of_a_client_and_the_leader_refuse_what_another_client_has_stored()
     {
         var writer = await cluster.ConnectAsync(options => options.Seeds = [cluster.Silos.Peer(0)]);

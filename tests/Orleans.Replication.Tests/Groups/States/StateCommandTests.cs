@@ -27,6 +27,7 @@ public sealed class StateCommandTests
     [InlineData("01040000010400")]
     [InlineData("010400000A")]
     [InlineData("0104000000FF")]
+    [Trait("Takes", "medium")]
     public void Invalid_commands_are_refused_and_change_nothing(string payload)
     {
         using var services = new ServiceCollection().AddSerializer().BuildServiceProvider();

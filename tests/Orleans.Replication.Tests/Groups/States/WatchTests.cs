@@ -14,6 +14,7 @@ public sealed class WatchTests(ThreeSilos silos) : IClassFixture<ThreeSilos>
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Every_silo_sees_every_change_once_and_in_order_while_three_silos_write()
     {
         const int WritesPerSilo = 100;

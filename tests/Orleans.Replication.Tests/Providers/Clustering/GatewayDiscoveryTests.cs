@@ -14,6 +14,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Providers.Clustering;
 
 /// <summary>Clients that know nothing of a cluster but one silo's libp2p address.</summary>
+[Trait("Takes", "medium")]
 public sealed class GatewayDiscoveryTests
 {
     private static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);

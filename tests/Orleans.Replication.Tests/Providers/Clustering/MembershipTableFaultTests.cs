@@ -12,6 +12,7 @@ namespace Orleans.Replication.Tests.Providers.Clustering;
 public sealed class MembershipTableFaultTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Initializing_the_table_waits_for_a_majority()
     {
         await using var group = new TestGroup(3, new() { ReadTimeout = TimeSpan.FromMilliseconds(200) });

@@ -28,6 +28,7 @@ public sealed class RaftClusteringTests(RunningCluster silos) : IClassFixture<Ru
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_other_silos_declare_a_silo_dead_that_answers_no_probes()
     {
         var table = _cluster.Table(0);

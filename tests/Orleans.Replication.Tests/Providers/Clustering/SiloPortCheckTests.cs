@@ -13,6 +13,7 @@ public sealed class SiloPortCheckTests
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
+    [Trait("Takes", "medium")]
     public async Task A_silo_refuses_the_port_of_another_before_it_writes_to_its_folder(bool listensEverywhere)
     {
         using var folder = new TestFolder();

@@ -10,6 +10,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Providers.Clustering;
 
 /// <summary>What a process logs that waits for silos which do not let it in.</summary>
+[Trait("Takes", "medium")]
 public sealed class WaitingMessageTests(WaitingMessageTests.ClosedSilo silo) : IClassFixture<WaitingMessageTests.ClosedSilo>
 {
     [Fact]

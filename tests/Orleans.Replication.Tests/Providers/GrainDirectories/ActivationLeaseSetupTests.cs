@@ -33,6 +33,7 @@ public sealed class ActivationLeaseSetupTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_silo_without_the_lease_stores_none_and_its_grains_have_tokens()
     {
         await using var silos = await TestSilos.CreateAsync(1, silo =>

@@ -32,6 +32,7 @@ public sealed class UnreadableJournalTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task An_unreadable_journal_can_be_cleared()
     {
         var code = new Code();

@@ -44,6 +44,7 @@ public sealed class ReplicatedGrainTests(ThreeSilos silos) : IClassFixture<Three
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Operations_from_all_silos_on_one_state_are_applied_once_and_the_replicas_are_equal()
     {
         var adds = silos.All.SelectMany(silo => Enumerable.Range(0, 100).Select(i =>

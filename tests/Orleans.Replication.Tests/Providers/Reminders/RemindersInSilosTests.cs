@@ -5,6 +5,7 @@ using Orleans.Replication.Tests.Silos;
 namespace Orleans.Replication.Tests.Providers.Reminders;
 
 /// <summary>Orleans' reminder service on the table.</summary>
+[Trait("Takes", "medium")]
 public sealed class RemindersInSilosTests
 {
     private static readonly TimeSpan Often = TimeSpan.FromMilliseconds(200);

@@ -15,6 +15,7 @@ public sealed class BusyGroupTests
     private static readonly TaskCompletionSource Released = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task Writes_are_refused_before_they_are_encoded_and_the_membership_table_is_still_written()
     {
         using var folder = new TestFolder();

@@ -25,6 +25,7 @@ public sealed class OperationFailureTests : IAsyncLifetime
     public ValueTask DisposeAsync() => _group.DisposeAsync();
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_state_that_becomes_nested_too_deep_is_refused()
     {
         var nest = Group.GetState(_nest);
@@ -65,6 +66,7 @@ public sealed class OperationFailureTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task An_operation_that_does_not_return_is_refused()
     {
         try

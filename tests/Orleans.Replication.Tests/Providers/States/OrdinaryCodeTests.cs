@@ -157,6 +157,7 @@ public sealed class OrdinaryCodeTests(OrdinaryCodeTests.Strict strict, OrdinaryC
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_client_finds_and_checks_references()
     {
         var builder = new InProcessTestClusterBuilder(1).AddRaftReplication();

@@ -5,6 +5,7 @@ using Orleans.Replication.Tests.Silos;
 namespace Orleans.Replication.Tests.Providers.States;
 
 /// <summary>A silo whose two peers are down: it has a replica and no quorum.</summary>
+[Trait("Takes", "medium")]
 public sealed class QuorumLossTests : IAsyncLifetime
 {
     private static readonly TimeSpan ProposalTimeout = TimeSpan.FromSeconds(10);

@@ -7,6 +7,7 @@ namespace Orleans.Replication.Tests.Providers.States;
 public sealed class RestartTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_restarted_silo_has_the_same_identity_states_and_versions()
     {
         using var folder = new TestFolder();

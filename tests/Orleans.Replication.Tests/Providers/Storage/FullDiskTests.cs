@@ -12,6 +12,7 @@ namespace Orleans.Replication.Tests.Providers.Storage;
 public sealed class FullDiskTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_silo_with_a_nearly_full_disk_starts_reads_and_deletes_but_refuses_writes()
     {
         long? reserve = null;

@@ -11,6 +11,7 @@ using Orleans.Storage;
 namespace Orleans.Replication.Tests.Providers.Storage;
 
 /// <summary>What grain storage says, and what is true, when the group cannot do what it is asked.</summary>
+[Trait("Takes", "medium")]
 public sealed class GrainStorageFailureTests
 {
     private const string Name = "deposit";

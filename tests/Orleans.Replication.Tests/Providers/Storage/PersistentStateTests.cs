@@ -9,6 +9,7 @@ namespace Orleans.Replication.Tests.Providers.Storage;
 public sealed class PersistentStateTests
 {
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_state_of_a_grain_survives_a_restart_of_the_silo()
     {
         await using var cluster = await TestSilos.CreateAsync(1);
@@ -45,6 +46,7 @@ public sealed class PersistentStateTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task An_unreadable_state_causes_an_error_until_its_grain_clears_it()
     {
         await using var cluster = await TestSilos.CreateAsync(1);
@@ -65,6 +67,7 @@ public sealed class PersistentStateTests
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_state_that_becomes_readable_again_has_its_old_value()
     {
         await using var cluster = await TestSilos.CreateAsync(1);

@@ -31,6 +31,7 @@ public sealed class SerializerTests
     public static TheoryData<string> Names => new(Serializers.Keys);
 
     [Theory, MemberData(nameof(Names))]
+    [Trait("Takes", "medium")]
     public async Task A_written_state_is_read_back(string serializer)
     {
         await using var group = await TestGroup.StartAsync(3);
@@ -46,6 +47,7 @@ public sealed class SerializerTests
     }
 
     [Theory, MemberData(nameof(Names))]
+    [Trait("Takes", "medium")]
     public async Task A_state_of_16_MB_is_refused_by_default_with_the_option_to_change(string serializer)
     {
         await using var group = await TestGroup.StartAsync(1);

@@ -21,6 +21,7 @@ using Orleans.Streams;
 namespace Orleans.Replication.Tests.Providers.Streams;
 
 /// <summary>What operators see of the delivery. The providers of the shared silo have no agents.</summary>
+[Trait("Takes", "medium")]
 public sealed class DeliveryAlarmTests(DeliveryAlarmTests.Silo silo) : IClassFixture<DeliveryAlarmTests.Silo>
 {
     private static readonly string[] Providers = ["aging", "filling", "measured", "unused"];

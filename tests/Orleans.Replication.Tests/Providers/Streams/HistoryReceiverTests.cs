@@ -75,6 +75,7 @@ public sealed class HistoryReceiverTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task The_position_of_delivered_events_is_saved_after_an_interval()
     {
         var version = await WriteAsync(1);

@@ -11,6 +11,7 @@ using Orleans.Streams.Filtering;
 namespace Orleans.Replication.Tests.Providers.Streams;
 
 /// <summary>Subscribers behave as on Orleans' memory streams. A test that expects a difference gives the reason.</summary>
+[Trait("Takes", "medium")]
 public sealed class SubscriberBehaviourTests(SubscriberBehaviourTests.Silo silo) : IClassFixture<SubscriberBehaviourTests.Silo>
 {
     private const string Raft = "raft";

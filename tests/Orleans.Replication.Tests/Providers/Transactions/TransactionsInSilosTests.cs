@@ -16,6 +16,7 @@ public sealed class TransactionsInSilosTests
     private static readonly string[] Accounts = ["Ада", "Bob", "Eve"];
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_transaction_on_two_grains_is_applied_completely_or_not_at_all_and_survives_a_restart()
     {
         await using var cluster = await TestSilos.CreateAsync(1, WithTransactions);

@@ -11,6 +11,7 @@ namespace Orleans.Replication.Tests.Providers.States.Builds;
 /// The other direction of the properties over pairs of classes: any two <see cref="AccountVersions"/> accept each other,
 /// and keep the values of the members that they share.
 /// </summary>
+[Trait("Takes", "medium")]
 public sealed class SafeEditTests(OrdinaryCodeTests.Strict silo) : IClassFixture<OrdinaryCodeTests.Strict>
 {
     private interface IPair

@@ -5,6 +5,7 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Tests.Providers.States.Watches;
 
 /// <summary>Watching all states of a group of three.</summary>
+[Trait("Takes", "medium")]
 public sealed class GroupWatchTests : IAsyncLifetime
 {
     private const int Kept = 40;

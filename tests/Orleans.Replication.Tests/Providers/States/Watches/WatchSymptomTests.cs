@@ -42,6 +42,7 @@ public sealed class WatchSymptomTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_watch_neither_loses_nor_repeats_changes_while_leaders_change()
     {
         var watches = _group.Members.Select(member => _state.TakeAsync(member, 0, 120)).ToArray();
@@ -72,6 +73,7 @@ public sealed class WatchSymptomTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_watch_from_a_future_version_gets_no_earlier_changes()
     {
         await _state.WriteAsync(3);
@@ -83,6 +85,7 @@ public sealed class WatchSymptomTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_watch_reports_a_compaction_and_then_every_later_change()
     {
         await _state.WriteAsync(5);
@@ -109,6 +112,7 @@ public sealed class WatchSymptomTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_watch_on_a_restarted_member_is_informed_about_changes_that_the_member_does_not_know()
     {
         await _state.WriteAsync(5);
@@ -143,6 +147,7 @@ public sealed class WatchSymptomTests : IAsyncLifetime
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
     public async Task A_watch_reports_a_deletion_that_the_member_received_in_a_snapshot()
     {
         await _state.WriteAsync(5);
