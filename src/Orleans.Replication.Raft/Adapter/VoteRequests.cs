@@ -69,8 +69,10 @@ internal sealed class VoteRequests(PeerMember voter, ICandidate candidate, RaftG
         await ((Task)Task.WhenAny(asking, round.Decided, GiveUpIfContestedAsync(round)).WaitAsync(wait, clock, token))
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ForceYielding);
         var response = asking.IsCompleted ? await asking.ConfigureAwait(false) : null;
+
+        // Giving up on one slow voter can lose the round. The other slow voters need more time in the next one too.
         if (request.Vote is not null)
-            _lateVotes = asking.IsCompleted || round.Decided.IsCompleted ? 0 : _lateVotes + 1;
+            _lateVotes = asking.IsCompleted || round.IsWon ? 0 : _lateVotes + 1;
         round.Count(response?.Result == 1);
         if (request.Vote is not null && response is { Result: 0 } && IsFinal(response, term))
             round.Contest();

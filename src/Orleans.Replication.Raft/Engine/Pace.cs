@@ -108,6 +108,8 @@ internal sealed class VoteRound(int voters)
 
     public Task Decided => _decided.Task;
 
+    public bool IsWon => Volatile.Read(ref _granted) > voters / 2;
+
     /// <summary>Completes when a voter has refused for the whole term. It may vote for this member in the next one.</summary>
     public Task Contested => _contested.Task;
 

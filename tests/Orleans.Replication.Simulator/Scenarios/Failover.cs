@@ -102,6 +102,30 @@ internal static class Failover
         await cluster.RequireWriteAsync(candidates, Seconds(40));
     }
 
+    /// <summary>Only the fast member has the entry of its demotion. So it refuses each candidate, and cannot be one.</summary>
+    [Scenario]
+    public static async Task A_candidate_that_is_always_refused_by_one_voter_waits_for_several_slow_ones(Simulation sim)
+    {
+        var cluster = await Cluster.StartAsync(sim, new() { Voters = 5 });
+        await cluster.RequireWriteAsync([cluster.Leader], Seconds(5));
+        await sim.Delay(Seconds(1));
+        var (leader, fast, slow) = (cluster.Leader, cluster.Followers[0], cluster.Followers.Skip(1).ToList());
+        foreach (var voter in slow)
+        {
+            voter.Machine.Disk.FlushTime = Seconds(2);
+            sim.Network[leader.Machine, voter.Machine].RoundTrip = Ms(100);
+        }
+
+        var last = fast.Read(group => group.Started!.Engine.LastIndex);
+        leader.CallAsync(group => group.DemoteAsync(fast.Id)).Ignore();
+        while (fast.Read(group => group.Started!.Engine.LastIndex) == last)
+            await sim.Delay(Ms(1));
+        foreach (var link in sim.Network.LinksOf(leader.Machine))
+            link.Fault = LinkFault.Cut;
+        leader.Machine.Kill();
+        await cluster.RequireWriteAsync([.. slow], Seconds(200));
+    }
+
     [Scenario]
     public static async Task A_disk_error_in_an_election_closes_a_replica_only_until_the_disk_works(Simulation sim)
     {
