@@ -10,6 +10,7 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Model;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 using Orleans.Serialization.Serializers;
@@ -51,6 +52,9 @@ internal sealed partial class RaftGrainStorage(
     /// <summary>Returns the grain whose code is running, if any.</summary>
     public Func<GrainId?>? Caller { get; init; }
 
+    /// <summary>Null outside a silo.</summary>
+    public TransactionalCopies? Copies { get; init; }
+
     private (string, IGrainStorageSerializer, RenamedTypes?) Reading => (name, options.GrainStorageSerializer, Renamed);
 
     /// <summary>Creates the provider with a name.</summary>
@@ -70,6 +74,7 @@ internal sealed partial class RaftGrainStorage(
             Renamed = services.GetService<RenamedTypes>(),
             Excuse = (entry, version) => services.GetService<HeldCopies>()?.Excuse(entry, version),
             Caller = () => contexts?.GrainContext?.GrainId,
+            Copies = contexts is null ? null : new(contexts),
         };
     }
 
@@ -92,9 +97,9 @@ internal sealed partial class RaftGrainStorage(
     {
         try
         {
-            var fences = Fences<T>(grainId);
+            var fenced = CopyToFence<T>(grainId, stateName);
             var record = await FindAsync(grainId, stateName, cancellationToken).ConfigureAwait(false);
-            await LoadAsync(stateName, grainId, record, fences, grainState, cancellationToken).ConfigureAwait(false);
+            await LoadAsync(stateName, grainId, record, fenced, grainState, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (e is not (UnreadableRecordException or OperationCanceledException))
         {
@@ -134,16 +139,26 @@ internal sealed partial class RaftGrainStorage(
     }
 
     /// <summary>Only the grain decides transactions. Another reader must not invalidate its etag. Call it before any await.</summary>
-    public bool Fences<T>(GrainId grainId) => TransactionFence.Guards(typeof(T)) && Caller?.Invoke() == grainId;
+    /// <returns>Null if this load needs no fence.</returns>
+    public TransactionalCopy? CopyToFence<T>(GrainId grainId, string stateName) =>
+        TransactionFence.Guards(typeof(T)) && Caller?.Invoke() == grainId ? OpenCopy(grainId, stateName) : null;
+
+    private TransactionalCopy OpenCopy(GrainId grainId, string stateName)
+    {
+        var fresh = new TransactionalCopy(() => FindAsync(grainId, stateName, CancellationToken.None));
+        return Copies?.GetOrAdd(stateName, fresh) ?? fresh;
+    }
 
     /// <summary>Sets a state from its record.</summary>
     public async ValueTask LoadAsync<T>(
-        string stateName, GrainId grainId, StateRecord? record, bool fences, IGrainState<T> grainState, CancellationToken cancellationToken)
+        string stateName, GrainId grainId, StateRecord? record, TransactionalCopy? fenced, IGrainState<T> grainState,
+        CancellationToken cancellationToken)
     {
-        if (fences)
+        if (fenced is not null)
         {
             var key = GrainStorageTable.Key(name, grainId, stateName);
-            record = await TransactionFence.RewriteAsync(group(grainId), key, record, cancellationToken).ConfigureAwait(false);
+            record = await TransactionFence.RewriteAsync(group(grainId), key, record, fenced, cancellationToken)
+                .ConfigureAwait(false);
         }
 
         if (record is { } found && GrainRecord.Decode(found.Value) is { Kind: GrainRecordKind.State, State: var bytes })
@@ -203,8 +218,15 @@ internal sealed partial class RaftGrainStorage(
     public Task<string?> WriteAsync<T>(
         string stateName, GrainId grainId, ReadOnlyMemory<byte> record, IGrainState<T> next, CancellationToken cancellationToken) =>
         TransactionFence.Guards(typeof(T))
-            ? WriteTransactionalAsync(stateName, grainId, record, next, cancellationToken)
+            ? WriteCopyAsync(stateName, grainId, record, next, cancellationToken)
             : ChangeAsync("write", stateName, grainId, record, next.ETag, cancellationToken);
+
+    private Task<string?> WriteCopyAsync<T>(
+        string stateName, GrainId grainId, ReadOnlyMemory<byte> record, IGrainState<T> next, CancellationToken cancellationToken)
+    {
+        var write = () => WriteTransactionalAsync(stateName, grainId, record, next, cancellationToken);
+        return Copies?.WriteAsync(grainId, stateName, next.ETag, write) ?? write();
+    }
 
     /// <inheritdoc cref="TransactionalSizes"/>
     private async Task<string?> WriteTransactionalAsync<T>(

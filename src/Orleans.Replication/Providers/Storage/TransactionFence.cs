@@ -18,13 +18,14 @@ internal static class TransactionFence
     /// <summary>Writes a record again, or a tombstone if there is none. Returns the record with its new version.</summary>
     /// <exception cref="ReplicationException">An earlier write may still take effect.</exception>
     public static async Task<StateRecord> RewriteAsync(
-        IGroupClient group, byte[] key, StateRecord? record, CancellationToken cancellationToken)
+        IGroupClient group, byte[] key, StateRecord? record, TransactionalCopy copy, CancellationToken cancellationToken)
     {
         for (var attempt = 0; attempt < LoadFence.MaxAttempts; attempt++)
         {
             var value = record?.Value ?? GrainRecord.Tombstone;
             var command = new Command(GrainStorageTable.TableName, key, value, record?.Version ?? 0) { AddsNoData = true };
-            if (await LoadFence.TryWriteAsync(group, command, cancellationToken).ConfigureAwait(false) is { } version)
+            var fencing = copy.WriteAsync(() => LoadFence.TryWriteAsync(group, command, cancellationToken), next => next);
+            if (await fencing.ConfigureAwait(false) is { } version)
                 return new(value, version);
             record = await group.FindAsync(GrainStorageTable.TableName, key, cancellationToken).ConfigureAwait(false);
         }

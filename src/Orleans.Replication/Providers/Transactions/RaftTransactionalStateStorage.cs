@@ -50,6 +50,13 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     /// <summary>Throws if a blank state has its data elsewhere.</summary>
     public Func<Task>? RequireNew { get; init; }
 
+    /// <summary>What the activation knows of the state.</summary>
+    public TransactionalCopy Copy
+    {
+        get => field ??= new(() => group().FindAsync(TransactionStateTable.TableName, key, CancellationToken.None));
+        set;
+    }
+
     /// <summary>Reads the state. No write that began earlier, on any silo, can take effect afterwards.</summary>
     /// <remarks>
     /// Orleans aborts a transaction whose commit it does not find here. So a load is a fence: it writes the header
@@ -67,7 +74,8 @@ internal sealed class RaftTransactionalStateStorage<TState>(
             if (_own is not { } own || own.Version != version)
             {
                 var fence = CommandOf(new(metadata, [], null, null), version);
-                if (await LoadFence.TryWriteAsync(group(), fence, CancellationToken.None).ConfigureAwait(false) is not { } fenced)
+                var fencing = Copy.WriteAsync(() => LoadFence.TryWriteAsync(group(), fence, CancellationToken.None), next => next);
+                if (await fencing.ConfigureAwait(false) is not { } fenced)
                     continue;
                 _own = own = (fenced, IsBlank(state) ? null : VersionETag.Format(fenced));
             }
@@ -94,12 +102,12 @@ internal sealed class RaftTransactionalStateStorage<TState>(
 
         // Must be encoded before the first await, because the caller may change its metadata afterwards.
         var change = new TransactionalChange(serializer.SerializeToArray(metadata), [.. (statesToPrepare ?? []).Select(ToPrepared)], commitUpTo, abortAfter);
-        var result = await ProposeAsync(change, expected).ConfigureAwait(false);
+        var result = await WriteAsync(change, expected).ConfigureAwait(false);
 
         // Orleans loads before it stores. Other callers may have loaded a new state through another instance.
         if (result.Status == CommandStatus.VersionMismatch && expectedETag is null && _blank is null
             && await ReadAllAsync().ConfigureAwait(false) is var found && IsBlank(found.State))
-            result = await ProposeAsync(change, found.Version).ConfigureAwait(false);
+            result = await WriteAsync(change, found.Version).ConfigureAwait(false);
         return result.Status switch
         {
             CommandStatus.Ok => VersionETag.Format(result.Version),
@@ -114,7 +122,10 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     private Command CommandOf(TransactionalChange change, long expected) =>
         new(TransactionStateTable.TableName, key, change.Encode(), expected);
 
-    private async ValueTask<CommandResult> ProposeAsync(TransactionalChange change, long expected)
+    private Task<CommandResult> WriteAsync(TransactionalChange change, long expected) => Copy.WriteAsync(
+        () => ProposeAsync(change, expected), result => result.Status == CommandStatus.Ok ? result.Version : null);
+
+    private async Task<CommandResult> ProposeAsync(TransactionalChange change, long expected)
     {
         (var before, _own) = (_own, null);
         var command = CommandOf(change, expected);
@@ -210,6 +221,8 @@ internal sealed class RaftTransactionalStateStorageFactory(
 
     public IOldRowGuard? OldRows { get; init; }
 
+    public IGrainContextAccessor? Contexts { get; init; }
+
     /// <summary>Creates the provider with a name.</summary>
     public static RaftTransactionalStateStorageFactory Create(IServiceProvider services, string name)
     {
@@ -222,6 +235,7 @@ internal sealed class RaftTransactionalStateStorageFactory(
         {
             Renamed = services.GetService<RenamedTypes>(),
             OldRows = services.GetService<IOldRowGuard>(),
+            Contexts = services.GetService<IGrainContextAccessor>(),
         };
     }
 
@@ -230,7 +244,12 @@ internal sealed class RaftTransactionalStateStorageFactory(
         where TState : class, new()
     {
         ArgumentNullException.ThrowIfNull(context);
-        return Create<TState>(stateName, context.GrainId);
+        var storage = Create<TState>(stateName, context.GrainId);
+
+        // A tool or a test can pass a context that is no running activation.
+        if (ReferenceEquals(Contexts?.GrainContext, context))
+            storage.Copy = TransactionGuard.GetOrAdd(context, this, stateName, storage.Copy);
+        return storage;
     }
 
     /// <summary>Creates the storage of a grain's state.</summary>

@@ -95,7 +95,7 @@ internal sealed class MovingGrainStorage(
     {
         try
         {
-            var fences = plain.Fences<T>(state.Grain);
+            var fenced = plain.CopyToFence<T>(state.Grain, state.Name);
             var record = await plain.FindAsync(state.Grain, state.Name, cancellationToken).ConfigureAwait(false);
             var isBlank = record is null || (TransactionFence.Guards(typeof(T)) && MovedRow.HashOf(record) == 0);
             if (isBlank && await AdoptAsync(state, typeof(T), cancellationToken).ConfigureAwait(false))
@@ -108,7 +108,7 @@ internal sealed class MovingGrainStorage(
                 }
             }
 
-            await plain.LoadAsync(state.Name, state.Grain, record, fences, grainState, cancellationToken).ConfigureAwait(false);
+            await plain.LoadAsync(state.Name, state.Grain, record, fenced, grainState, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception e) when (e is not (UnreadableRecordException or OperationCanceledException))
         {

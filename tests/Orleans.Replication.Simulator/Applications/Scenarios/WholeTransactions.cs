@@ -1,0 +1,219 @@
+using System.Diagnostics.CodeAnalysis;
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Core.Internal;
+using Orleans.GrainDirectory;
+using Orleans.Metadata;
+using Orleans.Runtime.GrainDirectory;
+using Orleans.Transactions.Abstractions;
+
+namespace Orleans.Replication.Simulator.Applications;
+
+/// <summary>
+/// A message of Orleans' transactions reaches an activation that does not know the transaction. Both grains must still
+/// end with the same numbers. The left grain decides, and each silo has its own activations, as after a fault of the directory.
+/// </summary>
+internal static class WholeTransactions
+{
+    private const string Left = "left";
+    private const string Right = "right";
+
+    [Scenario]
+    public static Task An_outdated_activation_confirms_nothing(Simulation sim) =>
+        ConfirmAtOutdatedAsync(new(sim, usesGrainStorage: false));
+
+    [Scenario]
+    public static Task An_outdated_activation_confirms_nothing_in_grain_storage(Simulation sim) =>
+        ConfirmAtOutdatedAsync(new(sim, usesGrainStorage: true));
+
+    [Scenario]
+    public static Task An_outdated_activation_aborts_nothing(Simulation sim) =>
+        AskOutdatedAsync(new(sim, usesGrainStorage: false));
+
+    [Scenario]
+    public static Task An_outdated_activation_aborts_nothing_in_grain_storage(Simulation sim) =>
+        AskOutdatedAsync(new(sim, usesGrainStorage: true));
+
+    [Scenario]
+    public static Task A_current_activation_answers_and_stays(Simulation sim) =>
+        AskCurrentAsync(new(sim, usesGrainStorage: false));
+
+    [Scenario]
+    public static Task A_current_activation_answers_and_stays_in_grain_storage(Simulation sim) =>
+        AskCurrentAsync(new(sim, usesGrainStorage: true));
+
+    [Scenario]
+    public static async Task A_late_request_does_not_commit_what_was_called_aborted(Simulation sim)
+    {
+        var halves = new Halves(sim, usesGrainStorage: false) { Late = nameof(ITransactionManagerExtension.PrepareAndCommit) };
+        var (a, _) = await halves.StartAsync();
+        var adding = TryAsync(a, half => half.Add(1), Left, Right);
+        await ReloadRightAsync(sim, a);
+        await halves.RequireAfterRestartAsync(await adding is null ? [1] : []);
+    }
+
+    private static async Task ConfirmAtOutdatedAsync(Halves halves)
+    {
+        var (a, b) = await halves.StartAsync();
+        halves.HomeOfLeft = await a.CallAsync(services => Task.FromResult(AddressOf(services)));
+        await RunAsync(a, half => half.Read(), Left, Right);
+        await RunAsync(b, half => half.Add(1), Left, Right);
+        await halves.RequireAfterRestartAsync([1]);
+    }
+
+    private static async Task AskOutdatedAsync(Halves halves)
+    {
+        var (a, b) = await halves.StartAsync();
+        halves.Late = nameof(ITransactionalResourceExtension.Confirm);
+        await RunAsync(b, half => half.Read(), Left);
+        await RunAsync(a, half => half.Add(1), Left, Right);
+
+        // A new activation asks for the outcome of the transaction that it finds prepared.
+        await TryAsync(b, half => half.Read(), Right);
+        await halves.RequireAfterRestartAsync([1]);
+    }
+
+    private static async Task AskCurrentAsync(Halves halves)
+    {
+        var (a, _) = await halves.StartAsync();
+
+        // The question comes first during a commit, and then after one.
+        halves.Late = nameof(ITransactionManagerExtension.Prepared);
+        await Task.WhenAll(RunAsync(a, half => half.Add(1), Left, Right), ReloadRightAsync(halves.Sim, a));
+        halves.Late = nameof(ITransactionalResourceExtension.Confirm);
+        await Task.WhenAll(RunAsync(a, half => half.Add(2), Left, Right), ReloadRightAsync(halves.Sim, a));
+        await RunAsync(a, half => half.Read(), Left, Right);
+        halves.Sim.Require(halves.Activations == 4, $"Two grains and two reloads have needed {halves.Activations} activations.");
+        await halves.RequireAfterRestartAsync([1, 2]);
+    }
+
+    private static async Task ReloadRightAsync(Simulation sim, Node node)
+    {
+        await sim.Delay(Seconds(1));
+        await node.CallAsync(async services =>
+        {
+            await Half(services, Right).AsReference<IGrainManagementExtension>().DeactivateOnIdle();
+            return true;
+        });
+        await sim.Delay(Seconds(1));
+        await TryAsync(node, half => half.Read(), Right);
+    }
+
+    /// <summary>Calls the grains in one transaction.</summary>
+    private static Task<bool> RunAsync(Node node, Func<IHalf, Task> call, params string[] keys) => node.CallAsync(async services =>
+    {
+        await services.GetRequiredService<ITransactionClient>().RunTransaction(TransactionOption.Create, async () =>
+        {
+            foreach (var key in keys)
+                await call(Half(services, key));
+        });
+        return true;
+    });
+
+    /// <returns>The failure, or null.</returns>
+    private static async Task<string?> TryAsync(Node node, Func<IHalf, Task> call, params string[] keys)
+    {
+        try
+        {
+            await RunAsync(node, call, keys);
+            return null;
+        }
+        catch (Orleans.Transactions.OrleansTransactionException e)
+        {
+            return e.Message;
+        }
+    }
+
+    private static IHalf Half(IServiceProvider services, string key) =>
+        services.GetRequiredService<IGrainFactory>().GetGrain<IHalf>(key);
+
+    private static SiloAddress AddressOf(IServiceProvider services) =>
+        services.GetRequiredService<ILocalSiloDetails>().SiloAddress;
+
+    /// <summary>Two silos, and the faults between them.</summary>
+    private sealed class Halves(Simulation sim, bool usesGrainStorage)
+    {
+        private Deployment? _deployment;
+
+        public Simulation Sim => sim;
+
+        /// <summary>The method whose calls take five seconds to arrive.</summary>
+        public string? Late { get; set; }
+
+        /// <summary>The silo of the left grain; null if each silo has its own.</summary>
+        public SiloAddress? HomeOfLeft { get; set; }
+
+        public int Activations { get; set; }
+
+        public async Task<(Node A, Node B)> StartAsync()
+        {
+            var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = 1, HasWorker = true, More = AddTo }, []);
+            await world.StartAsync();
+            _deployment = world.Deployment;
+            return (_deployment.Nodes[0], _deployment.Nodes[1]);
+        }
+
+        public async Task RequireAfterRestartAsync(int[] expected)
+        {
+            await sim.Delay(Seconds(10));
+            (Late, HomeOfLeft) = (null, null);
+            await _deployment!.StartAsync();
+            foreach (var key in (string[])[Right, Left])
+            {
+                int[] read = [];
+                var failure = await Patience.RetryAsync(
+                    sim, () => TryAsync(_deployment.Nodes[0], async half => read = await half.Read(), key));
+                sim.Require(failure is null, $"The {key} grain does not answer: {failure}");
+                var text = $"The {key} grain has [{string.Join(' ', read)}], not [{string.Join(' ', expected)}].";
+                sim.Require(read.SequenceEqual(expected), text);
+            }
+        }
+
+        private void AddTo(ISiloBuilder silo)
+        {
+            var factories = silo.Services.Where(one => one.ServiceType == typeof(ITransactionalStateStorageFactory));
+            foreach (var factory in usesGrainStorage ? factories.ToList() : [])
+                silo.Services.Remove(factory);
+            silo.Services.AddSingleton<IGrainDirectoryResolver>(services => new SplitDirectory(this, AddressOf(services)));
+            silo.AddIncomingGrainCallFilter(async call =>
+            {
+                if (call.MethodName == Late && call.TargetId.Key.ToString() == Left)
+                    await Task.Delay(Seconds(5));
+                await call.Invoke();
+            });
+            silo.AddOutgoingGrainCallFilter(async call =>
+            {
+                // A call that waited in the right grain would delay its deactivation.
+                if (call.MethodName == Late && call.TargetId.Key.ToString() == Right)
+                    await Task.Delay(Seconds(5));
+                await call.Invoke();
+            });
+        }
+    }
+
+    /// <summary>A directory that accepts each activation of a half.</summary>
+    private sealed class SplitDirectory(Halves halves, SiloAddress self) : IGrainDirectory, IGrainDirectoryResolver
+    {
+        public bool TryResolveGrainDirectory(
+            GrainType grainType, GrainProperties? properties, [NotNullWhen(true)] out IGrainDirectory? grainDirectory)
+        {
+            grainDirectory = this;
+            return grainType.ToString() == "half";
+        }
+
+        public Task<GrainAddress?> Lookup(GrainId grainId)
+        {
+            var home = grainId.Key.ToString() == Left ? halves.HomeOfLeft : null;
+            return Task.FromResult<GrainAddress?>(new() { GrainId = grainId, SiloAddress = home ?? self });
+        }
+
+        public Task<GrainAddress?> Register(GrainAddress address)
+        {
+            halves.Activations++;
+            return Task.FromResult<GrainAddress?>(address);
+        }
+
+        public Task Unregister(GrainAddress address) => Task.CompletedTask;
+
+        public Task UnregisterSilos(List<SiloAddress> siloAddresses) => Task.CompletedTask;
+    }
+}
