@@ -13,6 +13,7 @@ namespace Orleans.Replication.ProviderSupport;
 /// either answer would undo half of one. So only an activation with the stored version may answer. Any other one ends,
 /// and Orleans repeats the message.
 /// </remarks>
+[Alias("Orleans.Replication.TransactionGuard")]
 internal sealed class TransactionGuard(
     IGrainContext context, Lazy<ITransactionalResourceExtension> resources, Lazy<ITransactionManagerExtension> managers)
     : ITransactionalResourceExtension, ITransactionManagerExtension
