@@ -10,7 +10,8 @@ public sealed class LeaseTests
     [Fact]
     public async Task A_leader_with_a_lease_reads_at_once_and_a_follower_with_one_request()
     {
-        await using var cluster = await StartAsync();
+        // Election timers run on while the rounds hang. A pause of the process must not make the follower forget its leader.
+        await using var cluster = await StartAsync(election: TimeSpan.FromSeconds(2));
         await cluster.Leader.Group.ProposeAsync(KeyValueTable.Put("key", "value"));
         var leader = await HangWithLeaseAsync(cluster);
         var follower = cluster.Followers.First();
@@ -263,11 +264,12 @@ public sealed class LeaseTests
         await cluster.WaitForLeaderAsync(member => member != leader);
     }
 
-    private static async Task<TestCluster> StartAsync()
+    private static async Task<TestCluster> StartAsync(TimeSpan? election = null)
     {
         var cluster = new TestCluster(3, options => options with
         {
-            MinElectionTimeout = Election,
+            MinElectionTimeout = election ?? Election,
+            MaxElectionTimeout = (election * 1.5) ?? options.MaxElectionTimeout,
             AppendTimeout = TimeSpan.FromSeconds(60),
             ReadTimeout = TimeSpan.FromSeconds(3),
         });
