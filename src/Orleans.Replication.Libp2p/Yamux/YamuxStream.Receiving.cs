@@ -213,27 +213,45 @@ internal sealed class StreamInput(YamuxStream stream, PipeReader reader) : PipeR
     // The result of the last read, to compute how much AdvanceTo consumes.
     private ReadOnlySequence<byte> _buffer;
 
-    // Abandon may run on another thread. It must know whether a read is waiting, and whether the application uses the buffer.
-    private volatile bool _isWaiting;
-    private volatile bool _isHeld;
+    // Abandon may run on another thread. It must not free the buffers from the start of a read until its AdvanceTo.
+    private BufferUse _use;
 
     public override ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
     {
         stream.OnReadRequested();
-        var reading = reader.ReadAsync(cancellationToken);
+        _use.Begin();
+        ValueTask<ReadResult> reading;
+        try
+        {
+            reading = reader.ReadAsync(cancellationToken);
+        }
+        catch
+        {
+            EndUseUnlessHeld();
+            throw;
+        }
+
         return reading.IsCompletedSuccessfully ? new(Hold(reading.Result)) : AwaitAsync(reading);
     }
 
     public override bool TryRead(out ReadResult result)
     {
-        if (!reader.TryRead(out result))
+        _use.Begin();
+        try
         {
-            stream.OnReadRequested();
-            return false;
+            if (reader.TryRead(out result))
+            {
+                _buffer = result.Buffer;
+                return true;
+            }
+        }
+        finally
+        {
+            EndUseUnlessHeld();
         }
 
-        Hold(result);
-        return true;
+        stream.OnReadRequested();
+        return false;
     }
 
     public override void AdvanceTo(SequencePosition consumed) => AdvanceTo(consumed, consumed);
@@ -252,7 +270,7 @@ internal sealed class StreamInput(YamuxStream stream, PipeReader reader) : PipeR
         }
 
         reader.AdvanceTo(consumed, examined);
-        _isHeld = false;
+        EndUseUnlessHeld();
         stream.OnConsumed(consumedBytes, remainingBytes, examinedAll);
     }
 
@@ -262,7 +280,7 @@ internal sealed class StreamInput(YamuxStream stream, PipeReader reader) : PipeR
     {
         reader.Complete();
         _buffer = default;
-        _isHeld = false;
+        EndUseUnlessHeld();
         stream.OnInputCompleted(exception, wakeReader: false);
     }
 
@@ -271,30 +289,36 @@ internal sealed class StreamInput(YamuxStream stream, PipeReader reader) : PipeR
     /// </summary>
     public void Abandon()
     {
-        var isInUse = _isWaiting || _isHeld;
+        var isInUse = !_use.TryClose();
         stream.OnInputCompleted(reason: null, wakeReader: isInUse);
         if (!isInUse)
             reader.Complete();
     }
 
+    private void EndUseUnlessHeld()
+    {
+        if (_buffer.IsEmpty)
+            _use.End();
+    }
+
     private ReadResult Hold(in ReadResult result)
     {
         _buffer = result.Buffer;
-        _isHeld = !_buffer.IsEmpty;
+        EndUseUnlessHeld();
         return result;
     }
 
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
     private async ValueTask<ReadResult> AwaitAsync(ValueTask<ReadResult> reading)
     {
-        _isWaiting = true;
         try
         {
             return Hold(await reading.ConfigureAwait(false));
         }
-        finally
+        catch
         {
-            _isWaiting = false;
+            EndUseUnlessHeld();
+            throw;
         }
     }
 }

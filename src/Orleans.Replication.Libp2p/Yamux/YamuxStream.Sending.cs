@@ -236,7 +236,7 @@ internal sealed class StreamOutput(YamuxStream stream, PipeWriter writer) : Pipe
     private long _unflushedBytes;
 
     // Abandon may run on another thread. It must know whether the application uses memory of the pipe.
-    private volatile bool _isHeld;
+    private BufferUse _use;
 
     public override bool CanGetUnflushedBytes => true;
 
@@ -244,9 +244,8 @@ internal sealed class StreamOutput(YamuxStream stream, PipeWriter writer) : Pipe
 
     public override Memory<byte> GetMemory(int sizeHint = 0)
     {
-        var memory = writer.GetMemory(Math.Max(sizeHint, MinimumSpanBytes));
-        _isHeld = true;
-        return memory;
+        _use.Begin();
+        return writer.GetMemory(Math.Max(sizeHint, MinimumSpanBytes));
     }
 
     public override Span<byte> GetSpan(int sizeHint = 0) => GetMemory(sizeHint).Span;
@@ -255,7 +254,7 @@ internal sealed class StreamOutput(YamuxStream stream, PipeWriter writer) : Pipe
     {
         writer.Advance(bytes);
         _unflushedBytes += bytes;
-        _isHeld = false;
+        _use.End();
     }
 
     public override ValueTask<FlushResult> FlushAsync(CancellationToken cancellationToken = default)
@@ -263,7 +262,7 @@ internal sealed class StreamOutput(YamuxStream stream, PipeWriter writer) : Pipe
         if (cancellationToken.IsCancellationRequested)
             return ValueTask.FromCanceled<FlushResult>(cancellationToken);
 
-        _isHeld = false;
+        _use.End();
         try
         {
             return writer.FlushAsync(cancellationToken);
@@ -294,7 +293,7 @@ internal sealed class StreamOutput(YamuxStream stream, PipeWriter writer) : Pipe
             stream.Reset();
 
         writer.Complete();
-        _isHeld = false;
+        _use.End();
         var bytes = _unflushedBytes;
         _unflushedBytes = 0;
         stream.OnOutputCompleted(bytes);
@@ -306,7 +305,7 @@ internal sealed class StreamOutput(YamuxStream stream, PipeWriter writer) : Pipe
     /// </summary>
     public void Abandon()
     {
-        if (_isHeld)
+        if (!_use.TryClose())
             stream.OnOutputCompleted(0);
         else
             Complete();
