@@ -96,29 +96,30 @@ internal sealed partial class SnapshotTaker(
     {
         while (await _orders.Reader.WaitToReadAsync().ConfigureAwait(false))
         {
-            while (_orders.Reader.TryRead(out var order))
+            // One snapshot serves all orders that wait. On a slow disk, they arrive faster than snapshots end.
+            var orders = new List<TaskCompletionSource<long>?>();
+            while (_orders.Reader.TryRead(out var waiting))
+                orders.Add(waiting);
+            Volatile.Write(ref _ordered, 0);
+            var began = Stopwatch.GetTimestamp();
+            try
             {
-                Volatile.Write(ref _ordered, 0);
-                var began = Stopwatch.GetTimestamp();
-                try
-                {
-                    // RocksDB flushes and links files synchronously.
-                    var index = await Platform.Current.RunBlockingAsync(Take).ConfigureAwait(false);
-                    _failure = null;
-                    LogTaken(options.Name, index);
-                    metrics?.SnapshotTaken(began, ok: true);
-                    Taken?.Invoke();
-                    order?.TrySetResult(index);
-                }
-                catch (Exception e)
-                {
-                    // The replica keeps its longer log. The disk watch requests another attempt. Damage to the state is reported separately.
-                    if (_failure is null)
-                        LogFailed(e, options.Name, options.DiskProbeInterval);
-                    _failure = e.Message;
-                    metrics?.SnapshotTaken(began, ok: false);
-                    order?.TrySetException(e);
-                }
+                // RocksDB flushes and links files synchronously.
+                var index = await Platform.Current.RunBlockingAsync(Take).ConfigureAwait(false);
+                _failure = null;
+                LogTaken(options.Name, index);
+                metrics?.SnapshotTaken(began, ok: true);
+                Taken?.Invoke();
+                orders.ForEach(order => order?.TrySetResult(index));
+            }
+            catch (Exception e)
+            {
+                // The replica keeps its longer log. The disk watch requests another attempt. Damage to the state is reported separately.
+                if (_failure is null)
+                    LogFailed(e, options.Name, options.DiskProbeInterval);
+                _failure = e.Message;
+                metrics?.SnapshotTaken(began, ok: false);
+                orders.ForEach(order => order?.TrySetException(e));
             }
         }
     }
