@@ -52,6 +52,11 @@ internal sealed class LocalActivations(InternalParts parts, IServiceProvider ser
     /// <summary>Also finds an activation that is starting or ending.</summary>
     public IGrainContext? Find(GrainId grain) => FindTarget(grain);
 
+    /// <summary>True until <c>OnActivateAsync</c> has returned. Always false for a stateless worker.</summary>
+    public bool IsStarting(IGrainContext activation) =>
+        ReferenceEquals(Find(activation.GrainId), activation) && PhaseOf(activation) == ActivationPhase.Busy
+        && $"{parts.Find(State)!.GetValue(activation)}" == "Activating";
+
     public ActivationPhase PhaseOf(IGrainContext activation)
     {
         if (!parts.Find(State)!.DeclaringType!.IsInstanceOfType(activation))

@@ -86,7 +86,7 @@ internal sealed class StreamInternals
     /// <summary>
     /// Orleans reports success for a batch without an observer. Only the table in its extension tells the difference.
     /// </summary>
-    /// <param name="delivery">An incoming call that has run.</param>
+    /// <param name="delivery">An incoming call.</param>
     public bool HasObserver(IInvokable delivery, GuidId subscription) =>
         ((IDictionary)Get(StreamParts.Observers).GetValue(delivery.GetTarget())!).Contains(subscription);
 

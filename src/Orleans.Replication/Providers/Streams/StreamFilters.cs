@@ -34,6 +34,7 @@ internal sealed class StreamFilters(InternalParts parts, IServiceProvider servic
             return;
         InternalParts.AddTo(services);
         services.TryAddSingleton<PullingAgents>();
+        services.TryAddSingleton<LocalActivations>();
         services.AddSingleton<StreamSilos>().AddGrainService<StreamSilo>()
             .AddSingleton<IGrainPropertiesProvider>(StreamSilos.Answers)
             .AddSingleton<IGrainPropertiesProvider>(StreamSilos.ReportsLoad)
@@ -44,6 +45,7 @@ internal sealed class StreamFilters(InternalParts parts, IServiceProvider servic
             .AddSingleton<SubscriptionStarter>()
             .AddSingleton<StateRewinds>()
             .AddSingleton<ReplicatedSubscribers>()
+            .AddSingleton<OutdatedSubscribers>()
             .AddSingleton<SubscriptionFilter>()
             .AddSingleton<IIncomingGrainCallFilter, SubscriptionFilter>()
             .AddSingleton<IConfigurationValidator, StreamFilters>()
@@ -68,6 +70,8 @@ internal sealed class StreamFilters(InternalParts parts, IServiceProvider servic
             parts.Prefer(
                 "When a silo stops, subscribers can get an error for an event that still arrives.", StreamParts.ReportError);
             parts.Prefer("A stopping silo leaves all its streams at once, which can make their group busy.", StreamParts.Leave);
+            parts.Prefer(
+                "An activation drops the events of a subscription that another one has made meanwhile.", StreamParts.Observers);
         }
 
         // With the registry's interface, the SubscriptionFilter refuses only those grains that really subscribe.

@@ -1,8 +1,5 @@
-using System.Diagnostics.CodeAnalysis;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Core.Internal;
-using Orleans.GrainDirectory;
-using Orleans.Metadata;
 using Orleans.Runtime.GrainDirectory;
 using Orleans.Transactions.Abstractions;
 
@@ -173,7 +170,8 @@ internal static class WholeTransactions
             var factories = silo.Services.Where(one => one.ServiceType == typeof(ITransactionalStateStorageFactory));
             foreach (var factory in usesGrainStorage ? factories.ToList() : [])
                 silo.Services.Remove(factory);
-            silo.Services.AddSingleton<IGrainDirectoryResolver>(services => new SplitDirectory(this, AddressOf(services)));
+            silo.Services.AddSingleton<IGrainDirectoryResolver>(services => new SplitDirectory(
+                "half", grain => (grain.Key.ToString() == Left ? HomeOfLeft : null) ?? AddressOf(services), () => Activations++));
             silo.AddIncomingGrainCallFilter(async call =>
             {
                 if (call.MethodName == Late && call.TargetId.Key.ToString() == Left)
@@ -188,32 +186,5 @@ internal static class WholeTransactions
                 await call.Invoke();
             });
         }
-    }
-
-    /// <summary>A directory that accepts each activation of a half.</summary>
-    private sealed class SplitDirectory(Halves halves, SiloAddress self) : IGrainDirectory, IGrainDirectoryResolver
-    {
-        public bool TryResolveGrainDirectory(
-            GrainType grainType, GrainProperties? properties, [NotNullWhen(true)] out IGrainDirectory? grainDirectory)
-        {
-            grainDirectory = this;
-            return grainType.ToString() == "half";
-        }
-
-        public Task<GrainAddress?> Lookup(GrainId grainId)
-        {
-            var home = grainId.Key.ToString() == Left ? halves.HomeOfLeft : null;
-            return Task.FromResult<GrainAddress?>(new() { GrainId = grainId, SiloAddress = home ?? self });
-        }
-
-        public Task<GrainAddress?> Register(GrainAddress address)
-        {
-            halves.Activations++;
-            return Task.FromResult<GrainAddress?>(address);
-        }
-
-        public Task Unregister(GrainAddress address) => Task.CompletedTask;
-
-        public Task UnregisterSilos(List<SiloAddress> siloAddresses) => Task.CompletedTask;
     }
 }

@@ -14,8 +14,7 @@ public sealed class StreamInternalsTests
 {
     private const string Provider = "events";
 
-    private static readonly Part[] OnlyForReplicated = [StreamParts.Observers];
-    private static readonly Part[] Optional = [StreamParts.ReportError, StreamParts.Leave];
+    private static readonly Part[] Optional = [StreamParts.ReportError, StreamParts.Leave, StreamParts.Observers];
 
     private interface IChanged
     {
@@ -33,8 +32,7 @@ public sealed class StreamInternalsTests
     }
 
     public static TheoryData<string> Required =>
-        [.. InternalPartsTests.PartsOf(typeof(StreamParts)).Except([.. OnlyForReplicated, .. Optional])
-            .Select(part => part.Name)];
+        [.. InternalPartsTests.PartsOf(typeof(StreamParts)).Except(Optional).Select(part => part.Name)];
 
     public static TheoryData<string> WithFallback =>
         [.. Optional.Concat(InternalPartsTests.PartsOf(typeof(RegistryStates), typeof(PullingAgents)))

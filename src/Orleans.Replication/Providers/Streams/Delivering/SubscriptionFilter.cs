@@ -7,12 +7,12 @@ using Orleans.Runtime;
 namespace Orleans.Replication.Providers.Streams.Delivering;
 
 /// <summary>
-/// Passes Orleans' calls about subscriptions to <see cref="SubscriptionStarter"/>, <see cref="MissedSubscriptions"/> and
-/// <see cref="ReplicatedSubscribers"/>. All other calls cost one comparison.
+/// Passes Orleans' calls about subscriptions to <see cref="SubscriptionStarter"/>, <see cref="MissedSubscriptions"/>,
+/// <see cref="ReplicatedSubscribers"/> and <see cref="OutdatedSubscribers"/>. All other calls cost one comparison.
 /// </summary>
 internal sealed class SubscriptionFilter(
     InternalParts parts, StreamInternals internals, SubscriptionStarter starter, ReplicatedSubscribers replicated,
-    PullingAgents agents, IServiceProvider services)
+    OutdatedSubscribers outdated, PullingAgents agents, IServiceProvider services)
     : IIncomingGrainCallFilter
 {
     private readonly bool _servesReplicated = parts.Has(StreamParts.ForReplicatedSubscribers);
@@ -27,6 +27,7 @@ internal sealed class SubscriptionFilter(
             queue.MissedSubscriptions.ReceiveAsync(context, call),
         { IsToSubscriber: true } call when _servesReplicated && replicated.IsReplicated(context.TargetContext) =>
             replicated.ReceiveAsync(context, call),
+        { Method: StreamMethod.Deliver } call => outdated.DeliverAsync(context, call),
         _ => context.Invoke(),
     };
 
@@ -48,8 +49,15 @@ internal sealed class SubscriptionFilter(
                 replicated.OnUnsubscribing(source, call.Subscription);
         }
 
-        return call.Method == StreamMethod.Subscribe
-            ? starter.SubscribeAsync(context, call.Subscription, call.Stream) : context.Invoke();
+        if (call.Method == StreamMethod.Subscribe)
+            OutdatedSubscribers.OnSubscribing(context.SourceContext, call);
+        return call.Method switch
+        {
+            StreamMethod.Subscribe => starter.SubscribeAsync(context, call.Subscription, call.Stream),
+            StreamMethod.Unsubscribe => OutdatedSubscribers.UnsubscribeAsync(context, call),
+            StreamMethod.List => outdated.ListAsync(context, call),
+            _ => context.Invoke(),
+        };
     }
 
     private async Task RegisterAsync(

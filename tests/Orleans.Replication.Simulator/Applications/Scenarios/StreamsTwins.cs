@@ -1,0 +1,122 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Providers.Streams.Common;
+using Orleans.Runtime.GrainDirectory;
+using Orleans.Streams;
+
+namespace Orleans.Replication.Simulator.Applications;
+
+/// <summary>
+/// Each subscriber is active on two silos, and subscribes on one. Half of them get their events in the other activation.
+/// </summary>
+internal static class StreamsTwins
+{
+    [Scenario]
+    public static Task The_other_activation_loses_no_event(Simulation sim) =>
+        RunAsync(sim, TwinGrain.Resumes, twin => twin.Subscribe(rewinds: true), expected: [1, 2, 3], ended: Inboxes.Streams);
+
+    [Scenario]
+    public static Task The_other_activation_loses_no_event_without_a_rewind(Simulation sim) =>
+        RunAsync(sim, TwinGrain.Resumes, twin => twin.Subscribe(rewinds: false), expected: [2, 3], ended: Inboxes.Streams);
+
+    [Scenario]
+    public static Task A_grain_that_ignores_its_subscriptions_ends_only_once(Simulation sim) =>
+        RunAsync(sim, TwinGrain.Ignores, twin => twin.Subscribe(rewinds: false), expected: null, ended: Inboxes.Streams);
+
+    [Scenario]
+    public static Task A_grain_that_lists_only_in_a_call_stays(Simulation sim) =>
+        RunAsync(sim, TwinGrain.ListsLater, twin => twin.Subscribe(rewinds: false), expected: null, ended: 0);
+
+    [Scenario]
+    public static async Task A_grain_that_unsubscribes_during_a_delivery_stays(Simulation sim)
+    {
+        var activations = 0;
+        var app = await StartAsync(sim, hasWorker: false, () => activations++);
+        await app.PublishAsync(TwinGrain.Space, 1);
+        await CallAsync(app.Cluster.Nodes[0], TwinGrain.Resumes, twin => twin.SubscribeBriefly());
+        await sim.Delay(Seconds(10));
+        sim.Require(activations == Inboxes.Streams, $"The grains have had {activations} activations.");
+    }
+
+    private static async Task RunAsync(Simulation sim, string habit, Func<ITwin, Task> subscribe, int[]? expected, int ended)
+    {
+        var activations = 0;
+        var app = await StartAsync(sim, hasWorker: true, () => activations++);
+        await app.PublishAsync(TwinGrain.Space, 1);
+        await sim.Delay(Seconds(20));
+        for (var home = 0; home < 2; home++)
+        {
+            await CallAsync(app.Cluster.Nodes[1 - home], habit + home, twin => twin.List());
+            await CallAsync(app.Cluster.Nodes[home], habit + home, subscribe);
+        }
+
+        await app.PublishAsync(TwinGrain.Space, 2, 3);
+        await sim.Delay(Seconds(30));
+        for (var home = 0; home < 2 && expected is not null; home++)
+            await app.RequireAsync(habit + home, expected);
+        sim.Require(activations == (4 * Inboxes.Streams) + ended, $"The grains have had {activations} activations.");
+    }
+
+    private static async Task<Inboxes> StartAsync(Simulation sim, bool hasWorker, Action activated)
+    {
+        var app = new Inboxes(sim, Settings.Default(sim) with { Silos = 1, HasWorker = hasWorker, More = Split });
+        await app.Cluster.StartAsync();
+        return app;
+
+        void Split(ISiloBuilder silo) => silo.Services.AddSingleton<IGrainDirectoryResolver>(services =>
+            new SplitDirectory("twin", _ => services.GetRequiredService<ILocalSiloDetails>().SiloAddress, activated));
+    }
+
+    private static Task CallAsync(Node node, string name, Func<ITwin, Task> call) => Inboxes.ForEachKeyAsync(
+        node, (services, key) => call(services.GetRequiredService<IGrainFactory>().GetGrain<ITwin>($"{name}/{key}")));
+}
+
+internal interface ITwin : IGrainWithStringKey
+{
+    Task List();
+
+    Task Subscribe(bool rewinds);
+
+    Task SubscribeBriefly();
+}
+
+/// <summary>Reports its events to the inbox that its key names. The start of that key says what its activation does.</summary>
+internal sealed class TwinGrain : Grain, ITwin
+{
+    public const string Space = "twins";
+    public const string Resumes = "resumes";
+    public const string Ignores = "ignores";
+    public const string ListsLater = "later";
+
+    private GrainId Inbox => GrainId.Parse(this.GetPrimaryKeyString());
+
+    private IAsyncStream<int> Stream => this.GetStreamProvider(Settings.Streams).GetStream<int>(Space, $"{Inbox.Key}");
+
+    public override async Task OnActivateAsync(CancellationToken cancellationToken)
+    {
+        foreach (var handle in Has(ListsLater) ? [] : await Stream.GetAllSubscriptionHandles())
+        {
+            if (Has(Resumes))
+                await handle.ResumeAsync(ReceiveAsync);
+        }
+
+        bool Has(string habit) => this.GetPrimaryKeyString().StartsWith(habit, StringComparison.Ordinal);
+    }
+
+    public Task List() => Stream.GetAllSubscriptionHandles();
+
+    public Task Subscribe(bool rewinds) => Stream.SubscribeAsync(ReceiveAsync, rewinds ? new EventSequenceTokenV2(0) : null!);
+
+    public async Task SubscribeBriefly()
+    {
+        var handle = await Stream.SubscribeAsync(ReceiveAsync);
+        await Stream.OnNextAsync(2);
+        await Task.Delay(Seconds(3));
+        await handle.UnsubscribeAsync();
+    }
+
+    private Task ReceiveAsync(int number, StreamSequenceToken? token)
+    {
+        ServiceProvider.GetRequiredService<Inboxes>().Add(Inbox, number);
+        return Task.CompletedTask;
+    }
+}
