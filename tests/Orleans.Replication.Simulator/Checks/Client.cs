@@ -18,9 +18,12 @@ internal sealed class Client(Simulation sim, SimProcess process, RaftGroup group
     public (int Count, long Bytes) Writes { get; private set; }
 
     /// <returns>True if the write was acknowledged.</returns>
-    public Task<bool> WriteAsync(int bytes = 0) => CallAsync(async () =>
+    /// <remarks>Its bytes count at once, because a paused process runs it only after the next time limit was computed.</remarks>
+    public Task<bool> WriteAsync(int bytes = 0) => ProposeAsync(history.BeginWrite(bytes), bytes);
+
+    private Task<bool> ProposeAsync(long id, int bytes) => CallAsync(async () =>
     {
-        var (id, seen) = (history.BeginWrite(bytes), history.Seen);
+        var seen = history.Seen;
         Writes = (Writes.Count + 1, Writes.Bytes + bytes);
         try
         {
