@@ -53,6 +53,9 @@ internal sealed class ApplicationWorld
     /// <summary>Null without recovery points.</summary>
     public PointActs? Points { get; }
 
+    /// <summary>The last import of all data may have undone the writes of this time, from its export to its end.</summary>
+    public (TimeSpan From, TimeSpan To) Undone { get; set; }
+
     /// <summary>Completes when the fault of the current act has ended.</summary>
     public Task Healed { get; private set; } = Task.CompletedTask;
 

@@ -141,10 +141,14 @@ internal sealed class DataActs(ApplicationWorld world)
     /// <summary>Puts all data back while nobody calls, since the entries of one grain are not replaced together.</summary>
     private async Task OverwriteAllAsync()
     {
+        var began = _sim.Now;
         var (file, contents) = await ExportAllAsync();
         await _users.CheckAsync();
         await QuietAsync();
-        if (!await ImportAllAsync($"import {file} --overwrite"))
+        world.Undone = (began, TimeSpan.MaxValue);
+        var isImported = await ImportAllAsync($"import {file} --overwrite");
+        world.Undone = (began, _sim.Now);
+        if (!isImported)
             return;
         foreach (var (row, content) in contents)
         {

@@ -115,7 +115,8 @@ internal sealed class Visitors(ApplicationWorld world)
                 await VisitorGrain.In(services, key).Write(isReplicated, visit);
                 return true;
             }));
-            var end = _sim.Now
+            var written = _sim.Now;
+            var end = written
                 + ((world.Settings.Expiry ?? Declarations.Long) * _sim.Pick(0.3, 1 + (0.15 * _sim.Dice.NextDouble()), 1.5));
             do
             {
@@ -125,6 +126,10 @@ internal sealed class Visitors(ApplicationWorld world)
                     break;
                 if (reading is not { IsCompletedSuccessfully: true, Result: 0 })
                     continue;
+
+                // An export has the records of cleared states too, so its import can clear a stored state again.
+                if (!isReplicated && written >= world.Undone.From && began < world.Undone.To)
+                    break;
                 _sim.Count("expired states");
                 var mayBeShort = _sim.Now >= _short.From && began + (Drift * Declarations.Short) <= _short.To;
                 if (_sim.Now - began < Drift * (mayBeShort ? Declarations.Short : Declarations.Long))
