@@ -10,6 +10,12 @@ internal sealed class WorkerProcess(string shim, Break? broken = null) : IDispos
     /// <summary>Each seed leaves some memory behind. A larger worker is replaced, so that a run can have any length.</summary>
     private const long MaxMemoryBytes = 3L << 30;
 
+    /// <summary>
+    /// Each worker reaches its own folder by this path. A path can become data: a restore stores its hash. With a
+    /// random name, the size of a compressed snapshot would differ between runs, and so would the trace.
+    /// </summary>
+    private const string OwnFolder = "/proc/self/cwd";
+
     /// <summary>A worker hangs if it has not run at all for this time, or has used this much processor time for one job.</summary>
     private static readonly TimeSpan JobTimeout = TimeSpan.FromMinutes(20);
 
@@ -108,14 +114,15 @@ internal sealed class WorkerProcess(string shim, Break? broken = null) : IDispos
         Directory.CreateDirectory(_folder);
         var host = Environment.ProcessPath!;
         string[] program = Path.GetFileNameWithoutExtension(host) == "dotnet" ? [typeof(Worker).Assembly.Location] : [];
-        return Process.Start(new ProcessStartInfo(host, [.. program, "worker", _folder, broken?.Name ?? ""])
+        return Process.Start(new ProcessStartInfo(host, [.. program, "worker", OwnFolder, broken?.Name ?? ""])
         {
+            WorkingDirectory = _folder,
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
             Environment =
             {
                 ["LD_PRELOAD"] = shim,
-                ["TMPDIR"] = _folder,
+                ["TMPDIR"] = OwnFolder,
 
                 // One processor gives the runtime one queue of timers. The other settings only save time.
                 ["DOTNET_PROCESSOR_COUNT"] = "1",
