@@ -1,5 +1,6 @@
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication;
@@ -45,6 +46,7 @@ public static partial class RaftReplicationExtensions
         builder.Services.AddKeyedSingleton<EventLogs>(name, (services, _) => new EventLogs(name, services));
         StreamAdministration.AddTo(builder.Services, name);
         EventPublisher.AddTo(builder.Services, name);
+        builder.Services.TryAddSingleton<LoadedStates>();
         StreamFilters.AddTo(builder.Services.AddSingleton(new RaftStreamProvider(name)));
         builder.Services.AddTransient<IConfigurationValidator>(services =>
         {

@@ -19,6 +19,27 @@ internal static class StreamsTwins
         RunAsync(sim, TwinGrain.Resumes, twin => twin.Subscribe(rewinds: false), expected: [2, 3], ended: Inboxes.Streams);
 
     [Scenario]
+    public static Task A_grain_with_a_handle_in_its_state_loses_no_event(Simulation sim) =>
+        RunAsync(sim, TwinGrain.Stores, twin => twin.SubscribeAndStore(), expected: [2, 3], ended: Inboxes.Streams);
+
+    [Scenario]
+    public static async Task A_grain_that_writes_while_it_ignores_events_stays(Simulation sim)
+    {
+        var activations = 0;
+        var app = await StartAsync(sim, hasWorker: false, () => activations++);
+        await CallAsync(app.Cluster.Nodes[0], TwinGrain.ListsLater, twin => twin.SubscribeAndLeave());
+        await sim.Delay(Seconds(1));
+        await CallAsync(app.Cluster.Nodes[0], TwinGrain.ListsLater, twin => twin.KeepWriting());
+        for (var number = 1; number <= 10; number++)
+        {
+            await app.PublishAsync(TwinGrain.Space, number);
+            await sim.Delay(Ms(200));
+        }
+
+        sim.Require(activations == 2 * Inboxes.Streams, $"The grains have had {activations} activations.");
+    }
+
+    [Scenario]
     public static Task A_grain_that_ignores_its_subscriptions_ends_only_once(Simulation sim) =>
         RunAsync(sim, TwinGrain.Ignores, twin => twin.Subscribe(rewinds: false), expected: null, ended: Inboxes.Streams);
 
@@ -77,15 +98,22 @@ internal interface ITwin : IGrainWithStringKey
     Task Subscribe(bool rewinds);
 
     Task SubscribeBriefly();
+
+    Task SubscribeAndStore();
+
+    Task SubscribeAndLeave();
+
+    Task KeepWriting();
 }
 
 /// <summary>Reports its events to the inbox that its key names. The start of that key says what its activation does.</summary>
-internal sealed class TwinGrain : Grain, ITwin
+internal sealed class TwinGrain : Grain<List<StreamSubscriptionHandle<int>>>, ITwin
 {
     public const string Space = "twins";
     public const string Resumes = "resumes";
     public const string Ignores = "ignores";
     public const string ListsLater = "later";
+    public const string Stores = "stores";
 
     private GrainId Inbox => GrainId.Parse(this.GetPrimaryKeyString());
 
@@ -93,9 +121,9 @@ internal sealed class TwinGrain : Grain, ITwin
 
     public override async Task OnActivateAsync(CancellationToken cancellationToken)
     {
-        foreach (var handle in Has(ListsLater) ? [] : await Stream.GetAllSubscriptionHandles())
+        foreach (var handle in Has(ListsLater) ? [] : Has(Stores) ? State : await Stream.GetAllSubscriptionHandles())
         {
-            if (Has(Resumes))
+            if (!Has(Ignores))
                 await handle.ResumeAsync(ReceiveAsync);
         }
 
@@ -112,6 +140,24 @@ internal sealed class TwinGrain : Grain, ITwin
         await Stream.OnNextAsync(2);
         await Task.Delay(Seconds(3));
         await handle.UnsubscribeAsync();
+    }
+
+    public async Task SubscribeAndStore()
+    {
+        State.Add(await Stream.SubscribeAsync(ReceiveAsync));
+        await WriteStateAsync();
+    }
+
+    public async Task SubscribeAndLeave()
+    {
+        await SubscribeAndStore();
+        DeactivateOnIdle();
+    }
+
+    public Task KeepWriting()
+    {
+        this.RegisterGrainTimer(() => WriteStateAsync(), new GrainTimerCreationOptions(Ms(1), Ms(3)) { Interleave = true });
+        return Task.CompletedTask;
     }
 
     private Task ReceiveAsync(int number, StreamSequenceToken? token)

@@ -16,9 +16,11 @@ namespace Orleans.Replication.Providers.Storage.Moves;
 /// store, and each change also goes to the target. Without a move, it only passes the calls on.
 /// </summary>
 internal sealed class MovingGrainStorage(
-    RaftGrainStorage plain, StateMoves moves, OldRowGuard guard, BackgroundReviews reviews, ProviderProbe probe)
-    : IGrainStorage
+    RaftGrainStorage plain, StateMoves moves, OldRowGuard guard, BackgroundReviews reviews, ProviderProbe probe,
+    LoadedStates? loaded) : IGrainStorage
 {
+    private readonly StateFinder _find = plain.FindAsync;
+
     private string Provider => moves.Provider;
 
     private bool IsIdle => moves is { Routes.View.IsConfirmed: true, HasMoveIn: false, HasMoveOut: false };
@@ -40,7 +42,8 @@ internal sealed class MovingGrainStorage(
             StateMoves.Of(provider, name),
             provider.GetRequiredService<OldRowGuard>(),
             provider.GetRequiredService<BackgroundReviews>(),
-            ProviderProbe.Of(provider, DataNames.Of(DataNames.Storage, name))));
+            ProviderProbe.Of(provider, DataNames.Of(DataNames.Storage, name)),
+            provider.GetService<LoadedStates>()));
         services.AddGrainStorage(name, (provider, _) => provider.GetRequiredKeyedService<MovingGrainStorage>(name));
         ProviderProbe.Add<IGrainStorage>(
             services,
@@ -59,19 +62,20 @@ internal sealed class MovingGrainStorage(
         ClearStateAsync(stateName, grainId, grainState, CancellationToken.None);
 
     public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
-        probe.NoteRead(grainId, stateName) ? Task.CompletedTask
-            : IsIdle && !guard.IsAnyMovingIn ? plain.ReadStateAsync(stateName, grainId, grainState, cancellationToken)
-            : ReadAsync(new(grainId, stateName), grainState, cancellationToken);
+        probe.NoteRead(grainId, stateName) ? Task.CompletedTask : Note(stateName, grainId, grainState,
+            IsIdle && !guard.IsAnyMovingIn
+                ? plain.ReadStateAsync(stateName, grainId, grainState, cancellationToken)
+                : ReadAsync(new(grainId, stateName), grainState, cancellationToken));
 
     public Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
-        IsIdle
+        Note(stateName, grainId, grainState, IsIdle
             ? plain.WriteStateAsync(stateName, grainId, grainState, cancellationToken)
-            : ChangeAsync(new(grainId, stateName), grainState, isClear: false, cancellationToken);
+            : ChangeAsync(new(grainId, stateName), grainState, isClear: false, cancellationToken));
 
     public Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
-        IsIdle && !plain.DeletesOnClear && !guard.IsAnyMovingIn
+        Note(stateName, grainId, grainState, IsIdle && !plain.DeletesOnClear && !guard.IsAnyMovingIn
             ? plain.ClearStateAsync(stateName, grainId, grainState, cancellationToken)
-            : ChangeAsync(new(grainId, stateName), grainState, isClear: true, cancellationToken);
+            : ChangeAsync(new(grainId, stateName), grainState, isClear: true, cancellationToken));
 
     /// <summary>
     /// Deletes a record that holds nothing of value, whatever the option <c>DeleteStateOnClear</c> says. A later move
@@ -89,6 +93,14 @@ internal sealed class MovingGrainStorage(
         await plain.ChangeAsync("clear", state.Name, state.Grain, record, etag, CancellationToken.None).ConfigureAwait(false);
         if (hasRow)
             await DropPayloadAsync(state, CancellationToken.None).ConfigureAwait(false);
+    }
+
+    private Task Note<T>(string stateName, GrainId grainId, IGrainState<T> grainState, Task operation)
+    {
+        // Orleans writes a transactional state outside the turns of its grain.
+        if (loaded is not null && !TransactionFence.Guards(typeof(T)))
+            loaded.Note(_find, grainId, stateName, grainState, operation);
+        return operation;
     }
 
     private async Task ReadAsync<T>(StateId state, IGrainState<T> grainState, CancellationToken cancellationToken)

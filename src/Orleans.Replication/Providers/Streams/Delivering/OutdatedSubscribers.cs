@@ -1,15 +1,16 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Providers.Streams.Logs;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 using Orleans.Streams.Core;
 
 namespace Orleans.Replication.Providers.Streams.Delivering;
 
 /// <summary>
-/// Ends an activation of an ordinary grain that has missed one of its subscriptions. A grain lists them at its activation,
-/// to resume them. But its former activation can still subscribe afterwards, as on a stopping silo. Orleans would drop
-/// all events of that subscription. Each method runs in a turn of the subscriber.
+/// Ends an activation of an ordinary grain that has missed one of its subscriptions. A grain resumes them at its activation,
+/// from a listing or from its state. But its former activation can still subscribe afterwards, as on a stopping silo.
+/// Orleans would drop all events of that subscription. Each method runs in a turn of the subscriber.
 /// </summary>
 internal sealed class OutdatedSubscribers(
     InternalParts parts, StreamInternals internals, LocalActivations activations, IServiceProvider services)
@@ -39,7 +40,7 @@ internal sealed class OutdatedSubscribers(
 
     /// <exception cref="ReplicationUnavailableException">The agent must deliver the batch again.</exception>
     public Task DeliverAsync(IIncomingGrainCallContext call, StreamCall request) =>
-        IsMissed(call, request) ? EndIfSubscribedAsync(call, request) : call.Invoke();
+        WouldDrop(call, request) ? EndIfMissedAsync(call, request) : call.Invoke();
 
     private static HashSet<Guid>? KnownTo(IGrainContext? subscriber, StreamCall request) =>
         subscriber is { GrainInstance: IGrain } ? subscriber.GetComponent<Known>()?.GetValueOrDefault(request.Stream) : null;
@@ -54,18 +55,32 @@ internal sealed class OutdatedSubscribers(
         subscriber.SetComponent(known);
     }
 
-    private bool IsMissed(IIncomingGrainCallContext call, StreamCall request) =>
-        _hasParts && !internals.IsImplicit(request.Subscription) && !internals.HasObserver(call.Request, request.Subscription)
-        && KnownTo(call.TargetContext, request)?.Contains(request.Subscription.Guid) == false;
+    private static bool? HasListed(IIncomingGrainCallContext call, StreamCall request) =>
+        KnownTo(call.TargetContext, request)?.Contains(request.Subscription.Guid);
 
-    private async Task EndIfSubscribedAsync(IIncomingGrainCallContext call, StreamCall request)
+    private bool WouldDrop(IIncomingGrainCallContext call, StreamCall request) =>
+        _hasParts && call.TargetContext.GrainInstance is IGrain and not IStreamSubscriptionObserver
+        && !internals.IsImplicit(request.Subscription) && !internals.HasObserver(call.Request, request.Subscription)
+        && services.GetKeyedService<EventLogs>(request.Stream.ProviderName) is not null;
+
+    private async Task<bool> IsMissedAsync(IIncomingGrainCallContext call, StreamCall request)
     {
+        var isOutdated = await LoadedStates.IsOutdatedAsync(call.TargetContext).ConfigureAwait(true);
+        if (!isOutdated && HasListed(call, request) != false)
+            return false;
+
         // Events can still arrive for a subscription that has ended.
-        var stream = request.Stream;
         var current = await services.GetRequiredService<IStreamSubscriptionManagerAdmin>()
             .GetStreamSubscriptionManager(StreamSubscriptionManagerType.ExplicitSubscribeOnly)
-            .GetSubscriptions(stream.ProviderName, stream.StreamId).ConfigureAwait(true);
-        if (current.Any(one => one.SubscriptionId == request.Subscription.Guid) && IsMissed(call, request))
+            .GetSubscriptions(request.Stream.ProviderName, request.Stream.StreamId).ConfigureAwait(true);
+        return current.Any(one => one.SubscriptionId == request.Subscription.Guid)
+            && WouldDrop(call, request) && (isOutdated || HasListed(call, request) == false);
+    }
+
+    private async Task EndIfMissedAsync(IIncomingGrainCallContext call, StreamCall request)
+    {
+        var stream = request.Stream;
+        if (await IsMissedAsync(call, request).ConfigureAwait(true))
         {
             var reason = $"Grain {call.TargetId} is activated again, because it has missed a subscription of stream {stream}.";
             call.TargetContext.Deactivate(new(DeactivationReasonCode.RuntimeRequested, reason), CancellationToken.None);
