@@ -184,7 +184,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
         options.NewestVersion = Version;
         if (Store == StorePhase.Left)
             options.CatalogChanges =
-                ["grain/stored/stored@1", "grain/placed/placed@1", "grain/placed/draft@1",
+                ["grain/stored/stored@1", "grain/placed/placed@1", "grain/placed/draft@1", "grain/twin/state@1",
                     "grain/briefdata/brief@1", "grain/visitor/seen@1", "grain/visitor/notes@1", "grain/guest/glimpse@1"];
         if (HasShards)
             options.Shards[Set] = new() { Count = 2 };
