@@ -10,7 +10,10 @@ namespace Orleans.Replication.Providers.Placement;
 /// <summary>Finds the silos with a replica of a grain's group. The class of the grain names the group, or a shard set. Then the group is the shard of the grain.</summary>
 internal interface IReplicaLocator
 {
-    /// <summary>True when this silo has such a replica, and it is in service.</summary>
+    /// <summary>
+    /// True when this silo has such a replica, and it is in service. A replica that leaves counts while it votes,
+    /// whatever the map says. Two silos with different maps would otherwise pass a call to and fro, until Orleans fails it.
+    /// </summary>
     bool IsHere(GrainId grain);
 
     /// <summary>Returns one of the silos that has such a replica: always the same one for the same grain, until the replicas move. Null if this silo knows none.</summary>
@@ -34,9 +37,16 @@ internal sealed class ReplicaLocator(
     public bool IsHere(GrainId grain)
     {
         var group = groups.GroupOf(grain);
-        return sets.IsShard(group)
-            ? shards.FindServing(group) is { Role: not RaftRole.Learner }
-            : host.Find(group)?.GetStatus() is { Fault: null, Quarantine: null, Role: not (RaftRole.Stopped or RaftRole.Removed) };
+        var replica = host.Find(group);
+        if (!sets.IsShard(group))
+            return replica?.GetStatus() is { Fault: null, Quarantine: null, Role: not (RaftRole.Stopped or RaftRole.Removed) };
+        if (replica is null || shards.FindPlacement(group) is not { } shard || shard.IsOther(replica))
+            return false;
+        if (replica is { IsServing: true, Role: not RaftRole.Learner })
+            return true;
+
+        // The only replica is arriving here, and does not know yet from where. Any other silo might pass the call back.
+        return shard.Silos is [var only] && only == host.PeerId && replica.GetStatus() is { Leader: null, Fault: null };
     }
 
     /// <inheritdoc/>
@@ -45,6 +55,11 @@ internal sealed class ReplicaLocator(
         var group = groups.GroupOf(grain);
         if (Find(group, silos) is { Count: > 0 } found)
             return found[(int)(grain.GetUniformHashCode() % (uint)found.Count)].Silo;
+
+        // While the only replica of a shard moves here, the map no longer lists the silo that serves.
+        if (sets.IsShard(group) && host.Find(group)?.GetStatus() is { Fault: null, Leader: { } leader }
+            && peers?.Identify(silos)?[leader].FirstOrDefault() is { } serving)
+            return serving;
         return peers is null && groups.NamesSet(grain) && sets.IsShard(group) && silos.Any()
             ? throw new ReplicationConfigurationException($"This silo cannot find the silos with a replica of shard '{group}', so it cannot call {grain}. Call UseRaftClustering() on every silo.")
             : null;
