@@ -16,11 +16,17 @@ internal sealed class LoadedStates(IGrainContextAccessor contexts, LocalActivati
 {
     private readonly bool _hasParts = parts.Has(LocalActivations.Parts);
 
-    /// <summary>True only if a stored state is certainly newer than the activation's. Call it in a turn of that activation.</summary>
+    /// <summary>
+    /// True if a stored state is newer than the activation's, or was so when the grain read it again.
+    /// Call it in a turn of that activation.
+    /// </summary>
     public static async Task<bool> IsOutdatedAsync(IGrainContext activation)
     {
         for (var state = activation.GetComponent<Loaded>(); state is not null; state = state.Next)
         {
+            if (state.HasReadNewer)
+                return true;
+
             // An own write that is under way, or has failed, may have changed the record too.
             if (state.Operation is not { IsCompletedSuccessfully: true } last)
                 continue;
@@ -34,15 +40,29 @@ internal sealed class LoadedStates(IGrainContextAccessor contexts, LocalActivati
         return false;
     }
 
+    /// <summary>
+    /// Runs a read. One after the start makes the state current, but the grain has resumed only what it found at its start.
+    /// </summary>
+    public async Task ReadAsync<T>(StateFinder find, GrainId grain, string name, IGrainState<T> value, Func<Task> read)
+    {
+        var state = ActivationOf(grain) is { } activation && !activations.IsStarting(activation)
+            ? Find(activation, find, name)
+            : null;
+        var (before, wasIdle) = (state?.ETag, state?.Operation?.IsCompleted == true);
+        var operation = read();
+        Note(find, grain, name, value, operation);
+        await operation.ConfigureAwait(false);
+        if (wasIdle && state?.Operation == operation && value.RecordExists && value.ETag != before)
+            state.HasReadNewer = true;
+    }
+
     /// <summary>Notes a read, a write or a clear that has just begun. Only those of the grain itself count.</summary>
     public void Note<T>(StateFinder find, GrainId grain, string name, IGrainState<T> value, Task operation)
     {
-        if (!_hasParts || contexts.GrainContext is not { GrainInstance: IGrain } activation || activation.GrainId != grain)
+        if (ActivationOf(grain) is not { } activation)
             return;
         var first = activation.GetComponent<Loaded>();
-        var state = first;
-        while (state is not null && (state.Name != name || state.Find != find))
-            state = state.Next;
+        var state = Find(activation, find, name);
         if (state is Loaded<T> known)
             (known.Value, known.Operation) = (value, operation);
         else if (state is not null)
@@ -50,6 +70,17 @@ internal sealed class LoadedStates(IGrainContextAccessor contexts, LocalActivati
         else if (activations.IsStarting(activation))
             activation.SetComponent<Loaded>(new Loaded<T>(find, name, first) { Value = value, Operation = operation });
     }
+
+    private static Loaded? Find(IGrainContext activation, StateFinder find, string name)
+    {
+        var state = activation.GetComponent<Loaded>();
+        while (state is not null && (state.Name != name || state.Find != find))
+            state = state.Next;
+        return state;
+    }
+
+    private IGrainContext? ActivationOf(GrainId grain) =>
+        _hasParts && contexts.GrainContext is { GrainInstance: IGrain } current && current.GrainId == grain ? current : null;
 
     private abstract class Loaded(StateFinder find, string name, Loaded? next)
     {
@@ -61,6 +92,8 @@ internal sealed class LoadedStates(IGrainContextAccessor contexts, LocalActivati
 
         /// <summary>The one that began last; null if it has used another type, so that the etag is unknown.</summary>
         public Task? Operation { get; set; }
+
+        public bool HasReadNewer { get; set; }
 
         public abstract string? ETag { get; }
     }

@@ -23,6 +23,14 @@ internal static class StreamsTwins
         RunAsync(sim, TwinGrain.Stores, twin => twin.SubscribeAndStore(), expected: [2, 3], ended: Inboxes.Streams);
 
     [Scenario]
+    public static Task A_grain_that_rereads_its_state_without_resuming_loses_no_event(Simulation sim) => RunAsync(
+        sim, TwinGrain.Stores, twin => twin.SubscribeAndStore(), expected: [2, 3], ended: Inboxes.Streams, rereads: true);
+
+    [Scenario]
+    public static Task A_grain_that_rereads_an_unchanged_state_stays(Simulation sim) =>
+        RunAsync(sim, TwinGrain.ListsLater, twin => twin.Subscribe(rewinds: false), expected: null, ended: 0, rereads: true);
+
+    [Scenario]
     public static async Task A_grain_that_writes_while_it_ignores_events_stays(Simulation sim)
     {
         var activations = 0;
@@ -58,7 +66,8 @@ internal static class StreamsTwins
         sim.Require(activations == Inboxes.Streams, $"The grains have had {activations} activations.");
     }
 
-    private static async Task RunAsync(Simulation sim, string habit, Func<ITwin, Task> subscribe, int[]? expected, int ended)
+    private static async Task RunAsync(
+        Simulation sim, string habit, Func<ITwin, Task> subscribe, int[]? expected, int ended, bool rereads = false)
     {
         var activations = 0;
         var app = await StartAsync(sim, hasWorker: true, () => activations++);
@@ -68,6 +77,8 @@ internal static class StreamsTwins
         {
             await CallAsync(app.Cluster.Nodes[1 - home], habit + home, twin => twin.List());
             await CallAsync(app.Cluster.Nodes[home], habit + home, subscribe);
+            if (rereads)
+                await CallAsync(app.Cluster.Nodes[1 - home], habit + home, twin => twin.Reread());
         }
 
         await app.PublishAsync(TwinGrain.Space, 2, 3);
@@ -94,6 +105,8 @@ internal static class StreamsTwins
 internal interface ITwin : IGrainWithStringKey
 {
     Task List();
+
+    Task Reread();
 
     Task Subscribe(bool rewinds);
 
@@ -131,6 +144,8 @@ internal sealed class TwinGrain : Grain<List<StreamSubscriptionHandle<int>>>, IT
     }
 
     public Task List() => Stream.GetAllSubscriptionHandles();
+
+    public Task Reread() => ReadStateAsync();
 
     public Task Subscribe(bool rewinds) => Stream.SubscribeAsync(ReceiveAsync, rewinds ? new EventSequenceTokenV2(0) : null!);
 

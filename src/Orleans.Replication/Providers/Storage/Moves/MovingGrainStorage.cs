@@ -61,11 +61,16 @@ internal sealed class MovingGrainStorage(
     public Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState) =>
         ClearStateAsync(stateName, grainId, grainState, CancellationToken.None);
 
-    public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
-        probe.NoteRead(grainId, stateName) ? Task.CompletedTask : Note(stateName, grainId, grainState,
-            IsIdle && !guard.IsAnyMovingIn
-                ? plain.ReadStateAsync(stateName, grainId, grainState, cancellationToken)
-                : ReadAsync(new(grainId, stateName), grainState, cancellationToken));
+    public Task ReadStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken)
+    {
+        if (probe.NoteRead(grainId, stateName))
+            return Task.CompletedTask;
+        return LoadedFor<T>()?.ReadAsync(_find, grainId, stateName, grainState, Read) ?? Read();
+
+        Task Read() => IsIdle && !guard.IsAnyMovingIn
+            ? plain.ReadStateAsync(stateName, grainId, grainState, cancellationToken)
+            : ReadAsync(new(grainId, stateName), grainState, cancellationToken);
+    }
 
     public Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
         Note(stateName, grainId, grainState, IsIdle
@@ -97,11 +102,12 @@ internal sealed class MovingGrainStorage(
 
     private Task Note<T>(string stateName, GrainId grainId, IGrainState<T> grainState, Task operation)
     {
-        // Orleans writes a transactional state outside the turns of its grain.
-        if (loaded is not null && !TransactionFence.Guards(typeof(T)))
-            loaded.Note(_find, grainId, stateName, grainState, operation);
+        LoadedFor<T>()?.Note(_find, grainId, stateName, grainState, operation);
         return operation;
     }
+
+    /// <summary>Null for a transactional state, which Orleans writes outside the turns of its grain.</summary>
+    private LoadedStates? LoadedFor<T>() => loaded is null || TransactionFence.Guards(typeof(T)) ? null : loaded;
 
     private async Task ReadAsync<T>(StateId state, IGrainState<T> grainState, CancellationToken cancellationToken)
     {
