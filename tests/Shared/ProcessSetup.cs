@@ -10,7 +10,9 @@ internal static class ProcessSetup
     public static void Run()
     {
         // Harmony rewrites machine code. On other platforms, the tests do not depend on that.
-        if (RuntimeInformation.RuntimeIdentifier == "linux-x64")
-            ForcedCollection.Remove();
+        if (RuntimeInformation.RuntimeIdentifier != "linux-x64")
+            return;
+        ForcedCollection.Remove();
+        RepeatedScans.Remove();
     }
 }
