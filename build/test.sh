@@ -69,10 +69,15 @@ run() {
   local name="$1" status=0
   shift
   set -- "$@" --filter-not-trait "${left_out[@]}"
+  [ "$all" = no ] || set -- "$@" --report-xunit-trx --report-xunit-trx-filename "$name.trx"
   # A run in which no test ends for ten minutes is stopped, and names the tests that did not end.
   timed "  $name" dotnet test --test-modules "tests/$name/bin/$configuration/net10.0/$name.dll" --no-ansi --no-progress "$@" \
     --hangdump --hangdump-type None --hangdump-timeout 10m --results-directory "$logs/$name.results" > "$logs/$name" 2>&1 || status=$?
   echo "$status" > "$logs/$name.status"
+  if [ -f "$logs/$name.results/$name.trx" ]; then
+    mkdir -p artifacts/test-reports
+    mv "$logs/$name.results/$name.trx" artifacts/test-reports
+  fi
   printf '\n== %s\n%s\n' "$name" "$(cat "$logs/$name")"
 }
 

@@ -36,6 +36,9 @@ jobs:
       - run: .ci/run
       - if: github.event_name == 'schedule'
         run: build/test.sh --all --no-build
+      # The fixed seeds that follow those of .ci/run.
+      - if: github.event_name == 'schedule'
+        run: build/simulate.sh --seed 61 --seeds 140
       # Runs the samples of the older releases too.
       - if: github.event_name == 'schedule'
         run: build/compat.sh

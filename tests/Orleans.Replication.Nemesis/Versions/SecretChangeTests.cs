@@ -18,9 +18,15 @@ public sealed class SecretChangeTests : IDisposable
     public void Dispose() => Directory.Delete(_folder, recursive: true);
 
     [Fact]
-    public async Task Silos_of_both_releases_find_and_join_each_other_during_a_change()
+    public Task Silos_of_both_releases_find_and_join_each_other_during_a_change() => ChangeAsync(EarlierBuild.Last);
+
+    [Fact]
+    [Trait("Takes", "longest")]
+    public Task A_release_without_previous_secrets_joins_during_a_change() => ChangeAsync(EarlierBuild.OfVersion2);
+
+    private async Task ChangeAsync(string commit)
     {
-        var earlier = await EarlierBuild.GetAsync(EarlierBuild.OfVersion2, Cancelled);
+        var earlier = await EarlierBuild.GetAsync(commit, Cancelled);
         await using var founder = await StartAsync(0, names: 0, earlier.KeyValue, Settings(Old));
         Assert.Equal(CallOutcome.Acknowledged, (await founder.Client.PutAsync("key", [1], Cancelled)).Outcome);
 
