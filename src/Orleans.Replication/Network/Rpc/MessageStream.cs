@@ -90,7 +90,7 @@ internal sealed class MessageStream(IDuplexPipe stream)
     /// <summary>
     /// Waits until the other end has closed its direction. Call it before disposing of the stream: otherwise the stream is reset, and an answer that the other end has not read yet is lost.
     /// </summary>
-    /// <returns>False if the other end has disconnected, or has sent too much data.</returns>
+    /// <returns>False after a disconnection or a cancellation. After too much data, only the latter ends the wait.</returns>
     public async ValueTask<bool> WaitForEndAsync(long maxBytes, CancellationToken cancellationToken)
     {
         try
@@ -103,6 +103,9 @@ internal sealed class MessageStream(IDuplexPipe stream)
                 if (rest.IsCompleted)
                     return true;
             }
+
+            // Read no more, but keep the stream. A reset would discard a refusal that is not sent yet.
+            await Task.Delay(Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception error) when (error is IOException or OperationCanceledException)
         {

@@ -121,6 +121,28 @@ public sealed class AccessServiceTests : IAsyncLifetime
         Assert.NotNull((await AskAsync(Hello, Read)).Read);
     }
 
+    [Fact]
+    public async Task The_refusal_of_a_large_request_waits_for_a_caller_that_is_still_sending()
+    {
+        Assert.NotNull((await AskAsync(Hello, Read)).Read);
+        var request = new AccessRequest { Propose = new() { Payload = ByteString.CopyFrom(new byte[200 << 10]) } };
+        var protocol = new ProtocolId(RpcExchange<AccessResponse>.Protocol);
+        await using var stream = await _stranger.NewStreamAsync(SiloId, protocol, Cancelled);
+        foreach (var part in MessageStream.Frame(Hello, request).Chunk(150 << 10))
+        {
+            await stream.Output.WriteAsync(part, Cancelled);
+
+            // Waits for the answer without taking it. The pause gives a reset time to arrive.
+            var answer = await stream.Input.ReadAsync(Cancelled);
+            stream.Input.AdvanceTo(answer.Buffer.Start);
+            await Task.Delay(200, Cancelled);
+        }
+
+        await stream.CloseWriteAsync(Cancelled);
+        var response = await new MessageStream(stream).ReadAsync<AccessResponse>(AccessResponse.MaxBytes, Cancelled);
+        Assert.Equal(FailureKind.Malformed, response?.Failure.Kind);
+    }
+
     [Theory]
     [InlineData("/orleans-replication/raft/1.0.0")]
     [InlineData("/orleans-replication/group/1.0.0")]
