@@ -83,12 +83,12 @@ run() {
 
 # Runs the simulator's scenarios, and reports them as the test runner does.
 simulate() {
-  local log="$logs/Orleans.Replication.Simulator" status=0 niceness=19 options=(--scenarios --keep-going --workers 1)
+  local log="$logs/Orleans.Replication.Simulator" status=0 niceness=19 options=(--workers 2)
   # At the lowest priority, the few scenarios of a quick run would hardly advance on a busy machine.
-  [ "$all" = yes ] || niceness=0 options+=(--only DeposedLeaders)
+  [ "$all" = yes ] || niceness=0 options=(--workers 1 --only DeposedLeaders)
   timed "  scenarios of the simulator (background)" \
     nice -n "$niceness" dotnet "tests/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
-    "${options[@]}" > "$log.output" 2>&1 || status=$?
+    --scenarios --keep-going "${options[@]}" > "$log.output" 2>&1 || status=$?
   printf '\n== Orleans.Replication.Simulator\n%s\n' "$(cat "$log.output")"
   if [ "$status" -eq 3 ]; then
     printf 'Test run summary\n  skipped: 1\n' > "$log"

@@ -61,6 +61,7 @@ public sealed class AnalyzerWorkTests(CountingAnalyzers analyzers) : IClassFixtu
     [Theory]
     [InlineData("src")]
     [InlineData("samples")]
+    [Trait("Takes", "longest")]
     public async Task The_repository_is_analyzed_as_if_each_class_were_a_replicated_grain(string folder)
     {
         const string Probe = """

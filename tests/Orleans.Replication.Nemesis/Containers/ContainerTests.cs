@@ -15,6 +15,7 @@ public sealed class ContainerTests(ITestOutputHelper output)
 
     /// <summary>As often as <c>NEMESIS_KILLS</c> says.</summary>
     [Fact]
+    [Trait("Takes", "longest")]
     public Task Writes_survive_restarts_with_new_addresses_and_the_loss_of_volumes() => RunAsync("containers", 3, async silos =>
     {
         for (var round = 0; round < NemesisSettings.Kills; round++)

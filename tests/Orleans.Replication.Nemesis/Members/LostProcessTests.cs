@@ -15,6 +15,7 @@ public sealed class LostProcessTests(ITestOutputHelper output)
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task A_killed_silo_is_declared_dead_and_the_other_two_can_restart_without_it()
     {
         await using var silos = await WorkingSilos.PrepareAsync("members", TimeSpan.Zero, Keep, Cancelled);

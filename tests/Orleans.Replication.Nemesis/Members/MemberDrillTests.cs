@@ -14,6 +14,7 @@ public sealed class MemberDrillTests(ITestOutputHelper output)
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task A_cluster_grows_has_every_member_replaced_and_shrinks_without_losing_a_write()
     {
         output.WriteLine($"NEMESIS_SEED={NemesisSettings.Seed}");

@@ -104,7 +104,7 @@ public sealed class NatTests(ITestOutputHelper output)
     }
 
     [Fact]
-    [Trait("Takes", "long")]
+    [Trait("Takes", "longest")]
     public Task Homes_are_connected_directly_again_after_a_router_has_forgotten_its_mappings() =>
         RunOutagesAsync(NatKind.Cone, NatKind.Cone, [new(Home: 1, Seconds: 1, RouterChange.ForgottenMappings)]);
 

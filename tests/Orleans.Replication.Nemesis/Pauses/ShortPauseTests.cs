@@ -19,6 +19,7 @@ public sealed class ShortPauseTests
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task A_short_pause_of_a_silo_makes_calls_late_and_fails_none()
     {
         await using var cluster = new ShardedSilos(count: 3)

@@ -14,6 +14,7 @@ public sealed class ShoppingCartSampleTests
     [Theory]
     [InlineData("Raft", "Carts, inventory, orders, subscription and reminder survived the restart of the silo.")]
     [InlineData("Memory", "Carts, inventory, orders, subscription and reminder work; these settings keep nothing over a restart.")]
+    [Trait("Takes", "longest")]
     public async Task The_same_application_runs_on_memory_or_Raft_depending_only_on_its_settings(string settings, string expected)
     {
         using var folder = new TestFolder();

@@ -31,6 +31,7 @@ public sealed class ChangedMembersTests : IAsyncLifetime
     public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task No_value_is_wrong_and_only_calls_that_need_a_new_member_are_refused()
     {
         await _cluster.StartAsync(release: 1);

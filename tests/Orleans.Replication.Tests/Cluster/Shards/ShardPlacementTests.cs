@@ -41,6 +41,7 @@ public sealed class ShardPlacementTests
     }
 
     [Fact]
+    [Trait("Takes", "longest")]
     public async Task Replicas_move_to_a_new_silo_and_away_from_a_lost_one_without_losing_a_write()
     {
         await using var cluster = new ShardSilos(count: 5, replicas: 3, maxSilos: 5);
