@@ -121,11 +121,13 @@ internal sealed partial class HeldCopies(
                 // A change that expects a version happens once. One that expects none may still come.
                 seen[entry.Id] = entry.Version is null ? version : null;
                 var isStale = !exists || watch.Notice.Cause == ChangeCause.Replacement;
-                if (isStale && activations.Find(entry.Grain) is { } activation && _deactivations.End(activation) is var ending)
-                {
-                    lock (_lock)
-                        watch.Endings.Add(ending.Ended);
-                }
+
+                // "Done" may have come during the read, and ended the stale activation. Then this is a later one.
+                if (!isStale || activations.Find(entry.Grain) is not { } activation || watch.Done.IsCompleted)
+                    continue;
+                var ending = _deactivations.End(activation);
+                lock (_lock)
+                    watch.Endings.Add(ending.Ended);
             }
 
             return true;
