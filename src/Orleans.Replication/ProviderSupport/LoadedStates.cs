@@ -10,6 +10,7 @@ internal delegate ValueTask<StateRecord?> StateFinder(GrainId grain, string stat
 
 /// <summary>
 /// Remembers the states that an activation has loaded at its start, to tell whether another one has written them since.
+/// Later reads do not count: the grain has resumed only the subscriptions that it found at its start.
 /// The list is a component of the activation, and ends with it. Only a silo with Raft streams has this service.
 /// </summary>
 internal sealed class LoadedStates(IGrainContextAccessor contexts, LocalActivations activations, InternalParts parts)
@@ -17,59 +18,48 @@ internal sealed class LoadedStates(IGrainContextAccessor contexts, LocalActivati
     private readonly bool _hasParts = parts.Has(LocalActivations.Parts);
 
     /// <summary>
-    /// True if a stored state is newer than the activation's, or was so when the grain read it again.
+    /// True if a stored version comes neither from the activation's start nor from its own successful writes.
     /// Call it in a turn of that activation.
     /// </summary>
     public static async Task<bool> IsOutdatedAsync(IGrainContext activation)
     {
         for (var state = activation.GetComponent<Loaded>(); state is not null; state = state.Next)
         {
-            if (state.HasReadNewer)
-                return true;
-
-            // An own write that is under way, or has failed, may have changed the record too.
-            if (state.Operation is not { IsCompletedSuccessfully: true } last)
-                continue;
             var stored = await state.Find(activation.GrainId, state.Name, CancellationToken.None).ConfigureAwait(true);
-            var held = 0L;
-            var isKnown = state.Operation == last && (state.ETag is not { } etag || VersionETag.TryParse(etag, out held));
-            if (isKnown && stored?.Version > held)
+
+            // The stored version may come from an own write that has not returned yet.
+            await state.Operation.ConfigureAwait(
+                ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+            if (stored?.Version > state.Version)
                 return true;
         }
 
         return false;
     }
 
-    /// <summary>
-    /// Runs a read. One after the start makes the state current, but the grain has resumed only what it found at its start.
-    /// </summary>
-    public async Task ReadAsync<T>(StateFinder find, GrainId grain, string name, IGrainState<T> value, Func<Task> read)
+    /// <summary>Notes a read that has just begun. Only the first one of a starting activation counts.</summary>
+    public Task NoteRead<T>(StateFinder find, GrainId grain, string name, IGrainState<T> value, Task read)
     {
-        var state = ActivationOf(grain) is { } activation && !activations.IsStarting(activation)
-            ? Find(activation, find, name)
-            : null;
-        var (before, wasIdle) = (state?.ETag, state?.Operation?.IsCompleted == true);
-        var operation = read();
-        Note(find, grain, name, value, operation);
-        await operation.ConfigureAwait(false);
-        if (wasIdle && state?.Operation == operation && value.RecordExists && value.ETag != before)
-            state.HasReadNewer = true;
+        if (ActivationOf(grain) is not { } activation || Find(activation, find, name) is not null
+            || !activations.IsStarting(activation))
+            return read;
+        var state = new Loaded(find, name, activation.GetComponent<Loaded>());
+        activation.SetComponent(state);
+        return state.Operation = state.FollowAsync(read, value);
     }
 
-    /// <summary>Notes a read, a write or a clear that has just begun. Only those of the grain itself count.</summary>
-    public void Note<T>(StateFinder find, GrainId grain, string name, IGrainState<T> value, Task operation)
+    /// <summary>Notes a write or a clear that has just begun.</summary>
+    /// <param name="etag">The etag that the value had before.</param>
+    public Task NoteChange<T>(StateFinder find, GrainId grain, string name, IGrainState<T> value, string? etag, Task change)
     {
-        if (ActivationOf(grain) is not { } activation)
-            return;
-        var first = activation.GetComponent<Loaded>();
-        var state = Find(activation, find, name);
-        if (state is Loaded<T> known)
-            (known.Value, known.Operation) = (value, operation);
-        else if (state is not null)
-            state.Operation = null;
-        else if (activations.IsStarting(activation))
-            activation.SetComponent<Loaded>(new Loaded<T>(find, name, first) { Value = value, Operation = operation });
+        // With a higher etag, the grain has read the version of another writer, and builds on it.
+        if (ActivationOf(grain) is not { } activation || Find(activation, find, name) is not { } state
+            || VersionOf(etag) > state.Version)
+            return change;
+        return state.Operation = state.FollowAsync(change, value);
     }
+
+    private static long? VersionOf(string? etag) => etag is null ? 0 : VersionETag.TryParse(etag, out var known) ? known : null;
 
     private static Loaded? Find(IGrainContext activation, StateFinder find, string name)
     {
@@ -82,7 +72,7 @@ internal sealed class LoadedStates(IGrainContextAccessor contexts, LocalActivati
     private IGrainContext? ActivationOf(GrainId grain) =>
         _hasParts && contexts.GrainContext is { GrainInstance: IGrain } current && current.GrainId == grain ? current : null;
 
-    private abstract class Loaded(StateFinder find, string name, Loaded? next)
+    private sealed class Loaded(StateFinder find, string name, Loaded? next)
     {
         public StateFinder Find => find;
 
@@ -90,18 +80,17 @@ internal sealed class LoadedStates(IGrainContextAccessor contexts, LocalActivati
 
         public Loaded? Next => next;
 
-        /// <summary>The one that began last; null if it has used another type, so that the etag is unknown.</summary>
-        public Task? Operation { get; set; }
+        /// <summary>The last one that can raise the <see cref="Version"/>.</summary>
+        public Task Operation { get; set; } = Task.CompletedTask;
 
-        public bool HasReadNewer { get; set; }
+        /// <summary>The highest that the activation has loaded or written itself; null while it is unknown.</summary>
+        public long? Version { get; private set; }
 
-        public abstract string? ETag { get; }
-    }
-
-    private sealed class Loaded<T>(StateFinder find, string name, Loaded? next) : Loaded(find, name, next)
-    {
-        public required IGrainState<T> Value { get; set; }
-
-        public override string? ETag => Value.ETag;
+        public async Task FollowAsync<T>(Task operation, IGrainState<T> value)
+        {
+            await operation.ConfigureAwait(false);
+            if (VersionOf(value.ETag) is { } version)
+                Version = Math.Max(Version ?? 0, version);
+        }
     }
 }

@@ -39,6 +39,7 @@ internal sealed class StreamFilters(InternalParts parts, IServiceProvider servic
             .AddSingleton<IGrainPropertiesProvider>(StreamSilos.Answers)
             .AddSingleton<IGrainPropertiesProvider>(StreamSilos.ReportsLoad)
             .AddSingleton<IGrainPropertiesProvider>(StreamSilos.TakesRewinds)
+            .AddSingleton<IGrainPropertiesProvider>(StreamSilos.ReportsWork)
             .AddSingleton<StreamInternals>()
             .AddSingleton<CallFilterLists>()
             .AddSingleton<Outages>()

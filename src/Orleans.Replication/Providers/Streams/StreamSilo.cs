@@ -24,6 +24,9 @@ internal sealed class StreamSilo(
     public Task<bool> OfferRewind(QualifiedStreamId stream, GuidId subscription, object start) =>
         services.GetRequiredService<StateRewinds>().OfferAsync(new(stream, subscription, start));
 
+    public Task<bool> IsAtWork(GrainId grain) =>
+        Task.FromResult(services.GetRequiredService<OutdatedSubscribers>().IsAtWork(grain));
+
     public Task<bool> Owns(GrainId grain, GuidId subscription) => Task.FromResult(subscribers.Owns(grain, subscription));
 
     public async Task<(bool IsOwner, object? Result)> Forward(GrainId grain, GuidId subscription, object request)

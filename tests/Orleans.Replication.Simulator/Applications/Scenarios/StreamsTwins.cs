@@ -24,11 +24,62 @@ internal static class StreamsTwins
 
     [Scenario]
     public static Task A_grain_that_rereads_its_state_without_resuming_loses_no_event(Simulation sim) => RunAsync(
-        sim, TwinGrain.Stores, twin => twin.SubscribeAndStore(), expected: [2, 3], ended: Inboxes.Streams, rereads: true);
+        sim, TwinGrain.Stores, twin => twin.SubscribeAndStore(), expected: [2, 3], ended: Inboxes.Streams,
+        afterwards: twin => twin.Reread());
 
     [Scenario]
-    public static Task A_grain_that_rereads_an_unchanged_state_stays(Simulation sim) =>
-        RunAsync(sim, TwinGrain.ListsLater, twin => twin.Subscribe(rewinds: false), expected: null, ended: 0, rereads: true);
+    public static Task A_grain_that_rereads_and_writes_without_resuming_loses_no_event(Simulation sim) => RunAsync(
+        sim, TwinGrain.Stores, twin => twin.SubscribeAndStore(), expected: [2, 3], ended: Inboxes.Streams,
+        afterwards: twin => twin.RereadTwiceAndWrite());
+
+    [Scenario]
+    public static Task An_event_waits_until_the_other_activation_has_stored_its_handle(Simulation sim) =>
+        RunAsync(sim, TwinGrain.Stores, twin => twin.SubscribeAndStoreLate(), expected: [9, 2, 3], ended: Inboxes.Streams);
+
+    [Scenario]
+    public static async Task An_event_waits_for_the_last_call_on_a_stopping_silo(Simulation sim)
+    {
+        var app = await StartAsync(sim, hasWorker: true, () => { });
+        var (silo, worker) = (app.Cluster.Nodes[0], app.Cluster.Nodes[1]);
+        await app.PublishAsync(TwinGrain.Space, 1);
+        await sim.Delay(Seconds(20));
+        await CallAsync(silo, TwinGrain.Stores, twin => twin.List());
+        var subscribing = CallAsync(worker, TwinGrain.Stores, twin => twin.SubscribeAndStoreLate());
+        await sim.Delay(Ms(500));
+        await worker.StopAsync();
+        await subscribing;
+        await app.PublishAsync(TwinGrain.Space, 2, 3);
+        await app.RequireAsync(TwinGrain.Stores, [9, 2, 3]);
+    }
+
+    [Scenario]
+    public static async Task A_grain_that_ignores_events_stays_and_answers_while_a_silo_is_lost(Simulation sim)
+    {
+        var activations = 0;
+        var app = await StartAsync(sim, hasWorker: true, () => activations++);
+        var silo = app.Cluster.Nodes[0];
+        await app.PublishAsync(TwinGrain.Space, 1);
+        await sim.Delay(Seconds(20));
+        await CallAsync(silo, TwinGrain.ListsLater, twin => twin.SubscribeAndLeave());
+        await sim.Delay(Seconds(5));
+        await CallAsync(silo, TwinGrain.ListsLater, twin => twin.Reread());
+        activations = 0;
+        app.Cluster.Nodes[1].Machine.Kill();
+        await app.PublishAsync(TwinGrain.Space, 2);
+        for (var round = 0; round < 120; round++)
+        {
+            var reading = CallAsync(silo, TwinGrain.ListsLater, twin => twin.Reread());
+            await sim.Delay(Seconds(1));
+            sim.Require(reading.IsCompletedSuccessfully, $"The calls of round {round} have not returned within a second.");
+        }
+
+        sim.Require(activations == 0, $"The grains have had {activations} more activations.");
+    }
+
+    [Scenario]
+    public static Task A_grain_that_rereads_an_unchanged_state_stays(Simulation sim) => RunAsync(
+        sim, TwinGrain.ListsLater, twin => twin.Subscribe(rewinds: false), expected: null, ended: 0,
+        afterwards: twin => twin.RereadTwiceAndWrite());
 
     [Scenario]
     public static async Task A_grain_that_writes_while_it_ignores_events_stays(Simulation sim)
@@ -67,7 +118,7 @@ internal static class StreamsTwins
     }
 
     private static async Task RunAsync(
-        Simulation sim, string habit, Func<ITwin, Task> subscribe, int[]? expected, int ended, bool rereads = false)
+        Simulation sim, string habit, Func<ITwin, Task> subscribe, int[]? expected, int ended, Func<ITwin, Task>? afterwards = null)
     {
         var activations = 0;
         var app = await StartAsync(sim, hasWorker: true, () => activations++);
@@ -77,8 +128,8 @@ internal static class StreamsTwins
         {
             await CallAsync(app.Cluster.Nodes[1 - home], habit + home, twin => twin.List());
             await CallAsync(app.Cluster.Nodes[home], habit + home, subscribe);
-            if (rereads)
-                await CallAsync(app.Cluster.Nodes[1 - home], habit + home, twin => twin.Reread());
+            if (afterwards is not null)
+                await CallAsync(app.Cluster.Nodes[1 - home], habit + home, afterwards);
         }
 
         await app.PublishAsync(TwinGrain.Space, 2, 3);
@@ -108,11 +159,15 @@ internal interface ITwin : IGrainWithStringKey
 
     Task Reread();
 
+    Task RereadTwiceAndWrite();
+
     Task Subscribe(bool rewinds);
 
     Task SubscribeBriefly();
 
     Task SubscribeAndStore();
+
+    Task SubscribeAndStoreLate();
 
     Task SubscribeAndLeave();
 
@@ -147,6 +202,12 @@ internal sealed class TwinGrain : Grain<List<StreamSubscriptionHandle<int>>>, IT
 
     public Task Reread() => ReadStateAsync();
 
+    public async Task RereadTwiceAndWrite()
+    {
+        await Task.WhenAll(ReadStateAsync(), ReadStateAsync());
+        await WriteStateAsync();
+    }
+
     public Task Subscribe(bool rewinds) => Stream.SubscribeAsync(ReceiveAsync, rewinds ? new EventSequenceTokenV2(0) : null!);
 
     public async Task SubscribeBriefly()
@@ -160,6 +221,14 @@ internal sealed class TwinGrain : Grain<List<StreamSubscriptionHandle<int>>>, IT
     public async Task SubscribeAndStore()
     {
         State.Add(await Stream.SubscribeAsync(ReceiveAsync));
+        await WriteStateAsync();
+    }
+
+    public async Task SubscribeAndStoreLate()
+    {
+        State.Add(await Stream.SubscribeAsync(ReceiveAsync));
+        await Stream.OnNextAsync(9);
+        await Task.Delay(Seconds(5));
         await WriteStateAsync();
     }
 

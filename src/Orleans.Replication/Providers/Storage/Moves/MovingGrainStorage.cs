@@ -65,20 +65,19 @@ internal sealed class MovingGrainStorage(
     {
         if (probe.NoteRead(grainId, stateName))
             return Task.CompletedTask;
-        return LoadedFor<T>()?.ReadAsync(_find, grainId, stateName, grainState, Read) ?? Read();
-
-        Task Read() => IsIdle && !guard.IsAnyMovingIn
+        var read = IsIdle && !guard.IsAnyMovingIn
             ? plain.ReadStateAsync(stateName, grainId, grainState, cancellationToken)
             : ReadAsync(new(grainId, stateName), grainState, cancellationToken);
+        return LoadedFor<T>()?.NoteRead(_find, grainId, stateName, grainState, read) ?? read;
     }
 
     public Task WriteStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
-        Note(stateName, grainId, grainState, IsIdle
+        Note(stateName, grainId, grainState, grainState.ETag, IsIdle
             ? plain.WriteStateAsync(stateName, grainId, grainState, cancellationToken)
             : ChangeAsync(new(grainId, stateName), grainState, isClear: false, cancellationToken));
 
     public Task ClearStateAsync<T>(string stateName, GrainId grainId, IGrainState<T> grainState, CancellationToken cancellationToken) =>
-        Note(stateName, grainId, grainState, IsIdle && !plain.DeletesOnClear && !guard.IsAnyMovingIn
+        Note(stateName, grainId, grainState, grainState.ETag, IsIdle && !plain.DeletesOnClear && !guard.IsAnyMovingIn
             ? plain.ClearStateAsync(stateName, grainId, grainState, cancellationToken)
             : ChangeAsync(new(grainId, stateName), grainState, isClear: true, cancellationToken));
 
@@ -100,11 +99,8 @@ internal sealed class MovingGrainStorage(
             await DropPayloadAsync(state, CancellationToken.None).ConfigureAwait(false);
     }
 
-    private Task Note<T>(string stateName, GrainId grainId, IGrainState<T> grainState, Task operation)
-    {
-        LoadedFor<T>()?.Note(_find, grainId, stateName, grainState, operation);
-        return operation;
-    }
+    private Task Note<T>(string stateName, GrainId grainId, IGrainState<T> grainState, string? formerETag, Task change) =>
+        LoadedFor<T>()?.NoteChange(_find, grainId, stateName, grainState, formerETag, change) ?? change;
 
     /// <summary>Null for a transactional state, which Orleans writes outside the turns of its grain.</summary>
     private LoadedStates? LoadedFor<T>() => loaded is null || TransactionFence.Guards(typeof(T)) ? null : loaded;

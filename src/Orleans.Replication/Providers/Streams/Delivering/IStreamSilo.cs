@@ -26,6 +26,11 @@ internal interface IStreamSilo : IGrainService
     [Alias("OfferRewind")]
     Task<bool> OfferRewind(QualifiedStreamId stream, GuidId subscription, object start);
 
+    /// <inheritdoc cref="OutdatedSubscribers.IsAtWork"/>
+    /// <remarks>Only for silos that announce <see cref="StreamSilos.ReportsWork"/>.</remarks>
+    [Alias("IsAtWork")]
+    Task<bool> IsAtWork(GrainId grain);
+
     /// <inheritdoc cref="ReplicatedSubscribers.Owns"/>
     [Alias("Owns")]
     Task<bool> Owns(GrainId grain, GuidId subscription);

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Internals;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.Streams.Logs;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
@@ -10,12 +11,25 @@ namespace Orleans.Replication.Providers.Streams.Delivering;
 /// <summary>
 /// Ends an activation of an ordinary grain that has missed one of its subscriptions. A grain resumes them at its activation,
 /// from a listing or from its state. But its former activation can still subscribe afterwards, as on a stopping silo.
-/// Orleans would drop all events of that subscription. Each method runs in a turn of the subscriber.
+/// Orleans would drop all events of that subscription. While the former activation may still store the handle, the events wait.
+/// Each method with a call runs in a turn of the subscriber.
 /// </summary>
 internal sealed class OutdatedSubscribers(
     InternalParts parts, StreamInternals internals, LocalActivations activations, IServiceProvider services)
 {
+    /// <summary>The size at which an activation forgets its searches. Nothing reports a subscription's last batch.</summary>
+    private const int MaxSearches = 1000;
+
+    /// <summary>The grain's other calls wait for a delivery. So a slower search goes on until the agent's next attempt.</summary>
+    private static readonly TimeSpan MaxPause = TimeSpan.FromMilliseconds(500);
+
     private readonly bool _hasParts = parts.Has([.. StreamParts.ForReplicatedSubscribers, .. LocalActivations.Parts]);
+
+    private StreamSilos Silos => field ??= services.GetRequiredService<StreamSilos>();
+
+    /// <summary>True if this silo has an activation of the grain that starts, runs a call, or ends.</summary>
+    public bool IsAtWork(GrainId grain) => _hasParts && activations.Find(grain) is { } activation
+        && activations.PhaseOf(activation) is not (ActivationPhase.Idle or ActivationPhase.Workers);
 
     /// <summary>Runs a call that lists subscriptions. Only one during the activation shows that the next would list too.</summary>
     public Task ListAsync(IOutgoingGrainCallContext call, StreamCall request) =>
@@ -79,7 +93,9 @@ internal sealed class OutdatedSubscribers(
 
     private async Task EndIfMissedAsync(IIncomingGrainCallContext call, StreamCall request)
     {
+        // The order matters: another activation that is no longer at work has stored all that it is going to store.
         var stream = request.Stream;
+        var mayHaveTwin = await MayHaveTwinAsync(call.TargetContext, request.Subscription.Guid).ConfigureAwait(true);
         if (await IsMissedAsync(call, request).ConfigureAwait(true))
         {
             var reason = $"Grain {call.TargetId} is activated again, because it has missed a subscription of stream {stream}.";
@@ -87,8 +103,33 @@ internal sealed class OutdatedSubscribers(
             throw new ReplicationUnavailableException(reason);
         }
 
+        if (mayHaveTwin && WouldDrop(call, request))
+            throw new ReplicationUnavailableException($"Grain {call.TargetId} may be subscribing to {stream} on another silo.");
         await call.Invoke().ConfigureAwait(true);
     }
+
+    /// <summary>
+    /// True while the grain may be at work on another silo, where it can still store the handle. Once that is false, it
+    /// stays so: the subscription was made before the search.
+    /// </summary>
+    private async Task<bool> MayHaveTwinAsync(IGrainContext subscriber, Guid subscription)
+    {
+        var searches = subscriber.GetComponent<Searches>() ?? [];
+        subscriber.SetComponent(searches);
+        if (!searches.TryGetValue(subscription, out var search) || (search.IsCompleted && await search.ConfigureAwait(true)))
+        {
+            if (searches.Count >= MaxSearches)
+                searches.Clear();
+            search = searches[subscription] = Silos.MayWorkElsewhereAsync(subscriber.GrainId);
+            await ((Task)search).WaitAsync(MaxPause, SiloTime.Of(services)).ConfigureAwait(
+                ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        }
+
+        return !search.IsCompleted || await search.ConfigureAwait(true);
+    }
+
+    /// <summary>The last search for another activation, for each subscription without an observer.</summary>
+    private sealed class Searches : Dictionary<Guid, Task<bool>>;
 
     /// <summary>The subscriptions that an activation knows, for each stream that it has listed at its start.</summary>
     private sealed class Known : Dictionary<QualifiedStreamId, HashSet<Guid>>;

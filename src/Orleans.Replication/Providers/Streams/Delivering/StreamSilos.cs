@@ -13,6 +13,7 @@ internal sealed class StreamSilos(
     public static readonly Announcement Answers = new("replication-stream-silo");
     public static readonly Announcement ReportsLoad = new("replication-stream-load");
     public static readonly Announcement TakesRewinds = new("replication-stream-rewinds");
+    public static readonly Announcement ReportsWork = new("replication-stream-work");
 
     /// <summary>True if the cluster has another silo, running or not.</summary>
     public bool HasHadOthers =>
@@ -42,6 +43,19 @@ internal sealed class StreamSilos(
             await ((Task)asking).WaitAsync(patience, time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             return asking.IsCompletedSuccessfully ? (silo, true, await asking.ConfigureAwait(false)) : (silo, false, default);
         }
+    }
+
+    /// <summary>
+    /// True if another silo, also a stopping one, has an activation of the grain at work, or fails to answer. Never fails.
+    /// </summary>
+    public async Task<bool> MayWorkElsewhereAsync(GrainId grain)
+    {
+        var asking = Task.WhenAll(silos.GetApproximateSiloStatuses()
+            .Where(one => one.Value is SiloStatus.Active or SiloStatus.ShuttingDown or SiloStatus.Stopping)
+            .Where(one => !one.Key.Equals(silos.SiloAddress) && ReportsWork.MayBeMadeBy(one.Key, manifests))
+            .Select(one => Of(one.Key).IsAtWork(grain)));
+        await ((Task)asking).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return !asking.IsCompletedSuccessfully || (await asking.ConfigureAwait(false)).Contains(true);
     }
 
     /// <summary>False for a silo that is known to run an earlier release.</summary>
