@@ -25,6 +25,7 @@ internal static class SiloDial
 {
     private const string Remedy =
         "Check that the silo runs, and that --at has the address in its log line 'Peer … listens on …', not its HTTP or Orleans port. "
+        + "If it is down or hangs, name another silo, or several with commas. "
         + "A single silo answers this tool only on its own machine, and on port 4001 only if it has an AdminToken and the port is free. "
         + "To choose the address, set Orleans:Replication:ListenAddresses, for example to /ip4/127.0.0.1/tcp/4002.";
 
@@ -75,11 +76,12 @@ internal static class SiloDial
         if (at.Names is [var name, ..] && !token.IsSet)
         {
             throw new ArgumentException(
-                $"Without a token, the tool cannot check who answers at {SiloSeeds.Show(name)}. Pass the silos' AdminToken in "
-                + $"{RemoteCommand.TokenVariable} or with --token-file. Or write the address with the peer id of the silo, "
-                + "like /ip4/10.0.0.1/tcp/4001/p2p/12D3KooW….");
+                $"Without a token, the tool cannot check who answers at {SiloSeeds.Show(name)}. Pass an operator's token or the "
+                + $"AdminToken in {RemoteCommand.TokenVariable} or with --token-file. Or write the address with the peer id of "
+                + "the silo, like /ip4/10.0.0.1/tcp/4001/p2p/12D3KooW….");
         }
 
+        // They become one line, because the data commands escape each line break in an error.
         var problems = new List<string>();
         foreach (var address in at.Addresses.Select(text => Multiaddr.Parse(text)))
         {
@@ -89,7 +91,7 @@ internal static class SiloDial
         }
 
         if (at.Names.Count == 0)
-            throw new AdminException(ExitCodes.Unavailable, string.Join(Environment.NewLine, problems.Append(Remedy)));
+            throw new AdminException(ExitCodes.Unavailable, string.Join(' ', problems.Append(Remedy)));
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         deadline.CancelAfter(timeout);
         var search = new SiloSearch(at.Names, token, timeout, TimeProvider.System);
@@ -100,7 +102,7 @@ internal static class SiloDial
             problems.Add($"The silo at {string.Join(", ", at.Names.Select(SiloSeeds.Show))} "
                 + $"{(result.IsRefused ? "does not know this token" : "cannot be reached")}. Nothing was requested. {result.Problem}");
             problems.Add(result.IsRefused ? TokenRemedy : Remedy);
-            throw new AdminException(result.IsRefused ? ExitCodes.NotDone : ExitCodes.Unavailable, string.Join(Environment.NewLine, problems));
+            throw new AdminException(result.IsRefused ? ExitCodes.NotDone : ExitCodes.Unavailable, string.Join(' ', problems));
         }
 
         var peer = PeerId.Parse(silo.Peer);

@@ -103,6 +103,18 @@ public sealed class ToolTests(OperatedSilo fixture) : IClassFixture<OperatedSilo
     }
 
     [Fact]
+    public async Task A_data_command_prints_the_errors_of_a_connection_without_escapes()
+    {
+        var (name, nowhere) = ($"localhost:{fixture.Address.Split('/')[4]}", $"/ip4/127.0.0.1/tcp/{FreePorts.Take(1)[0]}");
+        foreach (var at in new[] { name, $"{nowhere}/p2p/{fixture.Silo.PeerId}" })
+        {
+            var run = await ToolRun.StartAsync("another token of a test", ["state", "list", "--at", at, "--timeout", "5"]);
+            Assert.Contains("Check ", run.Errors, StringComparison.Ordinal);
+            Assert.DoesNotContain(@"\u000", run.Errors, StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
     public async Task An_unreachable_silo_causes_the_exit_code_for_a_retry()
     {
         var nowhere = $"/ip4/127.0.0.1/tcp/{FreePorts.Take(1)[0]}/p2p/{fixture.Silo.PeerId}";
