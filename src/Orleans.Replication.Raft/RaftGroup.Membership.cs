@@ -100,6 +100,8 @@ public sealed partial class RaftGroup
     /// Removes a member, even if it cannot be reached. A leader transfers leadership first. The removed member learns of its removal when it asks the group. It then stops taking
     /// part, and keeps its folder. On the group <c>default</c> of a silo, this removes the whole silo: the call first
     /// waits until its shards have moved away and its grains are deactivated, and removes it from the further groups.
+    /// If a silo removes itself while Orleans stops and still has grains, the call returns when the silo has given up
+    /// its shards and votes. The silo then leaves at the end of its stop, so that its grains can save their states.
     /// </summary>
     /// <exception cref="MembershipChangeException">
     /// The change was refused, and nothing was changed: another change is pending, or too few of the remaining voters can be reached for a majority. A change takes effect as soon

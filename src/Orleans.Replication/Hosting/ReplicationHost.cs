@@ -274,7 +274,8 @@ internal sealed partial class ReplicationHost(
                 MissesMember = () => MissesMember(name),
                 PointClaims = PointClaimsOf(name),
                 IsLeaving = () => departure.HasBegun,
-                Removal = (silo, token) => services.GetRequiredService<SiloRemoval>().RemoveAsync(name, silo, default, token),
+                Removal = (silo, token) => services.GetRequiredService<SiloRemoval>()
+                    .RemoveAsync(name, silo, new() { IsOwnCode = true }, token),
             });
         try
         {

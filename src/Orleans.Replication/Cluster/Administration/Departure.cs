@@ -29,9 +29,22 @@ internal sealed partial class Departure(
     private readonly ILogger _logger = loggers.CreateLogger(LogCategories.ReplicationHost);
     private readonly TaskCompletionSource _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource<bool> _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private bool _hasBegun;
+    private volatile Lazy<Task>? _ownRemoval;
+    private volatile bool _isOrleansStopping;
+    private volatile bool _wasComplete;
+    private bool _hasStoppedOrleans;
 
-    public bool HasBegun => Volatile.Read(ref _hasBegun);
+    public bool HasBegun => Volatile.Read(ref _hasStoppedOrleans) || _ownRemoval is not null;
+
+    /// <summary>True if the silo has departed, and is no longer a member. It stays true when the replicas stop.</summary>
+    public bool IsComplete => HasBegun && (host.GetGroup(ReplicationGroups.Default).HasLeft || _wasComplete);
+
+    /// <summary>True once the stages of the silo's lifecycle have begun to stop, for any reason.</summary>
+    public bool IsOrleansStopping => _isOrleansStopping;
+
+    /// <summary>True if the silo has no active grain, and gets no new one.</summary>
+    public bool HaveGrainsEnded =>
+        _ended.Task.IsCompleted || HaveEnded(services.GetRequiredService<LocalActivations>().All);
 
     /// <summary>The time of a stop, and some more for the answer.</summary>
     public TimeSpan Limit => hosting.Value.ShutdownTimeout is { Ticks: >= 0, TotalDays: < 1 } grace
@@ -44,12 +57,17 @@ internal sealed partial class Departure(
 
     public void Participate(ISiloLifecycle observer)
     {
-        observer.Subscribe(nameof(Departure), ServiceLifecycleStage.Last, _ => Task.FromResult(_started.TrySetResult()));
+        observer.Subscribe(
+            nameof(Departure), ServiceLifecycleStage.Last, _ => Task.FromResult(_started.TrySetResult()), NoteStopAsync);
         observer.Subscribe(nameof(Departure), Stage, _ => Task.CompletedTask, HoldReplicasAsync);
     }
 
+    /// <summary>Keeps the replicas running until this silo has left its groups, even if the application stops.</summary>
+    /// <param name="removal">Leaves the groups. It starts when Orleans has stopped, unless the caller starts it earlier.</param>
+    public void FinishWith(Lazy<Task> removal) => _ownRemoval = removal;
+
     /// <summary>Deactivates all grains, and leaves Orleans' cluster. Cannot be undone: the removal follows in any case.</summary>
-    /// <param name="caller">A grain of this silo that awaits the removal. The stop waits for it, so it is left out.</param>
+    /// <param name="caller">The grain that has asked for the removal. It cannot end before this method returns.</param>
     /// <param name="cancellationToken">Stops waiting.</param>
     /// <returns>False if a grain has not ended in time, or is the caller.</returns>
     public async Task<bool> EndGrainsAsync(GrainId? caller, CancellationToken cancellationToken)
@@ -62,7 +80,7 @@ internal sealed partial class Departure(
         }
 
         await _started.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
-        if (!Interlocked.Exchange(ref _hasBegun, true))
+        if (!Interlocked.Exchange(ref _hasStoppedOrleans, true))
             Task.Run(StopOrleansAsync, CancellationToken.None).Ignore();
         if (caller is null)
             return await _ended.Task.WaitAsync(cancellationToken).ConfigureAwait(false);
@@ -83,10 +101,30 @@ internal sealed partial class Departure(
         await services.GetRequiredService<Silo>().StopAsync(grace.Token).ConfigureAwait(false);
     }
 
+    private Task NoteStopAsync(CancellationToken grace)
+    {
+        _isOrleansStopping = true;
+        return Task.CompletedTask;
+    }
+
+    private async Task FinishOwnRemovalAsync()
+    {
+        try
+        {
+            if (_ownRemoval is { } removal)
+                await removal.Value.ConfigureAwait(false);
+        }
+        catch (RaftException error)
+        {
+            LogNotRemoved(error, host.PeerId);
+        }
+    }
+
     /// <summary>Waits until <see cref="RemovalWatch"/> stops the application.</summary>
     private async Task HoldReplicasAsync(CancellationToken grace)
     {
         _ended.TrySetResult(!grace.IsCancellationRequested);
+        await FinishOwnRemovalAsync().ConfigureAwait(false);
         if (!HasBegun || services.GetService<IHostApplicationLifetime>() is not { } application)
             return;
         try
@@ -110,6 +148,8 @@ internal sealed partial class Departure(
         {
             LogNotRemoved(error, host.PeerId);
         }
+
+        _wasComplete = IsComplete;
 
         // Its handlers may wait for the end of this stop.
         Task.Run(application.StopApplication, CancellationToken.None).Ignore();

@@ -12,7 +12,8 @@ namespace Orleans.Replication.Cluster.Administration;
 
 /// <param name="AcceptsLoss">True removes a silo that is down, even if shards have no majority without it.</param>
 /// <param name="AtOnce">True treats a running silo like one that is down.</param>
-internal readonly record struct RemovalOptions(bool AcceptsLoss, bool AtOnce);
+/// <param name="IsOwnCode">True if the application in this process asks. Then the silo's stop may wait for the call.</param>
+internal readonly record struct RemovalOptions(bool AcceptsLoss, bool AtOnce, bool IsOwnCode = false);
 
 /// <summary>
 /// Removes a silo from the cluster (SAFETY 19). It moves the silo's shards away, takes its votes, and waits for its
@@ -39,6 +40,10 @@ internal sealed partial class SiloRemoval(
         if (!group.IsMember(silo) && !PeerId.TryParse(silo, null, out _))
             throw new ArgumentException($"'{silo}' is not a peer id. 'orleans-replication members' lists them.", nameof(silo));
 
+        // A removal stops the application, which may then ask for the removal again. Its replicas no longer answer.
+        if (silo == host.PeerId && departure.IsComplete)
+            return RemovalOutcome.NotAMember;
+
         // This replica may not know a new member yet.
         if (!group.IsMember(silo) && group.Role != RaftRole.Removed)
             await group.ReadBarrierAsync(cancellationToken).ConfigureAwait(false);
@@ -46,10 +51,12 @@ internal sealed partial class SiloRemoval(
         var groups = name == ReplicationGroups.Default
             ? await PrepareAsync(group, silo, how, cancellationToken).ConfigureAwait(false)
             : [group];
-        var hasSaved = name != ReplicationGroups.Default || !wasMember || !IsConnected(silo)
-            || (!how.AtOnce && await TryDepartAsync(silo, groups, caller, cancellationToken).ConfigureAwait(false));
-        foreach (var one in groups)
-            await RepeatAsync(() => one.RemoveAtOnceAsync(silo, cancellationToken), cancellationToken).ConfigureAwait(false);
+        var mayHaveGrains = name == ReplicationGroups.Default && wasMember && IsConnected(silo);
+        var hasSaved = !mayHaveGrains;
+        if (mayHaveGrains && !how.AtOnce)
+            hasSaved = await DepartAndLeaveAsync(silo, groups, how, caller, cancellationToken).ConfigureAwait(false);
+        else
+            await LeaveAsync(silo, groups, cancellationToken).ConfigureAwait(false);
         if (!hasSaved)
             LogWithoutSaves(silo);
         return !wasMember ? RemovalOutcome.NotAMember : hasSaved ? RemovalOutcome.Removed : RemovalOutcome.RemovedWithoutSaves;
@@ -74,12 +81,37 @@ internal sealed partial class SiloRemoval(
     }
 
     /// <returns>False if the silo runs an earlier release, or has not deactivated all its grains in time.</returns>
-    private async Task<bool> TryDepartAsync(
-        string silo, List<RaftGroup> groups, GrainId? caller, CancellationToken cancellationToken)
+    private async Task<bool> DepartAndLeaveAsync(
+        string silo, List<RaftGroup> groups, RemovalOptions how, GrainId? caller, CancellationToken cancellationToken)
     {
         // A demotion meets each refusal of a removal while the silo still serves.
         foreach (var group in groups.Where(group => group.IsMember(silo)))
             await RepeatAsync(() => group.DemoteAsync(silo, cancellationToken), cancellationToken).ConfigureAwait(false);
+
+        // A silo that has left Orleans is of no use as a member, so it leaves even if its caller stops waiting.
+        var isOwn = silo == host.PeerId;
+        var leaving = new Lazy<Task>(() => LeaveAsync(silo, groups, isOwn ? CancellationToken.None : cancellationToken));
+        if (isOwn)
+            departure.FinishWith(leaving);
+
+        // The caller may be a stage of the stop, and then no grain ends before it returns. Leaving now would lose
+        // what the grains save at their deactivation. So the stop takes the last step, after them.
+        var mayBlockStop = isOwn && how.IsOwnCode && departure.IsOrleansStopping;
+        if (mayBlockStop && !departure.HaveGrainsEnded)
+            return true;
+        var hasSaved = mayBlockStop || await TryEndGrainsAsync(silo, caller, cancellationToken).ConfigureAwait(false);
+        await leaving.Value.WaitAsync(cancellationToken).ConfigureAwait(false);
+        return hasSaved;
+    }
+
+    private async Task LeaveAsync(string silo, List<RaftGroup> groups, CancellationToken cancellationToken)
+    {
+        foreach (var one in groups)
+            await RepeatAsync(() => one.RemoveAtOnceAsync(silo, cancellationToken), cancellationToken).ConfigureAwait(false);
+    }
+
+    private async Task<bool> TryEndGrainsAsync(string silo, GrainId? caller, CancellationToken cancellationToken)
+    {
         using var limit = new CancellationTokenSource(departure.Limit, time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(limit.Token, cancellationToken);
         try

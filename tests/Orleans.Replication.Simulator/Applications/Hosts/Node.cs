@@ -115,6 +115,7 @@ internal sealed class Node(Deployment deployment, string id, Role role)
         async Task StopServicesAsync()
         {
             using var limit = new CancellationTokenSource(StopTimeout);
+            running.Services!.GetRequiredService<IHostApplicationLifetime>().StopApplication();
             foreach (var service in running.Services!.GetServices<IHostedService>().Reverse())
                 await service.StopAsync(limit.Token);
             await running.Services!.DisposeAsync();

@@ -72,6 +72,32 @@ internal static class Departures
     }
 
     [Scenario]
+    public static async Task A_stopping_silo_removes_itself_and_loses_no_save(Simulation sim, StopPlace place)
+    {
+        Task? removal = null;
+        var hook = StopHook.At(place, services => removal = JanitorGrain.RemoveAsync(services));
+        var (_, silo) = await StartAsync(sim, leads: sim.Seed % 2 == 0, more: hook);
+
+        await silo.StopAsync();
+
+        sim.Require(removal is { IsCompletedSuccessfully: true }, $"The removal is {removal?.Status}. {removal?.Exception}");
+        await RequireSavesAsync(silo);
+        await RequireNoMemberAsync(silo);
+    }
+
+    [Scenario]
+    public static async Task A_silo_that_removes_itself_at_its_stop_can_be_removed_by_an_operator(Simulation sim)
+    {
+        var (world, silo) = await StartAsync(sim, more: StopHook.At(StopPlace.Active, JanitorGrain.RemoveAsync));
+
+        var reply = await world.Terminal.RunAsync($"members remove {silo.PeerId} {At(OtherThan(silo))}");
+
+        sim.Require(reply.IsDone && !reply.Says("may be lost"), $"{reply}");
+        await RequireEndAsync(silo);
+        await RequireSavesAsync(silo);
+    }
+
+    [Scenario]
     public static async Task A_silo_finishes_its_removal_if_the_removing_silo_is_lost(Simulation sim)
     {
         var (world, silo) = await StartAsync(sim);
@@ -134,6 +160,11 @@ internal static class Departures
     {
         var running = await Patience.RetryAsync(silo.Sim, () => Task.FromResult(silo.LastExit is null ? silo : null));
         silo.Sim.Require(running is null, "The removed silo keeps running.");
+        await RequireNoMemberAsync(silo);
+    }
+
+    private static async Task RequireNoMemberAsync(Node silo)
+    {
         foreach (var name in (string[])[ReplicationGroups.Default, Settings.Group])
         {
             var isMember = await OtherThan(silo).CallAsync(services =>
@@ -151,10 +182,12 @@ internal static class Departures
     }
 
     /// <returns>A voter with active grains. Only four silos have shards, so that one can leave.</returns>
-    private static async Task<(ApplicationWorld World, Node Silo)> StartAsync(Simulation sim, bool leads = false, int silos = 4)
+    private static async Task<(ApplicationWorld World, Node Silo)> StartAsync(
+        Simulation sim, bool leads = false, int silos = 4, Action<ISiloBuilder>? more = null)
     {
         var place = silos == 4 ? Settings.Set : ReplicationGroups.Default;
-        var world = new ApplicationWorld(sim, Settings.Default(sim) with { Silos = silos, HasShards = silos == 4, Place = place }, []);
+        var settings = Settings.Default(sim) with { Silos = silos, HasShards = silos == 4, Place = place, More = more };
+        var world = new ApplicationWorld(sim, settings, []);
         await world.StartAsync();
         await world.Deployment.WaitForAsync(world.Deployment.Silos, "shards");
         var status = await world.Deployment.CallAsync(services =>
