@@ -24,10 +24,17 @@ public sealed class SiloPortCheckTests
         other.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.ReuseAddress, true);
         other.Bind(new IPEndPoint(IPAddress.Loopback, port));
         other.Listen();
+
+        // Other silos can join this one. The later call of UseRaftClustering replaces the development clustering.
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.UseOrleans(silo => silo
+            .UseLocalhostClustering()
             .ConfigureEndpoints(IPAddress.Loopback, port, gatewayPort: 0, listensEverywhere)
-            .AddRaftReplication(options => options.DataDirectory = data)
+            .AddRaftReplication(options =>
+            {
+                options.DataDirectory = data;
+                options.ListenAddresses.Add("/ip4/127.0.0.1/tcp/0");
+            })
             .UseRaftClustering());
         using var host = builder.Build();
 

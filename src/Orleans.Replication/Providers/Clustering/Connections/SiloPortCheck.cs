@@ -2,11 +2,13 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
+using Orleans.Replication.Providers.Clustering.Membership;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Providers.Clustering.Connections;
@@ -16,7 +18,9 @@ namespace Orleans.Replication.Providers.Clustering.Connections;
 /// earlier incarnation of this one, and declare it dead.
 /// </summary>
 /// <param name="hasSockets">False if a test cluster or libp2p carries Orleans' connections.</param>
-internal sealed class SiloPortCheck(Func<bool> hasSockets, IOptions<EndpointOptions> endPoints, TimeProvider time)
+/// <param name="onlyWarns">True for the setups of development. Test hosts often run in parallel on the default port.</param>
+internal sealed partial class SiloPortCheck(
+    Func<bool> hasSockets, Func<bool> onlyWarns, IOptions<EndpointOptions> endPoints, TimeProvider time, ILogger logger)
     : ILifecycleParticipant<ISiloLifecycle>
 {
     /// <summary>A process that is just ending, or a child that has inherited its socket, holds the port for a moment.</summary>
@@ -28,12 +32,27 @@ internal sealed class SiloPortCheck(Func<bool> hasSockets, IOptions<EndpointOpti
     public static void AddTo(IServiceCollection services) => services.TryAddEnumerable(
         ServiceDescriptor.Singleton<ILifecycleParticipant<ISiloLifecycle>, SiloPortCheck>(provider => new(
             () => SiloSockets.AreUsed(provider),
+            () => IsForDevelopment(provider),
             provider.GetRequiredService<IOptions<EndpointOptions>>(),
-            SiloTime.Of(provider))));
+            SiloTime.Of(provider),
+            provider.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.ReplicationHost))));
 
     /// <remarks>Runs before the silo joins a group, so that it leaves no member behind.</remarks>
     public void Participate(ISiloLifecycle observer) =>
         observer.Subscribe(nameof(SiloPortCheck), ReplicationStages.Host - 2, CheckAsync);
+
+    /// <summary>True with Orleans' development clustering, and for a single silo that has its own membership table.</summary>
+    private static bool IsForDevelopment(IServiceProvider services)
+    {
+        var table = services.GetService<IMembershipTable>();
+
+        // The table of development clustering is internal. It is the only one in the assembly of its options.
+        if (table is not RaftMembershipTable)
+            return table?.GetType().Assembly == typeof(DevelopmentClusterMembershipOptions).Assembly;
+        return services.GetService<IReplicationHost>() is not null
+            && services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value
+                is { ListenAddresses.Count: 0, Discovery.Count: 0, Peers.Count: 0, JoinAddresses.Count: 0 };
+    }
 
     /// <returns>The error of the attempt, without the reuse of ports that Orleans asks for.</returns>
     private static SocketError TryBind(IPEndPoint endPoint)
@@ -63,6 +82,12 @@ internal sealed class SiloPortCheck(Func<bool> hasSockets, IOptions<EndpointOpti
             return;
         for (var attempt = 1; TryBind(listening) == SocketError.AddressAlreadyInUse; attempt++)
         {
+            if (onlyWarns())
+            {
+                LogTaken(logger, listening);
+                return;
+            }
+
             if (attempt == Attempts)
             {
                 throw new ReplicationConfigurationException(
@@ -74,4 +99,9 @@ internal sealed class SiloPortCheck(Func<bool> hasSockets, IOptions<EndpointOpti
             await Task.Delay(Pause, time, cancellationToken).ConfigureAwait(false);
         }
     }
+
+    [LoggerMessage(Level = LogLevel.Warning, Message =
+        "Another silo or program listens at {EndPoint}, the silo port of this silo. Connections may reach the wrong one. "
+        + "Give each silo on a machine its own port, with Orleans:Endpoints:SiloPort or ConfigureEndpoints.")]
+    private static partial void LogTaken(ILogger logger, IPEndPoint endPoint);
 }
