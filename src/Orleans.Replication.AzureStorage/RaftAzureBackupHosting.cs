@@ -28,6 +28,9 @@ public static class RaftAzureBackupExtensions
             services.AddOptions<RaftAzureBackupOptions>().Configure<IServiceProvider>((options, provider) =>
                 provider.GetService<IConfiguration>()?.GetSection(RaftAzureBackupOptions.Section).BindKnown(options));
             services.ConfigureFormatter<RaftAzureBackupOptions>();
+            services.AddSingleton(provider => new PackageSecret(
+                $"{nameof(RaftAzureBackupOptions)}.{nameof(RaftAzureBackupOptions.ConnectionString)}",
+                provider.GetRequiredService<IOptions<RaftAzureBackupOptions>>().Value.ConnectionString));
             services.AddSingleton(provider => new BlobBackupStore(
                 provider.GetRequiredService<IOptions<RaftAzureBackupOptions>>().Value, SiloTime.Of(provider)));
             services.AddSingleton<IBackupStore>(provider => provider.GetRequiredService<BlobBackupStore>());

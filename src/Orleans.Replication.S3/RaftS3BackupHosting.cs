@@ -26,6 +26,9 @@ public static class RaftS3BackupExtensions
             services.AddOptions<RaftS3BackupOptions>().Configure<IServiceProvider>((options, provider) =>
                 provider.GetService<IConfiguration>()?.GetSection(RaftS3BackupOptions.Section).BindKnown(options));
             services.ConfigureFormatter<RaftS3BackupOptions>();
+            services.AddSingleton(provider => new PackageSecret(
+                $"{nameof(RaftS3BackupOptions)}.{nameof(RaftS3BackupOptions.SecretAccessKey)}",
+                provider.GetRequiredService<IOptions<RaftS3BackupOptions>>().Value.SecretAccessKey));
             services.AddSingleton(provider => new S3BackupStore(
                 provider.GetRequiredService<IOptions<RaftS3BackupOptions>>().Value, SiloTime.Of(provider)));
             services.AddSingleton<IBackupStore>(provider => provider.GetRequiredService<S3BackupStore>());

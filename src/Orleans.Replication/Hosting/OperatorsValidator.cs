@@ -15,7 +15,7 @@ internal static class OperatorsValidator
         foreach (var (name, entry) in options.Operators)
         {
             var path = $"{nameof(options.Operators)}:{UserText.Printable(name)}";
-            var (token, peer) = (entry?.Token is [_, ..] ? entry.Token : null, entry?.PeerId is [_, ..] ? entry.PeerId : null);
+            var (token, peer) = (entry?.UsableToken, entry?.PeerId is [_, ..] ? entry.PeerId : null);
             var credential = token ?? Normalize(peer);
             var problem = entry?.Role is not { } role || !Enum.IsDefined(role)
                     ? "has no Role. Write Monitor, Reader or Administrator."

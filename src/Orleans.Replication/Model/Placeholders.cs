@@ -20,6 +20,13 @@ internal static partial class Placeholders
     /// </summary>
     public static bool IsInSecret(string secret) => InSecret().IsMatch(SettingText.Clean(secret));
 
+    /// <summary>
+    /// True if a secret is a placeholder, or is too short without its placeholders, as <c>prod-${TOKEN}</c> is. A long random
+    /// secret that contains <c>$(x)</c> by chance is still a secret.
+    /// </summary>
+    public static bool StandsForSecret(string secret) =>
+        IsInSecret(secret) && !Secrets.IsGood(InSecret().Replace(SettingText.Clean(secret), ""));
+
     [GeneratedRegex(Bracketed + @"|\$[A-Za-z_]\w*|%[A-Za-z_]\w*%|<[A-Za-z][^<>]*>|^__\w+__$")]
     private static partial Regex Anywhere();
 

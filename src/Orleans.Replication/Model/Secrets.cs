@@ -13,3 +13,11 @@ internal static class Secrets
     public static string Problem(string? token) =>
         $"has {token?.Length ?? 0} characters. Write {MinChars} to {MaxChars} that cannot be guessed, for example from 'openssl rand -hex 32'.";
 }
+
+/// <summary>A secret in the options of another package. As a service, it is checked for a placeholder at the start.</summary>
+internal sealed class PackageSecret(string name, string? value)
+{
+    public string Name => name;
+
+    public bool IsPlaceholder => value is [_, ..] && Placeholders.IsInSecret(value);
+}

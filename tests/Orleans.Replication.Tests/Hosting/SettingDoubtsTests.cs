@@ -114,6 +114,29 @@ public sealed class SettingDoubtsTests : IDisposable
         Assert.Contains("ClusterSecret is a placeholder", alarm.Description, StringComparison.Ordinal);
     }
 
+    [Fact]
+    [Trait("Takes", "medium")]
+    public async Task Placeholders_in_nested_secrets_raise_the_alarm_in_a_new_cluster()
+    {
+        await using var silo = TestSilo.CreateAlone(
+            builder => builder.AddRaftReplication().AddRaftS3Backups().Services.AddHealthChecks().AddRaftReplicationHealthChecks(),
+            ("Orleans:Replication:DataDirectory", _folder.Sub("silo")),
+            ("Orleans:Replication:Operators:ann:Role", "Reader"),
+            ("Orleans:Replication:Operators:ann:Token", Secret + Placeholder),
+            ("Orleans:S3Backups:Bucket", "backups"),
+            ("Orleans:S3Backups:Endpoint", $"http://127.0.0.1:{_ports[0]}"),
+            ("Orleans:S3Backups:AccessKeyId", "shop"),
+            ("Orleans:S3Backups:SecretAccessKey", Placeholder));
+
+        await silo.StartAsync(Cancelled);
+
+        var alarm = await CheckAsync(silo);
+        Assert.Equal(HealthStatus.Degraded, alarm.Status);
+        Assert.Contains("SecretAccessKey is a placeholder", alarm.Description, StringComparison.Ordinal);
+        Assert.Contains("Operators:ann:Token contains a placeholder", alarm.Description, StringComparison.Ordinal);
+        Assert.DoesNotContain(Secret, alarm.Description, StringComparison.Ordinal);
+    }
+
     private static async Task<HealthReportEntry> CheckAsync(TestSilo silo) => (await silo.Services.GetRequiredService<HealthCheckService>()
         .CheckHealthAsync(check => check.Tags.Contains("settings"), Cancelled)).Entries.Values.Single();
 

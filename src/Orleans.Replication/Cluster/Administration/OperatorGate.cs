@@ -77,7 +77,7 @@ internal sealed partial class OperatorGate(
     private static IEnumerable<Operator> OperatorsIn(RaftReplicationOptions options) =>
     [
         .. options.Operators.Select(entry => new Operator(
-            UserText.Printable(entry.Key), entry.Value.Role ?? OperatorRole.Monitor, new(entry.Key, entry.Value.Token),
+            UserText.Printable(entry.Key), entry.Value.Role ?? OperatorRole.Monitor, new(entry.Key, entry.Value.UsableToken),
             entry.Value.PeerId is [_, ..] id ? ClusterPeers.ParseId(id) : null)),
         .. options.Administrators.Select(
             id => new Operator(nameof(options.Administrators), OperatorRole.Administrator, null, ClusterPeers.ParseId(id))),

@@ -233,8 +233,8 @@ internal static class Alarms
         },
         new("settings", Warns, "Settings need attention", "repair/alarms.md#settings-and-clocks")
         {
-            When = "the process has settings that a new cluster refuses, options have differed between silos for 15 "
-                + "minutes, or another provider hides the data of a Raft provider",
+            When = "the process has settings that a new cluster refuses, a secret is a placeholder, options have differed "
+                + "between silos for 15 minutes, or another provider hides the data of a Raft provider",
             Remedy = "Correct the named settings, and restart the silos one at a time.",
             Check = Of(services => Loops.Join(
             [

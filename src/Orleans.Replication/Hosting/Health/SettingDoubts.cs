@@ -19,6 +19,7 @@ internal sealed partial class SettingDoubts(
     IOptions<RaftReplicationOptions> options,
     IOptions<ClusterOptions> cluster,
     IOptions<RaftAccessOptions> access,
+    IEnumerable<PackageSecret> packageSecrets,
     IServiceProviderIsService registered,
     [SiloClock] TimeProvider time,
     ILogger<RaftReplicationOptions> logger,
@@ -31,10 +32,13 @@ internal sealed partial class SettingDoubts(
     private volatile bool _hasObjected;
 
     /// <summary>One message for each doubtful setting.</summary>
-    public IReadOnlyList<string> All => field ??= [.. Find()];
+    public IReadOnlyList<string> All => field ??= [.. Objections, .. FindNestedSecrets()];
 
     /// <summary>The reason why this silo founds no cluster; null if it may.</summary>
-    public string? Objection => All.Count == 0 ? null : $"{string.Join(' ', All)} No cluster is founded with these settings.";
+    public string? Objection =>
+        Objections.Count == 0 ? null : $"{string.Join(' ', Objections)} No cluster is founded with these settings.";
+
+    private IReadOnlyList<string> Objections => field ??= [.. Find()];
 
     private bool HasReplicas => registered.IsService(typeof(IReplicationHost));
 
@@ -106,6 +110,24 @@ internal sealed partial class SettingDoubts(
 
         foreach (var doubt in HasReplicas && !options.Value.IsInTestCluster ? FindAboutMembers(options.Value) : [])
             yield return doubt;
+    }
+
+    /// <summary>A cluster does not depend on these secrets, so they raise the alarm but do not prevent its founding.</summary>
+    private IEnumerable<string> FindNestedSecrets()
+    {
+        foreach (var secret in packageSecrets.Where(secret => secret.IsPlaceholder))
+            yield return $"{secret.Name} is a placeholder such as ${{NAME}}. {Placeholders.Advice}";
+        if (!HasReplicas)
+            yield break;
+        foreach (var (name, entry) in options.Value.Operators)
+        {
+            if (entry.Token is not [_, ..] || !Placeholders.IsInSecret(entry.Token))
+                continue;
+            var path = $"{nameof(RaftReplicationOptions)}.Operators:{UserText.Printable(name)}:Token";
+            yield return entry.UsableToken is null
+                ? $"{path} is a placeholder such as ${{NAME}}, so it gives no access. {Placeholders.Advice}"
+                : $"{path} contains a placeholder such as ${{NAME}}, so it may be easy to guess. {Placeholders.Advice}";
+        }
     }
 
     private IEnumerable<string> FindAboutMembers(RaftReplicationOptions value)

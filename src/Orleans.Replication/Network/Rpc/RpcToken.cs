@@ -84,7 +84,7 @@ internal static class RpcTokens
         new(nameof(options.AdminToken), options.AdminToken, options.PreviousAdminToken);
 
     public static RpcToken OperatorTokens(this RaftReplicationOptions options) =>
-        new("operator's token", options.Operators.Values.Select(entry => entry.Token)) { IsUnion = true };
+        new("operator's token", options.Operators.Values.Select(entry => entry.UsableToken)) { IsUnion = true };
 
     public static RpcToken AccessTokens(this RaftReplicationOptions options) =>
         new(nameof(options.AccessToken), options.AccessToken, options.PreviousAccessToken);
@@ -99,7 +99,7 @@ internal static class RpcTokens
             + (options.Operators.Count == 0 ? "" : " or operator's token"),
         [
             options.AdminToken, options.PreviousAdminToken, options.AccessToken, options.PreviousAccessToken,
-            options.GatewayToken, options.PreviousGatewayToken, .. options.Operators.Values.Select(entry => entry.Token),
+            options.GatewayToken, options.PreviousGatewayToken, .. options.Operators.Values.Select(entry => entry.UsableToken),
         ])
     { IsUnion = true };
 

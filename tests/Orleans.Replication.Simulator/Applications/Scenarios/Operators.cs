@@ -83,6 +83,27 @@ internal static class Operators
         }
     }
 
+    [Scenario]
+    public static async Task A_placeholder_as_a_token_gives_no_access_and_raises_an_alarm(Simulation sim)
+    {
+        const string Placeholder = "${SUPPORT_READER_TOKEN}";
+        var settings = Settings.Default(sim) with
+        {
+            More = silo => silo.Configure<RaftReplicationOptions>(AddOperators).Configure<RaftReplicationOptions>(
+                options => options.Operators["support"] = new() { Role = OperatorRole.Reader, Token = Placeholder }),
+        };
+        var world = new ApplicationWorld(sim, settings, []);
+        await world.StartAsync();
+
+        world.Terminal.Token = Placeholder;
+        var reply = await world.Terminal.RunAsync("state list");
+        sim.Require(!reply.IsDone && reply.Says("token"), $"{reply}");
+        world.Terminal.Token = TokenOf(OperatorRole.Reader);
+        await world.Terminal.RequireAsync("state list");
+        var alarm = await world.Deployment.Silos[0].FindAlarmAsync("settings") ?? "There is no alarm.";
+        sim.Require(alarm.Contains("Operators:support:Token is a placeholder", StringComparison.Ordinal), alarm);
+    }
+
     private static string TokenOf(OperatorRole role) => $"the-secret-of-the-{role}";
 
     private static void AddOperators(RaftReplicationOptions options)

@@ -7,6 +7,7 @@ using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Hosting;
 using Orleans.Replication.Libp2p;
 using Orleans.Replication.Model;
+using Orleans.Replication.Network.Rpc;
 
 namespace Orleans.Replication.Tests.Cluster.Administration;
 
@@ -84,6 +85,26 @@ public sealed class OperatorTests
         OperatorsValidator.Validate(options);
 
         Assert.Equal(["Reader, by a token", "Monitor, by nothing"], options.Operators.Values.Select(entry => $"{entry}"));
+    }
+
+    [Theory]
+    [InlineData("${SUPPORT_READER_TOKEN}")]
+    [InlineData("${TOKEN}")]
+    [InlineData("\"$SUPPORT_READER_TOKEN\"\r\n")]
+    [InlineData("%SUPPORT_READER_TOKEN%")]
+    [InlineData("$(openssl rand -hex 32)")]
+    [InlineData("{{ .Values.support.token }}")]
+    [InlineData("<the token of the support>")]
+    [InlineData("prod-${SUPPORT_READER_TOKEN}")]
+    public void A_placeholder_is_no_token_and_stops_no_start(string text)
+    {
+        var options = Bind("a:Role=Reader", $"a:Token={text}", "b:Role=Monitor", $"b:Token={text}");
+        var proof = RpcToken.Prove(text, "tool", "silo");
+
+        OperatorsValidator.Validate(options);
+
+        Assert.False(options.OperatorTokens().IsProof(proof, "tool", "silo"));
+        Assert.False(options.TokensOfCallers().IsProof(proof, "tool", "silo"));
     }
 
     private static RaftReplicationOptions Bind(params string[] settings)
