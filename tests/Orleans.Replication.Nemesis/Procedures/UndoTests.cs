@@ -46,7 +46,7 @@ public sealed class UndoTests : IAsyncLifetime
 
         await Manual.RunAsync("points", Folder);
         await Manual.RunAsync("merge .* good", Folder, ("2030-01-31T14:02Z", deployed));
-        await Manual.RunAsync("merge .* bad", Folder, ("2030-01-31T14:20Z", rolledBack));
+        await Manual.RunAsync("merge .* bad", Folder, ("2030-01-31T14:16Z", rolledBack));
         await Manual.RunPartlyAsync("--dry-run");
         await Manual.RunPartlyAsync("--skip-changed");
         Assert.Equal((150, 1005), (await ReadAsync("ann"), await ReadAsync("bob")));
@@ -81,7 +81,7 @@ public sealed class UndoTests : IAsyncLifetime
             Directory.Delete(_cluster[silo.Name], recursive: true);
 
         await Manual.RunAsync("merge", Folder);
-        _cluster.Settings["RestoreFrom"] = _cluster["last.backup"];
+        _cluster.Settings["RestoreFrom"] = _cluster["monday.backup"];
         await _cluster.HealAsync(Cancelled);
 
         var balances = await Task.WhenAll(Enumerable.Range(0, Accounts).Select(account => ReadAsync($"{account}")));

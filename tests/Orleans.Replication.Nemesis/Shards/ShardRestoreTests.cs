@@ -50,7 +50,7 @@ public sealed class ShardRestoreTests : IAsyncLifetime
 
     [Fact]
     [Trait(Procedure.Trait, "operate/backups.md#take-a-backup")]
-    [Trait(Procedure.Trait, "repair/restore.md#restore")]
+    [Trait(Procedure.Trait, "repair/restore.md#start-with-the-backup")]
     [Trait("Takes", "longest")]
     public async Task The_documented_restore_returns_to_the_backup_on_new_and_used_disks()
     {
