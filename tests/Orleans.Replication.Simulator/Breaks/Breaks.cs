@@ -89,7 +89,7 @@ internal static class Breaks
         new("a former shard serves", typeof(Shard), nameof(Shard.IsOther), nameof(False), World: "mistakes"),
         new("a former group serves", typeof(GroupIdentities), nameof(GroupIdentities.RefuseGroup), nameof(Nothing), World: "mistakes"),
         new("an older copy serves", typeof(GroupIdentities), "RefuseOlderCopy", nameof(Nothing), World: "mistakes"),
-        new("a removal moves no shards", typeof(SiloRemoval), "DrainAsync", nameof(Done), World: "mistakes"),
+        new("a removal moves no shards", typeof(ShardDrain), nameof(ShardDrain.RunAsync), nameof(Done), World: "mistakes"),
         new("a cut holds no write", typeof(HoldTable), nameof(HoldTable.Defers), nameof(False), World: "backups") { Rule = CutCheck.OneCut },
         new("a cut ignores an early end", typeof(LocalBackupSource), "HasHeld", nameof(True), World: "backups") { Rule = CutCheck.OneCut },
         new("a cut keeps later writes", typeof(RewindPoint), nameof(RewindPoint.Note), nameof(Nothing), World: "backups") { Rule = CutCheck.OneCut },
