@@ -49,7 +49,7 @@ echo "Wrote $archive and build/compat/$commit.api.tar.gz."
 
 echo "$commit $version $format" >> build/releases.txt
 # The behaviours are compared with this release from now on. It has the differences that were accepted so far.
-rm -f build/compat/*.behaviours
+rm -f build/compat/*.{behaviours,output}
 for unshipped in src/*/PublicAPI.Unshipped.txt; do
   shipped="${unshipped%Unshipped.txt}Shipped.txt"
   # A line '*REMOVED*X' takes X out of the shipped API.
@@ -72,3 +72,4 @@ if [ "$(version_in < build/Package.props)" = "$version" ]; then
   done
 fi
 echo "Added $commit as $version, format $format. The next version is $(version_in < build/Package.props)."
+echo "Now run 'build/compat.sh --behaviours'. It stores the release's output, which the gate needs."

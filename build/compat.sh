@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Checks that programs of each release in build/releases.txt work with the packages of this checkout.
 #   build/compat.sh [COMMIT...]                 (default: all releases)
-#   build/compat.sh --short                     (as in .ci/run: needs a build in Release, and runs only the last samples)
+#   build/compat.sh --short                     (the gate: steps 1 and 4; needs a build in Release, and builds no release)
+#   build/compat.sh --programs                  (the part 'programs': steps 2 and 3)
 #   build/compat.sh --behaviours [OLD [NEW]]    (only step 3; default: the last release, and this checkout)
 # 1. Microsoft's ApiCompat compares the public API with build/compat/COMMIT.api.tar.gz. COMMIT.xml lists the accepted
 #    differences, each after a comment with its reason. Any other fails, and so does an entry that is no longer needed.
@@ -9,6 +10,8 @@
 # 3. For the last release, tests/Orleans.Replication.Behaviours is built against its packages and against these. Both
 #    must print the same. build/compat/COMMIT.behaviours lists the accepted differences, each with a quote of the changelog.
 #    ONLY="Events Health" runs only the behaviours with such a name. The outputs stay in artifacts/behaviours.
+# 4. The behaviours of this build are compared with build/compat/COMMIT.output, which the last release has printed.
+#    --behaviours without commits writes that file: run it after you have added or changed a behaviour.
 # The last line is "N passed, N failed". The exit code is 1 after a failure, and 3 if this clone lacks a release.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -41,16 +44,23 @@ finish() {
   exit
 }
 
+version_of() {
+  awk -v commit="$1" '$1 == commit "" { print $2 }' build/releases.txt
+}
+
 # Prints "ID VERSION" for each package in a folder.
 packages_in() {
   (cd "$1" && printf '%s\n' *.nupkg) | sed -E 's/\.nupkg$//; s/\.([0-9])/ \1/'
 }
 
 pack() {
+  local id
   mkdir -p artifacts && cd artifacts || return
   print_solution $(ls ../src/*/*.csproj | grep -v Nethermind) > Packages.slnx &&
-    dotnet pack Packages.slnx --configuration Release ${short:+--no-build} --verbosity quiet --output "$work/feed" &&
-    dotnet tool restore
+    dotnet pack Packages.slnx --configuration Release --verbosity quiet --output "$work/feed" || return
+  for id in $(tar -tzf "../build/compat/$last.api.tar.gz" | cut -d / -f 2 | sort -u); do
+    packages_in "$work/feed" | grep "^$id " > /dev/null || { echo "The package $id no longer exists."; return 1; }
+  done
 }
 
 # NuGet's cache may have older packages with the same version. The programs get a cache with links to all others.
@@ -68,7 +78,6 @@ compare_api() {
   local folder="$work/api-$1" id left="" right="" suppressions="$root/build/compat/$1.xml"
   mkdir "$folder" && tar -xzf "build/compat/$1.api.tar.gz" -C "$folder" || return
   for id in $(ls "$folder"); do
-    packages_in "$work/feed" | grep "^$id " > /dev/null || { echo "The package $id no longer exists."; return 1; }
     [ -e "$folder/$id/$id.dll" ] || continue
     left="$left,$folder/$id/$id.dll"
     right="$right,$(ls "$root/src/$id"/bin/Release/*/"$id.dll")" || return
@@ -158,7 +167,7 @@ run_behaviours() {
 # compare_behaviours OLD NEW
 compare_behaviours() {
   local outputs="$root/artifacts/behaviours" accepted="build/compat/$1.behaviours" version side runs=() broken=0
-  version="$(awk -v commit="$1" '$1 == commit "" { print $2 }' build/releases.txt)"
+  version="$(version_of "$1")"
   rm -rf "$outputs" && mkdir -p "$outputs" || return
   for side in "$1" "$2"; do
     run_behaviours "$side" "$version" > "$outputs/$side.log" 2>&1 &
@@ -169,8 +178,34 @@ compare_behaviours() {
   [ "$broken" -eq 0 ] || return
   # The list is about all behaviours of the checkout.
   [[ "$2" == checkout && -z "${ONLY:-}" ]] || accepted=""
+  if [[ -n "$accepted" && "$1" == "$last" && "$mode" == --behaviours ]] && ! grep -q '^[^ ]*: FAILED: ' "$outputs/$1.txt"; then
+    cp "$outputs/$1.txt" "build/compat/$1.output"
+  fi
   build/compat/compare-behaviours.sh "$outputs/$1.txt" "$outputs/$2.txt" "$accepted" "$version" ||
     { grep -A 5 ' has failed: ' "$outputs/$2.log" "$outputs/$1.log" -h | head -n 60; return 1; }
+}
+
+# compare_with_stored COMMIT
+compare_with_stored() {
+  local name=Orleans.Replication.Behaviours version
+  version="$(version_of "$1")"
+  dotnet build "tests/$name" --configuration Release --verbosity quiet --no-restore --no-dependencies \
+    -p:Baseline="$version" || return
+  TMPDIR="$work" dotnet "tests/$name/bin/Release/net10.0/$name.dll" \
+    src/Orleans.Replication.Cli/bin/Release/net10.0/orleans-replication.dll > "$work/facts" 2> "$work/facts.log"
+  [ $? -le 1 ] || { tail -n 40 "$work/facts.log"; return 1; }
+  build/compat/compare-behaviours.sh "build/compat/$1.output" "$work/facts" "build/compat/$1.behaviours" "$version" && return
+  grep -A 5 ' has failed: ' "$work/facts.log" | head -n 60
+  echo "If you have added or changed a behaviour, run 'build/compat.sh --behaviours', and commit build/compat/$1.output."
+  return 1
+}
+
+check_apis() {
+  local commit
+  check "the tool that compares APIs" dotnet tool restore || return
+  for commit in "${commits[@]}"; do
+    check "$commit: public API" compare_api "$commit" && sed -n '/^        /p' "$work/output"
+  done
 }
 
 # check_behaviours OLD NEW
@@ -194,11 +229,14 @@ run_sample() {
 
 commits=($(sed -E '/^(#|$)/d; s/ .*//' build/releases.txt))
 last="${commits[${#commits[@]} - 1]}"
-only_behaviours=no
-short=
-[ "$*" != --short ] || { short=yes; shift; }
-if [ "${1:-}" = --behaviours ]; then
-  only_behaviours=yes
+mode="${1:-}"
+if [ "$*" = --short ]; then
+  check_apis
+  check "$last: the behaviours are the stored ones" compare_with_stored "$last" && cat "$work/output"
+  finish
+elif [ "$mode" = --programs ]; then
+  shift
+elif [ "$mode" = --behaviours ]; then
   shift
   [ $# -gt 0 ] || set -- "$last"
   [[ $# -le 2 && "$1" != "${2:-}" ]] || { echo "usage: build/compat.sh --behaviours [OLD [NEW]]" >&2; exit 2; }
@@ -212,23 +250,20 @@ for commit in "${commits[@]}"; do
     { echo "This clone does not have the commit $commit. For a shallow clone, run 'git fetch --unshallow'." >&2; exit 3; }
 done
 
-if [[ "$only_behaviours" == no || $# -eq 1 ]]; then
+if [[ "$mode" != --behaviours || $# -eq 1 ]]; then
   check "the packages of this checkout" pack || finish
 fi
 link_cache
-if [ "$only_behaviours" = yes ]; then
+if [ "$mode" = --behaviours ]; then
   check_behaviours "$1" "${2:-checkout}"
   finish
 fi
 
-for commit in "${commits[@]}"; do
-  check "$commit: public API" compare_api "$commit" && sed -n '/^        /p' "$work/output"
-done
+[ "$mode" = --programs ] || check_apis
 
 echo "skipped samples/Nethermind, because not every package source has Nethermind.Libp2p"
 if check "${commits[*]}: the samples build" build_samples "${commits[@]}"; then
   for commit in "${commits[@]}"; do
-    [[ -z "$short" || "$commit" == "$last" ]] || continue
     for sample in Bank Consensus; do
       check "$commit: $sample runs to its end" run_sample "$commit" "$sample"
     done

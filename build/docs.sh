@@ -16,7 +16,7 @@ done
 
 # This project references all packages, so its output has them with their dependencies.
 project=tests/Orleans.Replication.Docs.Tests
-[ "$build" = no ] || dotnet build "$project" --configuration Release --nologo --verbosity quiet -p:RunAnalyzers=false
+[ "$build" = no ] || dotnet build "$project" --configuration Release --nologo --verbosity quiet
 dotnet tool restore > /dev/null
 
 input=artifacts/site-input

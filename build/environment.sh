@@ -27,3 +27,12 @@ timed() (
   shift
   { time "$@" 2>&3 3>&-; } 3>&2 2>> "${DURATIONS:-/dev/null}"
 )
+
+# print_counts PASSED FAILED SKIPPED: prints the last line of a run.
+print_counts() {
+  if [ "$3" -gt 0 ]; then
+    echo "$1 passed, $2 failed, $3 skipped"
+  else
+    echo "$1 passed, $2 failed"
+  fi
+}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the programs that tests need (docs/internals/testing.md), on Debian or Ubuntu. Uses sudo unless it runs as root.
-#   build/install-tools.sh [--all]      (--all: also those of the longest tests)
+#   build/install-tools.sh [--all | PART...]      (the parts of .ci/run; default: gate long drills)
 # SeaweedFS needs micromamba, and Azurite needs npm. They go into folders that build/environment.sh adds to the PATH.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -8,6 +8,16 @@ source build/environment.sh
 
 missing=()
 status=0
+parts="${*:-gate long drills}"
+
+# is_for PART...: true if one of these parts is chosen.
+is_for() {
+  local part
+  for part in --all "$@"; do
+    [[ " $parts " != *" $part "* ]] || return 0
+  done
+  return 1
+}
 
 # need PROGRAM PACKAGE...
 need() {
@@ -19,16 +29,23 @@ as_root() {
 }
 
 need cc gcc libc6-dev
-need redis-server redis-server
-compgen -G '/usr/lib/postgresql/*/bin/initdb' > /dev/null || missing+=(postgresql)
-need mariadbd mariadb-server-core
-[ ! -e /dev/fuse ] || need bindfs bindfs
-need nft nftables
-need tc iproute2
-need sysctl procps
-need curl curl
-need chromium chromium
-[ "${1:-}" != --all ] || need prometheus prometheus
+if is_for gate && [ -e /dev/fuse ]; then
+  need bindfs bindfs
+fi
+if is_for long drills longest; then
+  need nft nftables
+  need tc iproute2
+  need sysctl procps
+  need curl curl
+fi
+if is_for long longest; then
+  need redis-server redis-server
+  compgen -G '/usr/lib/postgresql/*/bin/initdb' > /dev/null || missing+=(postgresql)
+  need mariadbd mariadb-server-core
+  need chromium chromium
+fi
+is_for longest && need prometheus prometheus
+is_for rare && need spin spin
 
 if [ "${#missing[@]}" -gt 0 ]; then
   # The tests start their own servers. This policy keeps the packages from starting theirs.
@@ -42,12 +59,12 @@ if [ "${#missing[@]}" -gt 0 ]; then
     { echo "Could not install: ${missing[*]}. Their tests are skipped."; status=1; }
 fi
 
-if ! command -v weed > /dev/null; then
+if is_for long longest && ! command -v weed > /dev/null; then
   micromamba create --quiet --yes --prefix "$seaweed" --channel conda-forge seaweedfs ||
     { echo "Could not install SeaweedFS with micromamba. The test of backups in S3 is skipped."; status=1; }
 fi
 
-if ! command -v azurite > /dev/null; then
+if is_for long longest && ! command -v azurite > /dev/null; then
   npm ci --ignore-scripts --no-audit --no-fund --loglevel error --prefix build/azurite ||
     { echo "Could not install Azurite with npm. The tests of Azure Storage are skipped."; status=1; }
 fi

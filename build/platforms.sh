@@ -59,7 +59,7 @@ check_backups() {
 }
 
 if [ "$builds" = yes ]; then
-  dotnet build Orleans.Replication.slnx --configuration Release --verbosity quiet -p:RunAnalyzers=false || { echo "0 passed, 1 failed"; exit 1; }
+  dotnet build Orleans.Replication.slnx --configuration Release --verbosity quiet || { echo "0 passed, 1 failed"; exit 1; }
 fi
 for part; do
   # A failed command ends only this subshell.

@@ -1,39 +1,42 @@
 #!/usr/bin/env bash
 # Builds and runs the quick tests, and the simulator's scenarios of deposed leaders (docs/internals/testing.md).
-#   build/test.sh [--medium | --long | --all] [--configuration Debug|Release] [--no-build]      (default: Release)
-# With --medium also the tests that take some seconds each, as in 'dotnet test'.
-# With --long also the long tests, all scenarios, and a drill for each kind of fault: real silos are killed, paused and cut off from each other.
-# With --all also the other drills.
+#   build/test.sh [--medium | --part PART | --long | --all] [--configuration Debug|Release] [--no-build]
+# With --medium also the tests that take some seconds each, as in 'dotnet test'. The default configuration is Release.
+# With --part the tests of gate, long, drills or longest, as in .ci/run. --long runs the first three, and --all all four.
 # Needs the .NET SDK. With Node as well, the tests against independent JavaScript peers run; without it they are skipped.
 # The scenarios of the simulator need Linux and a C compiler; without these they are skipped.
 # The last line of the output is "N passed, N failed" or "N passed, N failed, N skipped". The exit code is 0 only when nothing failed.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 source build/environment.sh
+source build/parts.sh
+
+usage() {
+  sed -n '3s/^# */usage: /p' build/test.sh >&2
+  echo "PART is gate, long, drills or longest." >&2
+  exit 2
+}
 
 configuration=Release
 build=yes
-all=no
-left_out=(Takes=medium 'Takes=long*')
+parts=(quick)
 while [ $# -gt 0 ]; do
   case "$1" in
-    --medium) left_out=('Takes=long*'); shift ;;
-    --long) all=yes left_out=(Takes=longest); shift ;;
-    --all) all=yes left_out=(Takes=nothing); shift ;;
-    -c | --configuration) configuration="$2"; shift 2 ;;
+    --medium) parts=(medium); shift ;;
+    --part) [[ "${2:-}" =~ ^(gate|long|drills|longest)$ ]] || usage; parts=("$2"); shift 2 ;;
+    --long) parts=(gate long drills); shift ;;
+    --all) parts=(gate long drills longest); shift ;;
+    -c | --configuration) [ $# -ge 2 ] || usage; configuration="$2"; shift 2 ;;
     --no-build) build=no; shift ;;
-    *) echo "usage: build/test.sh [--medium | --long | --all] [--configuration Debug|Release] [--no-build]" >&2; exit 2 ;;
+    *) usage ;;
   esac
 done
 
 logs="$(mktemp -d)"
 trap 'rm -rf "$logs"' EXIT
 
-# Backwards in the alphabet, the longest come first.
-projects=()
-while IFS= read -r folder; do
-  [ "$all" = no ] && [[ "$folder" == *.Containers.Tests ]] || projects+=("${folder#tests/}")
-done < <(LC_ALL=C ls -rd tests/*.Tests)
+# With several parts, the first is the gate, which has all projects.
+projects=($(projects_of "${parts[0]}"))
 
 install_javascript_peers() {
   local manifest
@@ -46,17 +49,17 @@ install_javascript_peers() {
   done < <(find "${projects[@]/#/tests/}" \( -name node_modules -o -name bin -o -name obj \) -prune -o -name package.json -print)
 }
 
-# Builds only what is run, and without analyzers. 'dotnet build' and .ci/run run these.
+# Builds only what is run. The quick tests need neither the samples nor the packages.
 build_projects() {
-  local name listed="" built=("${projects[@]}" Orleans.Replication.Simulator)
-  [ "$all" = no ] || built+=(Orleans.Replication.Nemesis)
+  local name listed="" everything=yes built=("${projects[@]}" Orleans.Replication.Simulator)
+  [ "${parts[0]}" != quick ] || everything=no
   for name in "${built[@]}"; do
     listed="$listed,\"tests/$name/$name.csproj\""
   done
   mkdir -p artifacts
   echo "{\"solution\":{\"path\":\"../Orleans.Replication.slnx\",\"projects\":[${listed#,}]}}" > artifacts/tests.slnf
-  dotnet build artifacts/tests.slnf --configuration "$configuration" --nologo --verbosity quiet -p:RunAnalyzers=false \
-    -p:BuildForLongTests="$all"
+  dotnet build artifacts/tests.slnf --configuration "$configuration" --nologo --verbosity quiet \
+    -p:BuildForLongTests="$everything"
 }
 
 install_javascript_peers &
@@ -64,28 +67,31 @@ installation=$!
 [ "$build" = no ] || build_projects
 wait "$installation"
 
-# run NAME [OPTION...]: runs a project, and prints what it printed in one piece. build/testconfig.json has the default options.
+# run PROJECT [OPTION...]: runs its tests of $part, and prints what it printed in one piece.
 run() {
-  local name="$1" status=0
+  local project="$1" name="$1.$part" status=0 filter
   shift
-  set -- "$@" --filter-not-trait "${left_out[@]}"
-  [ "$all" = no ] || set -- "$@" --report-xunit-trx --report-xunit-trx-filename "$name.trx"
+  select_tests "$part" "$project"
+  set -- "$@" "${filter[@]}"
+  [ "$part" = quick ] || set -- "$@" --report-xunit-trx --report-xunit-trx-filename "$name.trx"
   # A run in which no test ends for ten minutes is stopped, and names the tests that did not end.
-  timed "  $name" dotnet test --test-modules "tests/$name/bin/$configuration/net10.0/$name.dll" --no-ansi --no-progress "$@" \
+  timed "  $project" dotnet test --test-modules "tests/$project/bin/$configuration/net10.0/$project.dll" --no-ansi --no-progress "$@" \
     --hangdump --hangdump-type None --hangdump-timeout 10m --results-directory "$logs/$name.results" > "$logs/$name" 2>&1 || status=$?
+  # The exit code 8 means that no test ran. Not every project has long tests.
+  [[ "$status" -ne 8 || "$part" != long* ]] || status=0
   echo "$status" > "$logs/$name.status"
   if [ -f "$logs/$name.results/$name.trx" ]; then
     mkdir -p artifacts/test-reports
     mv "$logs/$name.results/$name.trx" artifacts/test-reports
   fi
-  printf '\n== %s\n%s\n' "$name" "$(cat "$logs/$name")"
+  printf '\n== %s\n%s\n' "$project" "$(cat "$logs/$name")"
 }
 
 # Runs the simulator's scenarios, and reports them as the test runner does.
 simulate() {
   local log="$logs/Orleans.Replication.Simulator" status=0 niceness=19 options=(--workers 2)
   # At the lowest priority, the few scenarios of a quick run would hardly advance on a busy machine.
-  [ "$all" = yes ] || niceness=0 options=(--workers 1 --only DeposedLeaders)
+  [ "$part" = gate ] || niceness=0 options=(--workers 1 --only DeposedLeaders)
   timed "  scenarios of the simulator (background)" \
     nice -n "$niceness" dotnet "tests/Orleans.Replication.Simulator/bin/$configuration/net10.0/Orleans.Replication.Simulator.dll" \
     --scenarios --keep-going "${options[@]}" > "$log.output" 2>&1 || status=$?
@@ -107,22 +113,31 @@ wait_for_a_turn() {
   done
 }
 
-# Load cannot change the result of a scenario. So they use the processor time that the tests leave.
-simulate &
-if [ "$all" = yes ]; then
-  timed "  precompiling" build/precompile.sh {src,samples,tests}/{*,*/*}/bin/"$configuration"/net10.0 ||
-    echo "Not all libraries are precompiled, so the tests take longer."
-fi
-(
-  for name in "${projects[@]}"; do
-    wait_for_a_turn
-    run "$name" &
+# The drills come last, and run without other tests.
+run_projects() (
+  for project in $(projects_of "$part"); do
+    if [ "$project" = "$drills" ]; then
+      wait
+      run "$project" --parallel collections --max-threads 3
+    else
+      wait_for_a_turn
+      run "$project" &
+    fi
   done
   wait
 )
-if [ "$all" = yes ]; then
-  run Orleans.Replication.Nemesis --parallel collections --max-threads 3
-fi
+
+for part in "${parts[@]}"; do
+  case "$part" in
+    # Load cannot change the result of a scenario. So they use the processor time that the tests leave.
+    quick | medium | gate) simulate & ;;
+    *)
+      timed "  precompiling" build/precompile.sh {src,samples,tests}/{*,*/*}/bin/"$configuration"/net10.0 ||
+        echo "Not all libraries are precompiled, so the tests take longer."
+      ;;
+  esac
+  run_projects
+done
 wait
 
 # The number behind a word of a run's summary; 0 when the run ended without one.
@@ -170,9 +185,5 @@ done
 if [ "${#broken[@]}" -gt 0 ]; then
   echo "Failed: ${broken[*]}"
 fi
-if [ "$skipped" -gt 0 ]; then
-  echo "$passed passed, $failed failed, $skipped skipped"
-else
-  echo "$passed passed, $failed failed"
-fi
+print_counts "$passed" "$failed" "$skipped"
 [ "$failed" -eq 0 ]

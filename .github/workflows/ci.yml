@@ -4,6 +4,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_dispatch:
   schedule:
     - cron: "0 3 * * 1"
 
@@ -18,32 +19,18 @@ concurrency:
 jobs:
   build-and-test:
     runs-on: ubuntu-latest
-    timeout-minutes: 150
+    timeout-minutes: 90
     env:
       CI: true
     steps:
       - uses: actions/checkout@v4
-        with:
-          fetch-depth: 0 # The tests build the releases from their commits.
       - uses: actions/setup-dotnet@v4
         with:
           global-json-file: global.json
       - uses: actions/setup-node@v4
         with:
           node-version: 22
-      - uses: mamba-org/setup-micromamba@v2
-      - run: build/install-tools.sh --all
       - run: .ci/run
-      - if: github.event_name == 'schedule'
-        run: build/test.sh --all --no-build
-      # The fixed seeds that follow those of .ci/run.
-      - if: github.event_name == 'schedule'
-        run: build/simulate.sh --seed 61 --seeds 140
-      # Runs the samples of the older releases too.
-      - if: github.event_name == 'schedule'
-        run: build/compat.sh
-      - if: github.event_name == 'schedule'
-        run: dotnet format style Orleans.Replication.slnx --no-restore --verify-no-changes --diagnostics IDE0003 IDE0049
 
   # Needs "GitHub Actions" as the source of the repository's Pages.
   publish-site:
@@ -67,16 +54,19 @@ jobs:
           path: artifacts/site
       - uses: actions/deploy-pages@v4
 
-  # Network namespaces, mounts and containers need root. The job above skips these tests.
-  drills-as-root:
+  # All of '.ci/run --full', with a job for each part. Network namespaces and mounts need root.
+  full-run:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [gate, programs, seeds, long, drills, longest, rare]
     runs-on: ubuntu-latest
-    timeout-minutes: 150
-    env:
-      CI: true
+    timeout-minutes: 300
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0
+          fetch-depth: 0 # Some parts build the releases from their commits.
       - uses: actions/setup-dotnet@v4
         with:
           global-json-file: global.json
@@ -84,27 +74,8 @@ jobs:
         with:
           node-version: 22
       - uses: mamba-org/setup-micromamba@v2
-      - run: |
-          build/install-tools.sh --all
-          sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - run: sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" "XDG_CACHE_HOME=$HOME/.cache" CI=true build/test.sh "$SCOPE"
-        env:
-          SCOPE: ${{ github.event_name == 'schedule' && '--all' || '--long' }}
-
-  platforms:
-    if: github.event_name == 'schedule'
-    runs-on: ubuntu-latest
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-dotnet@v4
-        with:
-          global-json-file: global.json
-      - uses: actions/setup-node@v4
-        with:
-          node-version: 22
-      - uses: mamba-org/setup-micromamba@v2
-      - run: sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" build/platforms.sh
+      - run: sudo git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - run: sudo env "PATH=$PATH" "DOTNET_ROOT=$DOTNET_ROOT" CI=true .ci/run --full ${{ matrix.part }}
 
   other-systems:
     strategy:

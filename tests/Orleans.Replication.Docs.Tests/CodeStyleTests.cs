@@ -8,7 +8,7 @@ namespace Orleans.Replication.Docs.Tests;
 /// The rules of <c>.editorconfig</c> that a build cannot check: IDE0003, IDE0049, and the order of using lines.
 /// <c>dotnet format</c> corrects them, but it compiles the whole solution to find them. The syntax is enough.
 /// </summary>
-[Trait("Takes", "long")]
+[Trait("Takes", "medium")]
 public sealed class CodeStyleTests
 {
     private static readonly string[] Folders = ["src", "tests", "samples"];

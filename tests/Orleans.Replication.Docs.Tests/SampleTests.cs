@@ -8,7 +8,7 @@ namespace Orleans.Replication.Docs.Tests;
 /// Compiles every C# sample of the documentation, as in a web project with Orleans and implicit usings. Samples see the types that other samples of their page declare, and those of
 /// docs/start/getting-started.md.
 /// </summary>
-[Trait("Takes", "long")]
+[Trait("Takes", "medium")]
 public sealed class SampleTests
 {
     private const string GettingStarted = "docs/start/getting-started.md";

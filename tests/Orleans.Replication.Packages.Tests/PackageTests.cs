@@ -4,7 +4,7 @@ using System.Xml.Linq;
 namespace Orleans.Replication.Packages.Tests;
 
 /// <summary>The packages contain and require what they should.</summary>
-[Trait("Takes", "long")]
+[Trait("Takes", "medium")]
 public sealed class PackageTests
 {
     public static TheoryData<string> Packages => [.. Feed.Packages.Select(file => Path.GetFileName(file))];

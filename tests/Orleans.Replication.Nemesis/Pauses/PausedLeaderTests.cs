@@ -10,6 +10,7 @@ namespace Orleans.Replication.Nemesis.Pauses;
 /// The leader is paused (SIGSTOP) until its successor has acknowledged writes, and continues under reads and writes.
 /// All silos delay threads at their awaits, which widens the moments between the steps of a step-down (SAFETY 27).
 /// </summary>
+[Trait("Takes", "medium")]
 public sealed class PausedLeaderTests(ITestOutputHelper output)
 {
     /// <summary>Each round has its own keys and its own check. That bounds the memory and the checker's time.</summary>

@@ -32,7 +32,7 @@ public sealed class KindsSilo : IAsyncLifetime
 }
 
 /// <summary>Takes every kind of data through every act of an operator, and checks the result as an application.</summary>
-[Trait("Takes", "long")]
+[Trait("Takes", "medium")]
 public sealed class KindContractTests(KindsSilo shared) : IClassFixture<KindsSilo>
 {
     private readonly DataSilo _silo = shared.Silo;

@@ -23,7 +23,6 @@ public sealed class SiloLayerTests
     public void Each_folder_is_a_layer() => AssertOnly(Layers.FoldersWithoutLayer());
 
     [Fact]
-    [Trait("Takes", "long")]
     public void Code_uses_no_higher_layer_and_no_other_provider() => AssertOnly(
         Layers.UpwardReferences(),
         "DataKinds -> BuiltInKinds"); // The list of the kinds. The tool reads it too, and has no services.

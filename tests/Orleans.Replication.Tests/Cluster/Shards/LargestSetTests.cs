@@ -23,9 +23,8 @@ public sealed class LargestSetTests
 
     private static CancellationToken Cancelled => TestContext.Current.CancellationToken;
 
-    /// <summary>Takes minutes, so it runs only with <c>-explicit on</c>.</summary>
-    [Fact(Explicit = true)]
-    [Trait("Takes", "long")]
+    [Fact]
+    [Trait("Takes", "longest")]
     public async Task Every_provider_works_on_every_shard_while_the_application_watches_all_of_them()
     {
         await using var cluster = await SiloCluster.CreateAsync(3, Configure);
