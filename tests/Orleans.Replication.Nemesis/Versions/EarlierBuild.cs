@@ -15,6 +15,9 @@ internal sealed class EarlierBuild(string folder)
     /// <summary>The last release without indexes, expiry and read leases.</summary>
     public const string OfVersion4 = "c1bf7ce";
 
+    /// <summary>The last release without recovery points.</summary>
+    public const string OfVersion5 = "ad643da";
+
     private const int NoSuchCommit = 3;
 
     private static readonly string Root = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "..", "..", "..", "..", ".."));

@@ -5,7 +5,7 @@ using Orleans.Replication.Nemesis.Workloads;
 
 namespace Orleans.Replication.Nemesis.Versions;
 
-/// <summary>Silos of the last release and of this build lead, follow and repair each other (SAFETY 15).</summary>
+/// <summary>Silos of an earlier release and of this build lead, follow and repair each other (SAFETY 15).</summary>
 public sealed class EarlierVersionTests : IAsyncDisposable
 {
     private readonly ITestOutputHelper _output;
@@ -28,9 +28,18 @@ public sealed class EarlierVersionTests : IAsyncDisposable
 
     [Fact]
     [Trait("Takes", "longest")]
-    public async Task Silos_of_an_earlier_build_can_be_upgraded_one_after_the_other()
+    public Task Silos_of_an_earlier_build_can_be_upgraded_one_after_the_other() => UpgradeFromAsync(EarlierBuild.Last);
+
+    [Fact]
+    [Trait("Takes", "longest")]
+    public Task Silos_of_a_lower_cluster_version_can_be_upgraded_one_after_the_other() =>
+        UpgradeFromAsync(EarlierBuild.OfVersion5);
+
+    public ValueTask DisposeAsync() => _cluster?.DisposeAsync() ?? ValueTask.CompletedTask;
+
+    private async Task UpgradeFromAsync(string commit)
     {
-        var earlier = await EarlierBuild.GetAsync(EarlierBuild.Last, Cancelled);
+        var earlier = await EarlierBuild.GetAsync(commit, Cancelled);
         _pauses.Begin("all earlier");
         _cluster = await KeyValueCluster.StartAsync(program: earlier.KeyValue, cancellationToken: Cancelled);
         var (last, first, second) = (Cluster.Silos[0], Cluster.Silos[1], Cluster.Silos[2]);
@@ -52,8 +61,6 @@ public sealed class EarlierVersionTests : IAsyncDisposable
         await load;
         await CheckAsync();
     }
-
-    public ValueTask DisposeAsync() => _cluster?.DisposeAsync() ?? ValueTask.CompletedTask;
 
     private async Task PhaseAsync(string name, Func<Task> change)
     {

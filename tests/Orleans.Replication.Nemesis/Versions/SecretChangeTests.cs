@@ -24,6 +24,10 @@ public sealed class SecretChangeTests : IDisposable
     [Trait("Takes", "longest")]
     public Task A_release_without_previous_secrets_joins_during_a_change() => ChangeAsync(EarlierBuild.OfVersion2);
 
+    [Fact]
+    [Trait("Takes", "longest")]
+    public Task A_release_without_operators_joins_during_a_change() => ChangeAsync(EarlierBuild.OfVersion5);
+
     private async Task ChangeAsync(string commit)
     {
         var earlier = await EarlierBuild.GetAsync(commit, Cancelled);

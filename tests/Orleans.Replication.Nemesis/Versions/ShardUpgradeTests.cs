@@ -28,6 +28,7 @@ public sealed class ShardUpgradeTests(ITestOutputHelper output)
     [InlineData(EarlierBuild.OfVersion2)]
     [InlineData(EarlierBuild.OfVersion3)]
     [InlineData(EarlierBuild.OfVersion4)]
+    [InlineData(EarlierBuild.OfVersion5)]
     [Trait("Takes", "longest")]
     public async Task An_upgrade_can_skip_releases(string commit) =>
         Assert.True(await UpgradeAsync(commit), "The cluster had the newest version from its start.");
