@@ -9,6 +9,7 @@
 // Each of these folders has expected.json: the records, as the public API of the release returned them.
 // From format 4, there is also unfinished/: another cluster, with a standby, that was killed at work. See Unfinished.
 // From format 5, ruled/ is a third cluster, with indexes, expiry, a read lease and notes of members. See Ruled.
+// From format 6, offers/ is a single silo, with recovery points, more kinds of index keys, and stored defaults. See Offers.
 using System.Diagnostics;
 using System.Formats.Tar;
 using System.Globalization;
@@ -45,6 +46,10 @@ var work = Directory.CreateTempSubdirectory("release-").FullName;
 var content = Path.Combine(work, "content");
 try
 {
+#if !FORMAT_1 && !FORMAT_2 && !FORMAT_3 && !FORMAT_4 && !FORMAT_5
+    await new OffersWriter(content, ports, tool).WriteAsync();
+#endif
+
     const int KilledBySignal9 = 128 + 9;
     var ruled = Path.Combine(content, "ruled");
     if (format >= 5)
