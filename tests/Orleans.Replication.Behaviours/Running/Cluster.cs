@@ -16,14 +16,14 @@ namespace Behaviours.Running;
 public sealed class Cluster : IAsyncDisposable
 {
     /// <summary>No limit may expire because the machine is busy.</summary>
-    private static readonly string[] Patience =
+    public static IReadOnlyList<string> Patience { get; } =
     [
         "MinElectionTimeout=4s", "MaxElectionTimeout=8s", "VoteTimeout=3s", "AppendTimeout=30s", "ProposalTimeout=2min",
         "ReadTimeout=2min", "EvaluationTimeout=1min", "CatchUpTimeout=3min", "DiskStallTimeout=5min",
         "KeepAliveTimeout=2min", "ActivationLease=1min", "PeerShutdownTimeout=1s",
     ];
 
-    private static readonly TimeSpan CallTimeout = TimeSpan.FromMinutes(3);
+    public static readonly TimeSpan CallTimeout = TimeSpan.FromMinutes(3);
 
     /// <summary>After a pause of a thread, a silo of 0.3.0 can take itself for removed. That cancels its start.</summary>
     private static readonly int MaxStarts =
@@ -145,7 +145,7 @@ public sealed class Cluster : IAsyncDisposable
         _folder.Delete(recursive: true);
     }
 
-    private static async Task StopAsync(IHost host)
+    public static async Task StopAsync(IHost host)
     {
         // A silo without a majority cannot record its end.
         using var limit = new CancellationTokenSource(TimeSpan.FromSeconds(30));
@@ -156,7 +156,7 @@ public sealed class Cluster : IAsyncDisposable
     /// <summary>
     /// Linux gives a bound port to no other program that asks for a free one, and lets the silo listen on it.
     /// </summary>
-    private static Socket ReservePort()
+    public static Socket ReservePort()
     {
         var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
         socket.Bind(new IPEndPoint(IPAddress.Loopback, 0));
