@@ -36,8 +36,12 @@ internal sealed partial class Departure(
 
     public bool HasBegun => Volatile.Read(ref _hasStoppedOrleans) || _ownRemoval is not null;
 
+    /// <summary>The task in which this silo leaves its groups at its own request; null until that begins.</summary>
+    public Task? OwnRemoval => _ownRemoval is { IsValueCreated: true } removal ? removal.Value : null;
+
     /// <summary>True if the silo has departed, and is no longer a member. It stays true when the replicas stop.</summary>
-    public bool IsComplete => HasBegun && (host.GetGroup(ReplicationGroups.Default).HasLeft || _wasComplete);
+    public bool IsComplete => OwnRemoval is { IsCompletedSuccessfully: true }
+        || (HasBegun && (host.GetGroup(ReplicationGroups.Default).HasLeft || _wasComplete));
 
     /// <summary>True once the stages of the silo's lifecycle have begun to stop, for any reason.</summary>
     public bool IsOrleansStopping => _isOrleansStopping;
@@ -64,7 +68,13 @@ internal sealed partial class Departure(
 
     /// <summary>Keeps the replicas running until this silo has left its groups, even if the application stops.</summary>
     /// <param name="removal">Leaves the groups. It starts when Orleans has stopped, unless the caller starts it earlier.</param>
-    public void FinishWith(Lazy<Task> removal) => _ownRemoval = removal;
+    /// <returns>The removal that the replicas wait for. All callers share the first one, unless it has failed.</returns>
+    public Lazy<Task> FinishWith(Lazy<Task> removal)
+    {
+        if (_ownRemoval is { IsValueCreated: true, Value.IsFaulted: true } failed)
+            Interlocked.CompareExchange(ref _ownRemoval, null, failed);
+        return Interlocked.CompareExchange(ref _ownRemoval, removal, null) ?? removal;
+    }
 
     /// <summary>Deactivates all grains, and leaves Orleans' cluster. Cannot be undone: the removal follows in any case.</summary>
     /// <param name="caller">The grain that has asked for the removal. It cannot end before this method returns.</param>

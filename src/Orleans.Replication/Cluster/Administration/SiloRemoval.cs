@@ -36,13 +36,27 @@ internal sealed partial class SiloRemoval(
     public async Task<RemovalOutcome> RemoveAsync(
         string name, string silo, RemovalOptions how, CancellationToken cancellationToken)
     {
-        var (group, caller) = (host.GetGroup(name), silo == host.PeerId ? departure.CallingGrain : null);
-        if (!group.IsMember(silo) && !PeerId.TryParse(silo, null, out _))
-            throw new ArgumentException($"'{silo}' is not a peer id. 'orleans-replication members' lists them.", nameof(silo));
-
         // A removal stops the application, which may then ask for the removal again. Its replicas no longer answer.
         if (silo == host.PeerId && departure.IsComplete)
             return RemovalOutcome.NotAMember;
+        try
+        {
+            return await RunAsync(name, silo, how, cancellationToken).ConfigureAwait(false);
+        }
+        catch (RaftException) when (silo == host.PeerId && departure.OwnRemoval is { IsFaulted: false } other)
+        {
+            // Another call for this silo was faster, so some groups refuse this one.
+            await other.WaitAsync(cancellationToken).ConfigureAwait(false);
+            return RemovalOutcome.NotAMember;
+        }
+    }
+
+    private async Task<RemovalOutcome> RunAsync(
+        string name, string silo, RemovalOptions how, CancellationToken cancellationToken)
+    {
+        var (group, caller) = (host.GetGroup(name), silo == host.PeerId ? departure.CallingGrain : null);
+        if (!group.IsMember(silo) && !PeerId.TryParse(silo, null, out _))
+            throw new ArgumentException($"'{silo}' is not a peer id. 'orleans-replication members' lists them.", nameof(silo));
 
         // This replica may not know a new member yet.
         if (!group.IsMember(silo) && group.Role != RaftRole.Removed)
@@ -92,7 +106,7 @@ internal sealed partial class SiloRemoval(
         var isOwn = silo == host.PeerId;
         var leaving = new Lazy<Task>(() => LeaveAsync(silo, groups, isOwn ? CancellationToken.None : cancellationToken));
         if (isOwn)
-            departure.FinishWith(leaving);
+            leaving = departure.FinishWith(leaving);
 
         // The caller may be a stage of the stop, and then no grain ends before it returns. Leaving now would lose
         // what the grains save at their deactivation. So the stop takes the last step, after them.

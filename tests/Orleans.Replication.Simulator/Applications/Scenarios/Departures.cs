@@ -75,7 +75,7 @@ internal static class Departures
     public static async Task A_stopping_silo_removes_itself_and_loses_no_save(Simulation sim, StopPlace place)
     {
         Task? removal = null;
-        var hook = StopHook.At(place, services => removal = JanitorGrain.RemoveAsync(services));
+        var hook = StopHook.At(place, services => removal = RemoveRepeatedlyAsync(services));
         var (_, silo) = await StartAsync(sim, leads: sim.Seed % 2 == 0, more: hook);
 
         await silo.StopAsync();
@@ -149,6 +149,13 @@ internal static class Departures
             }));
             sim.Require(call.Exception?.InnerException is ArgumentException, $"'typo' was not refused: {call.Exception}");
         }
+    }
+
+    /// <summary>An application may ask from several places: at the same time, and again afterwards.</summary>
+    private static async Task RemoveRepeatedlyAsync(IServiceProvider services)
+    {
+        await Task.WhenAll(JanitorGrain.RemoveAsync(services), JanitorGrain.RemoveAsync(services));
+        await JanitorGrain.RemoveAsync(services);
     }
 
     private static Node OtherThan(Node silo) => silo.Deployment.Silos.First(other => other != silo);
