@@ -21,11 +21,14 @@ internal static partial class Placeholders
     public static bool IsInSecret(string secret) => InSecret().IsMatch(SettingText.Clean(secret));
 
     /// <summary>
-    /// True if a secret is a placeholder, or is too short without its placeholders, as <c>prod-${TOKEN}</c> is. A long random
-    /// secret that contains <c>$(x)</c> by chance is still a secret.
+    /// True if a secret certainly lacks its value: it names a variable, as <c>prod-${TOKEN}</c> does, or is too short without
+    /// its placeholders. A long random secret that contains <c>$(x)</c> by chance is still a secret.
     /// </summary>
-    public static bool StandsForSecret(string secret) =>
-        IsInSecret(secret) && !Secrets.IsGood(InSecret().Replace(SettingText.Clean(secret), ""));
+    public static bool StandsForSecret(string secret) => IsInSecret(secret)
+        && (NamedVariable().IsMatch(secret) || !Secrets.IsGood(InSecret().Replace(SettingText.Clean(secret), "")));
+
+    [GeneratedRegex(@"[$#][{(][A-Z_][A-Z0-9_]{3,}[})]|\{\{[ .\w]{4,}\}\}")]
+    private static partial Regex NamedVariable();
 
     [GeneratedRegex(Bracketed + @"|\$[A-Za-z_]\w*|%[A-Za-z_]\w*%|<[A-Za-z][^<>]*>|^__\w+__$")]
     private static partial Regex Anywhere();

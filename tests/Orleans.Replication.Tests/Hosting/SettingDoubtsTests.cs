@@ -122,7 +122,7 @@ public sealed class SettingDoubtsTests : IDisposable
             builder => builder.AddRaftReplication().AddRaftS3Backups().Services.AddHealthChecks().AddRaftReplicationHealthChecks(),
             ("Orleans:Replication:DataDirectory", _folder.Sub("silo")),
             ("Orleans:Replication:Operators:ann:Role", "Reader"),
-            ("Orleans:Replication:Operators:ann:Token", Secret + Placeholder),
+            ("Orleans:Replication:Operators:ann:Token", Secret + "$(x)"),
             ("Orleans:S3Backups:Bucket", "backups"),
             ("Orleans:S3Backups:Endpoint", $"http://127.0.0.1:{_ports[0]}"),
             ("Orleans:S3Backups:AccessKeyId", "shop"),

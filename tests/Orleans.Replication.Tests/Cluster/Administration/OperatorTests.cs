@@ -95,7 +95,8 @@ public sealed class OperatorTests
     [InlineData("$(openssl rand -hex 32)")]
     [InlineData("{{ .Values.support.token }}")]
     [InlineData("<the token of the support>")]
-    [InlineData("prod-${SUPPORT_READER_TOKEN}")]
+    [InlineData("prod-${support_reader_token}")]
+    [InlineData("shop-production-support-${TOKEN}")]
     public void A_placeholder_is_no_token_and_stops_no_start(string text)
     {
         var options = Bind("a:Role=Reader", $"a:Token={text}", "b:Role=Monitor", $"b:Token={text}");
