@@ -45,8 +45,8 @@ public sealed class UndoTests : IAsyncLifetime
         await AwaitPointAsync();
 
         await Manual.RunAsync("points", Folder);
-        await Manual.RunAsync("merge .* good", Folder, ("2030-01-31T14:02Z", deployed));
-        await Manual.RunAsync("merge .* bad", Folder, ("2030-01-31T14:16Z", rolledBack));
+        await Manual.RunAsync("merge .* good", Folder, ("2030-01-31T14:02:20Z", deployed));
+        await Manual.RunAsync("merge .* bad", Folder, ("2030-01-31T14:15:20Z", rolledBack));
         await Manual.RunPartlyAsync("--dry-run");
         await Manual.RunPartlyAsync("--skip-changed");
         Assert.Equal((150, 1005), (await ReadAsync("ann"), await ReadAsync("bob")));
