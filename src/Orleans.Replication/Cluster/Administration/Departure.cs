@@ -33,6 +33,7 @@ internal sealed partial class Departure(
     private volatile bool _isOrleansStopping;
     private volatile bool _wasComplete;
     private bool _hasStoppedOrleans;
+    private int _ownCalls;
 
     public bool HasBegun => Volatile.Read(ref _hasStoppedOrleans) || _ownRemoval is not null;
 
@@ -65,6 +66,11 @@ internal sealed partial class Departure(
             nameof(Departure), ServiceLifecycleStage.Last, _ => Task.FromResult(_started.TrySetResult()), NoteStopAsync);
         observer.Subscribe(nameof(Departure), Stage, _ => Task.CompletedTask, HoldReplicasAsync);
     }
+
+    /// <summary>Keeps the replicas running during a call, within the time of the stop. Orleans may stop beside it.</summary>
+    public void BeginOwnCall() => Interlocked.Increment(ref _ownCalls);
+
+    public void EndOwnCall() => Interlocked.Decrement(ref _ownCalls);
 
     /// <summary>Keeps the replicas running until this silo has left its groups, even if the application stops.</summary>
     /// <param name="removal">Leaves the groups. It starts when Orleans has stopped, unless the caller starts it earlier.</param>
@@ -134,6 +140,8 @@ internal sealed partial class Departure(
     private async Task HoldReplicasAsync(CancellationToken grace)
     {
         _ended.TrySetResult(!grace.IsCancellationRequested);
+        while (Volatile.Read(ref _ownCalls) > 0 && !grace.IsCancellationRequested)
+            await Task.Delay(Interval, time, CancellationToken.None).ConfigureAwait(false);
         await FinishOwnRemovalAsync().ConfigureAwait(false);
         if (!HasBegun || services.GetService<IHostApplicationLifetime>() is not { } application)
             return;

@@ -39,6 +39,9 @@ internal sealed partial class SiloRemoval(
         // A removal stops the application, which may then ask for the removal again. Its replicas no longer answer.
         if (silo == host.PeerId && departure.IsComplete)
             return RemovalOutcome.NotAMember;
+        var isOwnCall = how.IsOwnCode && silo == host.PeerId;
+        if (isOwnCall)
+            departure.BeginOwnCall();
         try
         {
             return await RunAsync(name, silo, how, cancellationToken).ConfigureAwait(false);
@@ -48,6 +51,11 @@ internal sealed partial class SiloRemoval(
             // Another call for this silo was faster, so some groups refuse this one.
             await other.WaitAsync(cancellationToken).ConfigureAwait(false);
             return RemovalOutcome.NotAMember;
+        }
+        finally
+        {
+            if (isOwnCall)
+                departure.EndOwnCall();
         }
     }
 
