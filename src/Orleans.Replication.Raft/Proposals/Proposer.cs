@@ -254,10 +254,12 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     /// <summary>Sends a request to open a session, in the same way as a command.</summary>
     internal void SendOrder(PendingCommand order)
     {
+        // Prepare it before other threads can find it. They would take it for a command that waits for a session.
+        if (!order.TryPrepare(session: 0, floor: 0))
+            return;
         _pending[order.Sequence] = order;
         StartSweeping();
-        if (order.TryPrepare(session: 0, floor: 0))
-            _router.Enqueue(order);
+        _router.Enqueue(order);
         if (_stopping.IsCancellationRequested)
             GiveUpStopping(order);
     }
@@ -357,6 +359,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     {
         lock (_numbering)
         {
+            Invariant.Holds(pending.Sequence < _next, "The floor passes only numbers that commands have had.");
             while (_floor < pending.Sequence && !_pending.ContainsKey(_floor) && _floor != _router.UntimedSequence)
                 _floor++;
             return Math.Min(_floor, pending.Sequence);
