@@ -30,6 +30,9 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
     /// <summary>The number of users of this command: its caller, and the queues that contain it.</summary>
     private int _holders = 1;
 
+    /// <summary>Null once the space is freed. A queue may still get the command after that, and release it again.</summary>
+    private QueueSpace? _space = space;
+
     public Command Command => command;
 
     /// <summary>The trace activity; null if nobody listens.</summary>
@@ -181,7 +184,7 @@ internal sealed class PendingCommand(Command command, long deadline, QueueSpace?
     public void LetGo()
     {
         if (Interlocked.Decrement(ref _holders) == 0)
-            space?.Free(BytesOf(command));
+            Interlocked.Exchange(ref _space, null)?.Free(BytesOf(command));
     }
 
     /// <summary>The size of a command that counts against the limits, in bytes.</summary>

@@ -71,6 +71,18 @@ public sealed class PendingCommandTests
         Assert.Equal(0, space.Commands);
     }
 
+    [Fact]
+    public void A_command_that_finishes_just_before_it_is_queued_frees_its_space_once()
+    {
+        var space = new QueueSpace(maxCommands: 1, maxBytes: 1);
+        Assert.True(space.TryTake(bytes: 0));
+        var command = new PendingCommand(default, deadline: 0, space) { Sequence = 1 };
+        command.LetGo();
+        command.Hold();
+        command.LetGo();
+        Assert.Equal(0, space.Commands);
+    }
+
     private static PendingCommand Queued(ulong sequence)
     {
         var command = new PendingCommand(new Command("kv", default, default), deadline: 0, space: null) { Sequence = sequence };
