@@ -293,7 +293,8 @@ internal sealed class MembershipRequests(
     private async ValueTask<bool> TryAsync(ChangeMember change, CancellationToken cancellationToken)
     {
         // A removed member may lose its connections before it receives the answer.
-        if (change.Change == MemberChange.Remove && change.Id == localId && engine.Role == RaftRole.Removed)
+        var isOwnRemoval = change.Change == MemberChange.Remove && change.Id == localId;
+        if (isOwnRemoval && engine.Role == RaftRole.Removed)
             return true;
         if (engine.Leader is not { } known)
             return false;
@@ -307,6 +308,10 @@ internal sealed class MembershipRequests(
         if (!peers.TryGetValue(known, out var channel))
             return false;
         var response = await channel.CallAsync(new GroupRequest { ChangeMember = change }, options.ProposalTimeout, cancellationToken).ConfigureAwait(false);
+
+        // The answer to an earlier attempt may be lost. The refusal then names a committed configuration without this member.
+        if (isOwnRemoval && response.Answer == Answer.NotMember && engine.IsAdmitted)
+            await engine.LearnRemovalAsync(response.ConfigurationIndex, cancellationToken).ConfigureAwait(false);
         return response.Answer switch
         {
             Answer.Ok => true,
