@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 
 namespace Orleans.Replication.Simulator.Applications;
@@ -102,22 +103,42 @@ internal sealed class Node(Deployment deployment, string id, Role role)
         }
     }
 
-    public async Task StopAsync()
+    public Task StopAsync() => TryStopAsync(overtime: TimeSpan.Zero);
+
+    /// <param name="overtime">How long the process may run after the host has cancelled its stop.</param>
+    /// <returns>True if the stop has ended before the process was killed, even with an error.</returns>
+    public async Task<bool> TryStopAsync(TimeSpan overtime)
     {
         if (_last is not { Process.IsDead: false, IsStopping: false } running)
-            return;
+            return false;
         running.IsStopping = true;
+        var hasEnded = false;
         if (running.HasStarted)
-            await Task.WhenAny(running.Process.RunAsync(StopServicesAsync), Sim.Delay(StopTimeout));
+        {
+            var stop = running.Process.RunAsync(StopServicesAsync);
+            await Task.WhenAny(stop, Sim.Delay(StopTimeout + overtime));
+            hasEnded = stop.IsCompleted && !running.Process.IsDead;
+        }
+
         if (Machine.Process == running.Process)
             Machine.Kill();
+        return hasEnded;
 
         async Task StopServicesAsync()
         {
             using var limit = new CancellationTokenSource(StopTimeout);
             running.Services!.GetRequiredService<IHostApplicationLifetime>().StopApplication();
-            foreach (var service in running.Services!.GetServices<IHostedService>().Reverse())
-                await service.StopAsync(limit.Token);
+            var hosted = running.Services!.GetServices<IHostedService>().Reverse();
+            if (running.Services!.GetRequiredService<IOptions<HostOptions>>().Value.ServicesStopConcurrently)
+            {
+                await Task.WhenAll(hosted.Select(service => service.StopAsync(limit.Token)));
+            }
+            else
+            {
+                foreach (var service in hosted)
+                    await service.StopAsync(limit.Token);
+            }
+
             await running.Services!.DisposeAsync();
         }
     }

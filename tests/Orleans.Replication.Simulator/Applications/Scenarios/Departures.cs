@@ -1,4 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using Orleans.Placement;
 using Orleans.Replication.Cli;
 using Orleans.Replication.Cluster.Administration;
@@ -16,6 +17,13 @@ internal enum PlannedAct
     RemovalByOwnTool,
     RemovalByOwnCode,
     RemovalByOwnGrain,
+}
+
+internal enum RemovalDelay
+{
+    None,
+    SlowDisk,
+    SlowShardMoves,
 }
 
 internal interface IJanitor : IGrainWithIntegerKey
@@ -83,6 +91,37 @@ internal static class Departures
         sim.Require(removal is { IsCompletedSuccessfully: true }, $"The removal is {removal?.Status}. {removal?.Exception}");
         await RequireSavesAsync(silo);
         await RequireNoMemberAsync(silo);
+    }
+
+    [Scenario]
+    public static async Task A_silo_removes_itself_in_a_concurrent_stop(Simulation sim, RemovalDelay delay)
+    {
+        Task? removal = null;
+        var hook = BesideOrleans(services => removal = RemoveRepeatedlyAsync(services));
+        var (_, silo) = await StartAsync(sim, leads: sim.Seed % 2 == 0, more: hook);
+        if (delay == RemovalDelay.SlowDisk)
+            silo.Machine.Disk.FlushTime = Ms(200);
+        else if (delay == RemovalDelay.SlowShardMoves)
+            SlowDownOthers(silo, flushTime: Ms(100));
+
+        sim.Require(await silo.TryStopAsync(overtime: TimeSpan.Zero), "The stop has not ended in time.");
+
+        sim.Require(removal is { IsCompletedSuccessfully: true }, $"The removal is {removal?.Status}. {removal?.Exception}");
+        await RequireSavesAsync(silo);
+        await RequireNoMemberAsync(silo);
+    }
+
+    [Scenario]
+    public static async Task A_concurrent_stop_ends_although_the_shards_move_too_slowly(Simulation sim)
+    {
+        Task? removal = null;
+        var hook = BesideOrleans(services => removal = JanitorGrain.RemoveAsync(services));
+        var (_, silo) = await StartAsync(sim, leads: sim.Seed % 2 == 0, more: hook);
+        SlowDownOthers(silo, flushTime: Seconds(4));
+
+        sim.Require(await silo.TryStopAsync(overtime: Seconds(15)), "The stop does not end.");
+
+        sim.Require(removal?.Exception?.InnerException is RaftException, $"The removal is {removal?.Status}. {removal?.Exception}");
     }
 
     [Scenario]
@@ -156,6 +195,20 @@ internal static class Departures
     {
         await Task.WhenAll(JanitorGrain.RemoveAsync(services), JanitorGrain.RemoveAsync(services));
         await JanitorGrain.RemoveAsync(services);
+    }
+
+    /// <summary>Runs code in a hosted service that stops at the same time as Orleans.</summary>
+    private static Action<ISiloBuilder> BesideOrleans(Func<IServiceProvider, Task> run) => silo =>
+    {
+        silo.Configure<HostOptions>(options => options.ServicesStopConcurrently = true);
+        StopHook.At(StopPlace.HostedService, run)(silo);
+    };
+
+    /// <summary>Slows down the disks that receive the shards of a silo.</summary>
+    private static void SlowDownOthers(Node silo, TimeSpan flushTime)
+    {
+        foreach (var other in silo.Deployment.Silos.Where(other => other != silo))
+            other.Machine.Disk.FlushTime = flushTime;
     }
 
     private static Node OtherThan(Node silo) => silo.Deployment.Silos.First(other => other != silo);
