@@ -93,6 +93,7 @@ public static partial class RaftReplicationExtensions
             ShutdownLimit.AddTo(services);
             SiloHost.AddTo(services);
             SiloPings.AddTo(services);
+            MixedDirectories.AddTo(services);
             CopyNotices.AddTo(services);
             services.AddSingleton<IGrainPropertiesProvider, WorkerPeriod.Publisher>();
             ClaimSource.AddCatalog(services);
@@ -180,6 +181,7 @@ public static partial class RaftReplicationExtensions
         SameSettings.AddTo(services);
         services.AddHostedService<AlarmGauge>();
         SiloPings.AddTo(services);
+        MixedDirectories.AddTo(services);
         CopyNotices.AddTo(services);
         services.AddSingleton<ProvenPeers>();
         services.AddSingleton<ClusterCompaction>();

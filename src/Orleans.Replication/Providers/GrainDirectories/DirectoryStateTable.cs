@@ -44,6 +44,13 @@ internal sealed class DirectoryStateTable()
     /// <param name="silo">The silo.</param>
     public static byte[] OnSilo(ReadOnlySpan<byte> directory, SiloAddress silo) => FieldWriter.Key().Rest(directory).Byte(OnSiloKind).Silo(silo).ToArray();
 
+    /// <summary>The prefix of the lists of all silos.</summary>
+    public static byte[] OnSilos(ReadOnlySpan<byte> directory) => FieldWriter.Key().Rest(directory).Byte(OnSiloKind).ToArray();
+
+    /// <summary>The key of a grain's entry, from the rest of its key after <see cref="OnSilo"/>.</summary>
+    public static byte[] ListedEntry(ReadOnlySpan<byte> directory, ReadOnlySpan<byte> grain) =>
+        FieldWriter.Key().Rest(directory).Byte(EntryKind).Rest(grain).ToArray();
+
     /// <inheritdoc/>
     public override void NameRecords(ReadOnlySpan<byte> key, ReadOnlyMemory<byte> payload, INeededRecords needed)
     {
@@ -118,7 +125,7 @@ internal sealed class DirectoryStateTable()
         foreach (var (key, _) in state.Scan(prefix).ToList())
         {
             state.Delete(key.Span);
-            state.Delete(FieldWriter.Key().Rest(directory).Byte(EntryKind).Rest(key.Span[prefix.Length..]).ToArray());
+            state.Delete(ListedEntry(directory, key.Span[prefix.Length..]));
         }
     }
 

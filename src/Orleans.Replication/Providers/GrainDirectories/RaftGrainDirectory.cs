@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Orleans.GrainDirectory;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
@@ -16,10 +17,20 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 /// The leases of the silos. An entry whose lease has ended counts as absent, and no other entry of a dead silo is removed
 /// (SAFETY 16). Null for a directory outside a silo.
 /// </param>
+/// <param name="writer">Lets commands wait for room. Null for a directory outside a silo.</param>
+/// <param name="time">The silo's clock. Null for a directory outside a silo.</param>
 internal sealed class RaftGrainDirectory(
     string name, Func<GrainId, IGroupClient> groupOf, Func<IReadOnlyList<IGroupClient>> groups, ShutdownLimit shutdown,
-    DirectoryLeases? leases = null) : IGrainDirectory
+    DirectoryLeases? leases = null, DirectoryWriter? writer = null, TimeProvider? time = null) : IGrainDirectory
 {
+    private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(1);
+
+    private readonly TimeProvider _time = time ?? TimeProvider.System;
+
+    /// <summary>True if a later attempt can succeed.</summary>
+    public static bool IsOutage(Exception error) =>
+        error is ReplicationUnavailableException or ReplicationOutcomeUnknownException or TimeoutException;
+
     /// <inheritdoc/>
     public Task<GrainAddress?> Register(GrainAddress address) => Register(address, null, CancellationToken.None);
 
@@ -98,7 +109,7 @@ internal sealed class RaftGrainDirectory(
     }
 
     /// <summary>
-    /// Removes the entries of all grains on these silos. Every silo calls this method after another silo has died. Only the first one finds entries and proposes a command.
+    /// Removes the entries of all grains on these silos. Every silo calls this method after another silo has died.
     /// Waits until the leases of the silos have ended, because a silo that was declared dead may still run.
     /// </summary>
     public async Task UnregisterSilos(List<SiloAddress> siloAddresses, CancellationToken cancellationToken)
@@ -106,15 +117,18 @@ internal sealed class RaftGrainDirectory(
         ArgumentNullException.ThrowIfNull(siloAddresses);
         if (leases is not null)
             await leases.BeforeUnregisterAsync(siloAddresses, cancellationToken).ConfigureAwait(false);
-        var directory = DirectoryStateTable.Directory(name);
-        await groups().ForEachAsync(
-            async (group, stop) =>
-            {
-                var silos = await FindOccupiedAsync(group, directory, siloAddresses, stop).ConfigureAwait(false);
-                if (silos.Count > 0)
-                    await ChangeAsync(group, directory, new DirectoryCommand.UnregisterSilos(silos), stop).ConfigureAwait(false);
-            },
+        foreach (var silo in siloAddresses.Distinct())
+            await CleanUpAsync((cleanup, stop) => cleanup.RemoveAsync(silo, stop), cancellationToken).ConfigureAwait(false);
+    }
+
+    /// <summary>Returns the silos that have entries.</summary>
+    public async Task<List<SiloAddress>> FindSilosAsync(CancellationToken cancellationToken)
+    {
+        var found = new ConcurrentQueue<List<SiloAddress>>();
+        await CleanUpAsync(
+            async (cleanup, stop) => found.Enqueue(await cleanup.FindSilosAsync(stop).ConfigureAwait(false)),
             cancellationToken).ConfigureAwait(false);
+        return [.. found.SelectMany(silos => silos).Distinct()];
     }
 
     private static DirectoryEntry ToEntry(GrainAddress address) => new(address.SiloAddress!, address.ActivationId, address.MembershipVersion.Value);
@@ -122,12 +136,27 @@ internal sealed class RaftGrainDirectory(
     private static GrainAddress ToAddress(GrainId grainId, DirectoryEntry entry) =>
         new() { GrainId = grainId, SiloAddress = entry.Silo, ActivationId = entry.Activation, MembershipVersion = new(entry.MembershipVersion) };
 
-    private static async Task<List<SiloAddress>> FindOccupiedAsync(IGroupClient group, byte[] directory, List<SiloAddress> silos, CancellationToken cancellationToken)
+    /// <summary>
+    /// Runs a part of the cleanup in each group. A silo repeats it through outages until the silo stops: after one
+    /// exception, Orleans reports no further dead silo to any directory.
+    /// </summary>
+    private async Task CleanUpAsync(Func<DirectoryCleanup, CancellationToken, Task> run, CancellationToken cancellationToken)
     {
-        var distinct = silos.Distinct().ToList();
-        var ranges = distinct.ConvertAll(silo => RecordRange.Prefix(DirectoryStateTable.OnSilo(directory, silo)) with { MaxRecords = 1 });
-        using var snapshot = await group.ReadAsync(DirectoryStateTable.TableName, ranges, cancellationToken).ConfigureAwait(false);
-        return [.. distinct.Where((_, i) => snapshot.ScanRange(ranges[i].First, ranges[i].End).Any())];
+        var directory = DirectoryStateTable.Directory(name);
+        while (true)
+        {
+            try
+            {
+                await groups().ForEachAsync(
+                    (group, stop) => run(new DirectoryCleanup(group, directory, ProposeAsync, _time), stop),
+                    cancellationToken).ConfigureAwait(false);
+                return;
+            }
+            catch (Exception error) when (IsOutage(error) && leases is not null && !shutdown.IsStopping)
+            {
+                await Task.Delay(RetryPause, _time, cancellationToken).ConfigureAwait(false);
+            }
+        }
     }
 
     private bool HasEnded(DirectoryEntry entry) => leases is not null && leases.HasEnded(entry);
@@ -156,10 +185,14 @@ internal sealed class RaftGrainDirectory(
         ChangeAsync(groupOf(grain), DirectoryStateTable.Entry(name, grain), new DirectoryCommand.Register(entry, previous),
             cancellationToken, version);
 
-    private async Task<CommandResult> ChangeAsync(
-        IGroupClient group, byte[] key, DirectoryCommand change, CancellationToken cancellationToken, long? version = null)
+    private Task<CommandResult> ChangeAsync(
+        IGroupClient group, byte[] key, DirectoryCommand change, CancellationToken cancellationToken, long? version = null) =>
+        ProposeAsync(group, new Command(DirectoryStateTable.TableName, key, change.Encode(), version), cancellationToken);
+
+    private async Task<CommandResult> ProposeAsync(IGroupClient group, Command command, CancellationToken cancellationToken)
     {
-        var command = new Command(DirectoryStateTable.TableName, key, change.Encode(), version);
+        if (writer is not null)
+            return await writer.ProposeAsync(group, command, cancellationToken).ConfigureAwait(false);
         return await shutdown.LimitAsync(group, command, static (access, command, token) => access.ProposeAsync(command, token),
             cancellationToken).ConfigureAwait(false);
     }

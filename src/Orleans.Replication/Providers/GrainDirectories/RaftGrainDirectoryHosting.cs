@@ -1,12 +1,15 @@
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.GrainDirectory;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Model;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.ProviderSupport;
+using Orleans.Runtime;
 using Orleans.Runtime.Hosting;
 
 namespace Orleans.Hosting;
@@ -14,6 +17,7 @@ namespace Orleans.Hosting;
 public static partial class RaftReplicationExtensions
 {
     /// <summary>Stores the default grain directory in a Raft group. Grains without a <see cref="GrainDirectoryAttribute"/> use it. Each activation then waits for two round trips to the group.</summary>
+    /// <remarks>Use it in a new cluster, or stop all silos to switch. A rolling switch activates grains twice.</remarks>
     /// <param name="builder">The silo.</param>
     /// <param name="configureOptions">Configures the options; null for the defaults.</param>
     public static ISiloBuilder UseRaftGrainDirectoryAsDefault(this ISiloBuilder builder, Action<RaftGrainDirectoryOptions>? configureOptions = null) =>
@@ -73,7 +77,14 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
         ProviderClaim.Add<RaftGrainDirectoryOptions>(services, DataNames.Directory, name, options => options.Group);
         ShutdownLimit.AddTo(services);
         LeaseHosting.AddTo(services);
+        services.TryAddSingleton<DirectoryWriter>();
         services.AddGrainDirectory(name, CreateGrainDirectory);
+        if (name == GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY)
+        {
+            DefaultDirectoryReport.NoteRaft(services);
+            services.TryAddEnumerable(ServiceDescriptor.Singleton<ILifecycleParticipant<ISiloLifecycle>, FormerSilosSweep>());
+        }
+
         return services;
     }
 
@@ -93,6 +104,7 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
         var options = services.GetRequiredService<IOptionsMonitor<RaftGrainDirectoryOptions>>().Get(name);
         var route = services.GetRoute(DataNames.Directory, name, options.Group);
         return new RaftGrainDirectory(
-            name, route.For, route.All, services.GetRequiredService<ShutdownLimit>(), services.GetRequiredService<DirectoryLeases>());
+            name, route.For, route.All, services.GetRequiredService<ShutdownLimit>(), services.GetRequiredService<DirectoryLeases>(),
+            services.GetRequiredService<DirectoryWriter>(), SiloTime.Of(services));
     }
 }
