@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text.Json.Serialization.Metadata;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Configuration;
@@ -51,6 +52,11 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     public string StreamPlace { get; init; } = Group;
 
     public bool HasShards { get; init; }
+
+    public bool HasRaftAsDefaultDirectory { get; init; }
+
+    /// <summary>True for a build with <see cref="OrdinaryGrain"/> and its provider.</summary>
+    public bool HasOrdinaryGrains { get; init; }
 
     public bool HasStateChanges { get; init; }
 
@@ -139,6 +145,12 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             .UseJsonJournalFormat(new DefaultJsonTypeInfoResolver())
             .AddRaftStreams(Streams, ConfigureStreams);
         AddStores(silo);
+        if (HasRaftAsDefaultDirectory)
+            UseRaftDirectory(silo);
+        if (HasOrdinaryGrains)
+            silo.AddRaftGrainStorage(OrdinaryGrain.Provider, options => options.Group = Place);
+        else
+            silo.Services.PostConfigure<GrainTypeOptions>(types => types.Classes.Remove(typeof(OrdinaryGrain)));
         if (Points is not null && node.Role == Role.Silo)
             silo.Services.AddSingleton<IBackupStore>(Points);
         Declarations.AddTo(silo, this);
@@ -168,7 +180,8 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     public override string ToString() =>
         $"{Silos} silos{(HasZones ? " in zones" : "")}{(HasStandby ? " with a standby" : "")}"
         + $"{(HasWorker ? ", a worker" : "")}{(HasClient ? ", a client" : "")}, version {Version}, "
-        + $"data in {Place}, streams in {StreamPlace}, {Store}";
+        + $"data in {Place}, streams in {StreamPlace}, {Store}"
+        + (HasRaftAsDefaultDirectory ? ", the Raft directory for all grains" : "");
 
     private static Task RefuseStranger(IIncomingGrainCallContext call) =>
         call.InterfaceMethod.DeclaringType is var called
@@ -208,6 +221,10 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
 
     private void ConfigureStreams(RaftStreamOptions options) =>
         (options.Group, options.StateChanges, options.Queues) = (StreamPlace, HasStateChanges, 2);
+
+    /// <summary>A break can replace this method.</summary>
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private void UseRaftDirectory(ISiloBuilder silo) => silo.UseRaftGrainDirectoryAsDefault(options => options.Group = Place);
 
     private void AddStores(ISiloBuilder silo)
     {
