@@ -107,6 +107,10 @@ internal static class Breaks
             $"shared heartbeats bind no voter, in {name}", typeof(EngineContext), nameof(EngineContext.MayVoteFor), nameof(True), name)),
         new("a stopping silo waits for a majority", typeof(ShutdownLimit), "BeginAsync", nameof(Done),
             World: "Restarts.The_last_silo_stops_without_waiting_for_a_majority"),
+        new("ordinary grains use Orleans' directory", typeof(Applications.Settings), "UseRaftDirectory", nameof(Nothing),
+            World: "DirectoryForAll.A_rollout_keeps_calls_linearizable_and_loses_no_save"),
+        new("an outage ends the cleanup of the directory", typeof(Providers.GrainDirectories.RaftGrainDirectory), "IsOutage",
+            nameof(False), World: "DirectoryLoad.The_cleanup_continues_after_an_outage"),
         new("an earlier incarnation stays active", typeof(RaftMembershipTable), "IsEarlierIncarnation", nameof(False),
             World: "Restarts.Silos_start_at_new_addresses_without_waiting_for_the_old_ones"),
     ];

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.DependencyInjection;
 using static Orleans.Replication.Simulator.Applications.DirectoryCluster;
 
 namespace Orleans.Replication.Simulator.Applications;
@@ -37,6 +38,21 @@ internal static class DirectoryLoad
         var lost = await FillAsync(cluster.Silos[0], 20);
         await cluster.StartAsync();
         await RequireCleanupAsync(cluster.Silos[0], lost);
+    }
+
+    [Scenario]
+    public static async Task No_entry_stays_if_all_silos_crash_before_the_cleanup(Simulation sim)
+    {
+        var cluster = await StartAsync(sim, ForAllGrains(sim) with { Silos = 1 });
+        var silo = cluster.Silos[0];
+        var lost = await FillAsync(silo, 20);
+        await cluster.StartAsync();
+        var status = await silo.CallAsync(
+            services => Task.FromResult(services.GetRequiredService<ISiloStatusOracle>().GetApproximateSiloStatus(lost)));
+        sim.Require(status == SiloStatus.Dead, $"The first incarnation is {status}.");
+        sim.Require(await CountEntriesAsync(silo, lost) > 0, "The cleanup has not waited for the lease.");
+        await cluster.StartAsync();
+        await RequireCleanupAsync(silo, lost);
     }
 
     [Scenario]
