@@ -1,5 +1,4 @@
 using Orleans.Replication.Groups;
-using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
 
@@ -22,22 +21,6 @@ internal sealed class DirectoryCleanup(
 
     /// <summary>How long a silo leaves the work to another one that is at the same entries.</summary>
     private static readonly TimeSpan YieldTime = TimeSpan.FromMilliseconds(500);
-
-    /// <summary>Returns the silos that have entries, with one read for each.</summary>
-    public async Task<List<SiloAddress>> FindSilosAsync(CancellationToken cancellationToken)
-    {
-        List<SiloAddress> silos = [];
-        var rest = RecordRange.Prefix(DirectoryStateTable.OnSilos(directory)) with { MaxRecords = 1 };
-        var prefixBytes = rest.First.Length;
-        while (await ReadKeysAsync(rest, cancellationToken).ConfigureAwait(false) is [var key])
-        {
-            var silo = FieldReader.Key(key.AsSpan(prefixBytes)).Silo();
-            silos.Add(silo);
-            rest = rest with { First = ListOf(silo).End!.Value };
-        }
-
-        return silos;
-    }
 
     /// <summary>Removes the entries of a silo. Its lease must have ended (SAFETY 16).</summary>
     public async Task RemoveAsync(SiloAddress silo, CancellationToken cancellationToken)

@@ -44,9 +44,6 @@ internal sealed class DirectoryStateTable()
     /// <param name="silo">The silo.</param>
     public static byte[] OnSilo(ReadOnlySpan<byte> directory, SiloAddress silo) => FieldWriter.Key().Rest(directory).Byte(OnSiloKind).Silo(silo).ToArray();
 
-    /// <summary>The prefix of the lists of all silos.</summary>
-    public static byte[] OnSilos(ReadOnlySpan<byte> directory) => FieldWriter.Key().Rest(directory).Byte(OnSiloKind).ToArray();
-
     /// <summary>The key of a grain's entry, from the rest of its key after <see cref="OnSilo"/>.</summary>
     public static byte[] ListedEntry(ReadOnlySpan<byte> directory, ReadOnlySpan<byte> grain) =>
         FieldWriter.Key().Rest(directory).Byte(EntryKind).Rest(grain).ToArray();

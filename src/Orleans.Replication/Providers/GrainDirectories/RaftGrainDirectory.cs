@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using Orleans.GrainDirectory;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Raft;
@@ -119,16 +118,6 @@ internal sealed class RaftGrainDirectory(
             await leases.BeforeUnregisterAsync(siloAddresses, cancellationToken).ConfigureAwait(false);
         foreach (var silo in siloAddresses.Distinct())
             await CleanUpAsync((cleanup, stop) => cleanup.RemoveAsync(silo, stop), cancellationToken).ConfigureAwait(false);
-    }
-
-    /// <summary>Returns the silos that have entries.</summary>
-    public async Task<List<SiloAddress>> FindSilosAsync(CancellationToken cancellationToken)
-    {
-        var found = new ConcurrentQueue<List<SiloAddress>>();
-        await CleanUpAsync(
-            async (cleanup, stop) => found.Enqueue(await cleanup.FindSilosAsync(stop).ConfigureAwait(false)),
-            cancellationToken).ConfigureAwait(false);
-        return [.. found.SelectMany(silos => silos).Distinct()];
     }
 
     private static DirectoryEntry ToEntry(GrainAddress address) => new(address.SiloAddress!, address.ActivationId, address.MembershipVersion.Value);

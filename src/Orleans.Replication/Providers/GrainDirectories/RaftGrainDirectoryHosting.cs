@@ -9,7 +9,6 @@ using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Model;
 using Orleans.Replication.Providers.GrainDirectories;
 using Orleans.Replication.ProviderSupport;
-using Orleans.Runtime;
 using Orleans.Runtime.Hosting;
 
 namespace Orleans.Hosting;
@@ -80,11 +79,7 @@ public static class RaftGrainDirectoryServiceCollectionExtensions
         services.TryAddSingleton<DirectoryWriter>();
         services.AddGrainDirectory(name, CreateGrainDirectory);
         if (name == GrainDirectoryAttribute.DEFAULT_GRAIN_DIRECTORY)
-        {
             DefaultDirectoryReport.NoteRaft(services);
-            services.TryAddEnumerable(ServiceDescriptor.Singleton<ILifecycleParticipant<ISiloLifecycle>, FormerSilosSweep>());
-        }
-
         return services;
     }
 
