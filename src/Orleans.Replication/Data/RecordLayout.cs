@@ -6,6 +6,8 @@ using Microsoft.Extensions.Options;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Groups.Values;
 using Orleans.Serialization;
 using Orleans.Storage;
 
@@ -130,9 +132,14 @@ internal abstract class RecordLayout(string kind, string table, params Type[] fa
     public virtual bool IsValid(string? part, ReadOnlyMemory<byte> record, IServiceProvider services) =>
         record.Span is [FieldWriter.Format, ..];
 
-    /// <summary>Returns the serializer of a provider that this silo has.</summary>
-    public virtual IGrainStorageSerializer? SerializerOf(IServiceProvider services, string name) =>
-        HasFixedSerializer ? new OrleansGrainStorageSerializer(services.GetRequiredService<Serializer>()) : null;
+    /// <summary>Returns the values of a provider; null if this process lacks the provider, or that has no serializer.</summary>
+    public ProviderValues? ValuesOf(IServiceProvider services, string name)
+    {
+        if (!HasFixedSerializer)
+            return services.GetKeyedService<ProviderValues>(DataNames.Of(Kind, name));
+        var renamed = services.GetService<RenamedTypes>() ?? new(services) { IsOffline = true };
+        return new(new OrleansGrainStorageSerializer(services.GetRequiredService<Serializer>()), renamed);
+    }
 
     /// <summary>True if a provider leaves a <see cref="Tombstone"/> when a grain clears its state.</summary>
     public virtual bool KeepsTombstone(IServiceProvider services, string name) => false;

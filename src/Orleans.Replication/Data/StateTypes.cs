@@ -1,6 +1,5 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.ProviderSupport;
 using Orleans.Runtime;
 using Orleans.Storage;
 
@@ -42,28 +41,13 @@ internal sealed class StateTypes(DataMap map, IServiceProvider? services)
         return _formats.TryGetValue(key, out var known) ? known : _formats[key] = Create(layout, entry);
     }
 
-    /// <summary>Asks the serializer itself. One that knows only the application's types is judged by its name.</summary>
-    private static bool WritesJson(IGrainStorageSerializer serializer)
-    {
-        try
-        {
-            return serializer.Serialize("a").ToMemory().Span.SequenceEqual("\"a\""u8);
-        }
-        catch (Exception error) when (error is not OutOfMemoryException)
-        {
-            return serializer.GetType().Name.Contains("Json", StringComparison.OrdinalIgnoreCase);
-        }
-    }
-
     private ValueFormat Create(RecordLayout layout, EntryId entry)
     {
         // The records that this library keeps among those of a provider have formats of their own.
         if (entry.Grain.Type.AsSpan().StartsWith("sys."u8))
             return new(isJson: null);
-        var isHere = layout.HasFixedSerializer
-            || services?.GetServices<ProviderClaim>().Any(own => own.Name == entry.Provider) == true;
-        if (services is null || !isHere
-            || layout.SerializerOf(services, DataNames.Split(entry.Provider).Name) is not { } serializer)
+        var values = services is null ? null : layout.ValuesOf(services, DataNames.Split(entry.Provider).Name);
+        if (services is null || values is null)
         {
             var isBinary = layout.HasFixedSerializer
                 || map.Catalog.Find(entry.Provider)?.Serializers.LastOrDefault() == typeof(OrleansGrainStorageSerializer)
@@ -75,7 +59,7 @@ internal sealed class StateTypes(DataMap map, IServiceProvider? services)
             .FindDeclaration(entry.Grain.Type, layout.CatalogNameOf(entry.Provider), entry.Name);
         return declared is not null && layout.TypeIn(declared) is { } type
             ? (ValueFormat)Activator.CreateInstance(typeof(ValueFormat<>)
-                .MakeGenericType(type), serializer, WritesJson(serializer), services)!
-            : new(WritesJson(serializer));
+                .MakeGenericType(type), values, values.WritesJson(), services)!
+            : new(values.WritesJson());
     }
 }

@@ -4,10 +4,9 @@ using System.Text.Unicode;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Options;
 using Orleans.Replication.Groups.States;
-using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Groups.Values;
 using Orleans.Serialization;
 using Orleans.Serialization.Session;
-using Orleans.Storage;
 
 namespace Orleans.Replication.Data;
 
@@ -119,18 +118,17 @@ internal class ValueFormat(bool? isJson)
 }
 
 /// <summary>The format of values whose type and serializer this silo has.</summary>
-internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? isJson, IServiceProvider services) : ValueFormat(isJson)
+internal sealed class ValueFormat<T>(ProviderValues values, bool? isJson, IServiceProvider services) : ValueFormat(isJson)
 {
-    private readonly RenamedTypes? _renamed = services.GetService<RenamedTypes>();
     private readonly SerializerSessionPool _sessions = services.GetRequiredService<SerializerSessionPool>();
 
     public override bool KnowsType => true;
 
-    private bool IsOrleans => serializer is OrleansGrainStorageSerializer;
+    private bool IsOrleans => values.IsOrleansBinary;
 
-    private RecordedTypes Members => field ??= _renamed?.Members ?? new(_sessions);
+    private Misreadings Misreadings => field ??= new((json, stop) => RewriteAsync(json, withoutDefaults: false, stop));
 
-    private Misreadings Misreadings => field ??= new(RewriteAsync);
+    private Misreadings MisreadingsWithoutDefaults => field ??= new((json, stop) => RewriteAsync(json, withoutDefaults: true, stop));
 
     private ObjectJson Converter => field ??=
         new(services.GetRequiredService<IOptions<OrleansJsonSerializerOptions>>().Value.JsonSerializerSettings);
@@ -154,7 +152,7 @@ internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? i
             return json;
         try
         {
-            return Members.Append<T>(serializer, Serialize(Converter.Read<T>(json.Span).Value));
+            return values.Import(Converter.Read<T>(json.Span).Value);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -166,7 +164,10 @@ internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? i
     {
         try
         {
-            await ReadAsync(stored, cancellationToken).ConfigureAwait(false);
+            if (IsOrleans)
+                values.ReadBinary<T>(stored);
+            else
+                await values.ReadAsync<T>(stored, state: default, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException or ReplicationUnavailableException))
         {
@@ -176,9 +177,20 @@ internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? i
 
     public override ValueTask<Misreading?> FindMisreadingAsync(
         RecordLine line, ReadOnlyMemory<byte> stored, CancellationToken cancellationToken) =>
-        IsJson == true ? Misreadings.FindAsync(stored, original: default, cancellationToken)
+        IsJson == true ? FindInJsonAsync(stored, cancellationToken)
         : line.Bytes is not null ? default
         : Misreadings.FindAsync(line.Json, line.Original is { } original ? Show(original).Json : default, cancellationToken);
+
+    /// <summary>Judges stored JSON in the form in which the grain reads it.</summary>
+    private async ValueTask<Misreading?> FindInJsonAsync(ReadOnlyMemory<byte> json, CancellationToken cancellationToken)
+    {
+        var found = await Misreadings.FindAsync(json, original: default, cancellationToken).ConfigureAwait(false);
+        if (found is null or { Severity: Severity.Note })
+            return found;
+        return await values.IsReadWithoutDefaultsAsync<T>(json, cancellationToken).ConfigureAwait(false)
+            ? await MisreadingsWithoutDefaults.FindAsync(json, original: default, cancellationToken).ConfigureAwait(false)
+            : found;
+    }
 
     /// <summary>Converts a binary value, and tries the way back.</summary>
     private (ReadOnlyMemory<byte> Json, bool IsWhole) Convert(ReadOnlyMemory<byte> stored, JsonView view)
@@ -186,15 +198,15 @@ internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? i
         ReadOnlyMemory<byte> json = default;
         try
         {
-            if (Deserialize(stored) is not { } value)
+            if (values.ReadBinary<T>(stored) is not { } value)
                 return default;
             json = Converter.Write(value, view);
-            var back = Serialize(view == JsonView.Former ? Converter.Read<T>(json.Span, view) : Converter.Read<T>(json.Span).Value);
+            var back = values.BytesOf(view == JsonView.Former ? Converter.Read<T>(json.Span, view) : Converter.Read<T>(json.Span).Value);
             if (IsOrleans ? stored.Span.StartsWith(back.Span) : stored.Span.SequenceEqual(back.Span))
                 return (json, true);
 
             // An earlier class may have written the record.
-            var current = Serialize(value).Span;
+            var current = values.BytesOf(value).Span;
             return (json, view != JsonView.Former && (IsOrleans
                 ? WireDigest.Of(current, _sessions) == WireDigest.Of(back.Span, _sessions)
                 : current.SequenceEqual(back.Span)));
@@ -207,34 +219,19 @@ internal sealed class ValueFormat<T>(IGrainStorageSerializer serializer, bool? i
     }
 
     /// <summary>Returns the JSON of what the grain reads, if this JSON is imported; nothing if that fails.</summary>
-    private async ValueTask<ReadOnlyMemory<byte>> RewriteAsync(ReadOnlyMemory<byte> json, CancellationToken cancellationToken)
+    private async ValueTask<ReadOnlyMemory<byte>> RewriteAsync(
+        ReadOnlyMemory<byte> json, bool withoutDefaults, CancellationToken cancellationToken)
     {
         try
         {
             if (IsJson == true)
-                return Serialize(await ReadAsync(json, cancellationToken).ConfigureAwait(false));
+                return await values.RewriteAsync<T>(json, withoutDefaults, cancellationToken).ConfigureAwait(false);
             var (value, view) = Converter.Read<T>(json.Span);
-            return Converter.Write(Deserialize(Serialize(value)), view);
+            return Converter.Write(values.ReadBinary<T>(values.BytesOf(value)), view);
         }
         catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
         {
             return default;
         }
-    }
-
-    private ValueTask<T?> ReadAsync(ReadOnlyMemory<byte> stored, CancellationToken cancellationToken) =>
-        _renamed is null || IsOrleans
-            ? new(Deserialize(stored))
-            : _renamed.ReadAsync<T>(serializer, stored, cancellationToken: cancellationToken);
-
-    private ReadOnlyMemory<byte> Serialize(T? value) => Nesting.Serialize(serializer, value, "The value").ToMemory();
-
-    private T? Deserialize(ReadOnlyMemory<byte> stored)
-    {
-        Nesting.Check(serializer, stored.Span, "The value");
-        var value = serializer.Deserialize<T>(new BinaryData(stored));
-        if (IsOrleans)
-            Members.Check(typeof(T), new(stored));
-        return value;
     }
 }

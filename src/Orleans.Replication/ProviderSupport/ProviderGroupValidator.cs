@@ -4,6 +4,7 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Options;
 using Orleans.Configuration;
 using Orleans.Replication.Groups.Access;
+using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Internals;
@@ -81,8 +82,10 @@ internal static class ProviderOptions
     /// Like <see cref="AddProviderOptions"/>, for options with a serializer. The default serializer is the one registered with the provider's name, or else the silo's. These providers store the data of
     /// each grain separately, so they can use a shard set.
     /// </summary>
+    /// <param name="dataKind">The kind of provider in the catalog (<see cref="DataNames"/>).</param>
     public static void AddSerializingProviderOptions<TOptions>(
-        this IServiceCollection services, string kind, string name, Action<TOptions>? configure, Func<TOptions, string> group)
+        this IServiceCollection services, string kind, string dataKind, string name, Action<TOptions>? configure,
+        Func<TOptions, string> group)
         where TOptions : class, IStorageProviderSerializerOptions, new()
     {
         services.AddProviderOptions(kind, name, configure, group, canShard: true);
@@ -92,6 +95,16 @@ internal static class ProviderOptions
         services.TryAddSingleton<JsonAdvice>();
         services.AddOptions<TOptions>(name).PostConfigure<InternalParts, JsonAdvice>((options, parts, advice) =>
             options.GrainStorageSerializer = JsonContracts.AddTo(options.GrainStorageSerializer, parts, advice));
+        services.TryAddKeyedSingleton(DataNames.Of(dataKind, name), (provider, _) =>
+        {
+            var serializer = provider.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name).GrainStorageSerializer;
+            return new ProviderValues(
+                serializer,
+                StorageSerializers.FindBinary(provider.GetRequiredService<InternalParts>(), serializer),
+                WriteChecks.Create(provider),
+                provider.GetRequiredService<RenamedTypes>(),
+                usesStreams: dataKind == DataNames.Storage);
+        });
     }
 
     /// <summary>Sets the options of a provider from its configuration section. <c>SerializerKey</c> selects a serializer that is registered with this key.</summary>

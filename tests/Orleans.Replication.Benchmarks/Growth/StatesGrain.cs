@@ -68,7 +68,7 @@ internal sealed class StatesGrain(IGrainStorage storage, IReplicationHost host) 
 
         // The serializer would take half of the time. So only the Base64 text of one record is replaced.
         var state = new StoredValue { Value = RandomNumberGenerator.GetBytes(ValueBytes) };
-        var template = await GrainStateSerializer.WriteAsync(new(options.GrainStorageSerializer), state, default);
+        var template = await GrainRecord.EncodeAsync(new(options.GrainStorageSerializer), state, default, default);
         var place = template.Span.IndexOf(Encoding.ASCII.GetBytes(Convert.ToBase64String(state.Value)));
         for (var key = first; key < first + count; key++)
         {

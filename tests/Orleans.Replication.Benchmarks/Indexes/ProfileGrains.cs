@@ -127,7 +127,7 @@ internal sealed class ProfilesGrain(
 
         // The serializer would take half of the time. So only the texts of one record are replaced.
         var sample = Profile.Of(0);
-        var template = await GrainStateSerializer.WriteAsync(new(options.GrainStorageSerializer), sample, default);
+        var template = await GrainRecord.EncodeAsync(new(options.GrainStorageSerializer), sample, default, default);
         var (email, notes) = (PlaceOf(sample.Email), PlaceOf(sample.Notes));
         for (var key = first; key < first + count; key++)
         {

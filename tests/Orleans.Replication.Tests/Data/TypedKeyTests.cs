@@ -15,7 +15,7 @@ public sealed class TypedKeyTests
     {
         using var services = new ServiceCollection().AddSerializer().BuildServiceProvider();
         var serializer = new OrleansGrainStorageSerializer(services.GetRequiredService<Serializer>());
-        var format = new ValueFormat<Hall>(serializer, isJson: false, services);
+        var format = new ValueFormat<Hall>(new(serializer), isJson: false, services);
         var hall = new Hall { Price = 2000, Sold = { [new(7)] = "ann" }, Rows = { [(1, "a")] = 2 } };
         (hall.Kept, hall.Shown) = (hall.Sold.ToImmutableDictionary(), new Dictionary<SeatId, int> { [new(8)] = 1 });
 

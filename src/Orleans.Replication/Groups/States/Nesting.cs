@@ -72,15 +72,6 @@ internal static class Nesting
     public static ArgumentException TooDeepForStack(string kind) => new(
         $"{kind} has objects nested so deeply that the stack of this thread is too small to serialize them. {Remedy}");
 
-    /// <summary>Serializes an object for a storage provider. Only Orleans' serializer is checked: other serializers have their own limits.</summary>
-    /// <exception cref="ArgumentException">Orleans' serializer was used, and the object is nested too deeply.</exception>
-    public static BinaryData Serialize<T>(IGrainStorageSerializer serializer, T value, string kind)
-    {
-        var serialized = serializer.Serialize(value);
-        Check(serializer, serialized.ToMemory().Span, kind);
-        return serialized;
-    }
-
     /// <summary>Checks the output of a storage provider's serializer. Only Orleans' serializer is checked: other serializers have their own limits.</summary>
     /// <exception cref="ArgumentException">Orleans' serializer was used, and the object is nested too deeply.</exception>
     public static void Check(IGrainStorageSerializer serializer, ReadOnlySpan<byte> serialized, string kind)

@@ -6,7 +6,6 @@ using Orleans.Serialization.Buffers;
 using Orleans.Serialization.Codecs;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.WireProtocol;
-using Orleans.Storage;
 
 namespace Orleans.Replication.Groups.States;
 
@@ -43,17 +42,12 @@ internal sealed class RecordedTypes(SerializerSessionPool sessions, MemberNotes?
         return Join(own, named);
     }
 
-    /// <summary>Adds the suffix to a record of a provider, if that uses Orleans' binary serializer.</summary>
-    /// <param name="serializer">The provider's serializer.</param>
+    /// <summary>Adds the suffix to a record of a provider that uses Orleans' binary serializer.</summary>
     /// <param name="record">Ends with the value.</param>
     /// <param name="start">Where the value starts.</param>
     /// <param name="state">The grain and the name under which the members are noted; default for none.</param>
-    public ReadOnlyMemory<byte> Append<T>(
-        IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, int start = 0,
-            (GrainId Grain, string Name) state = default)
+    public ReadOnlyMemory<byte> Append<T>(ReadOnlyMemory<byte> record, int start, (GrainId Grain, string Name) state)
     {
-        if (serializer is not OrleansGrainStorageSerializer)
-            return record;
         var value = record.Span[start..];
         return (byte[])[.. record.Span, .. SuffixOf(typeof(T), value, Nesting.Measure(value).NamesTypes, KeyOf(state))];
     }

@@ -11,7 +11,6 @@ using Orleans.Replication.Model;
 using Orleans.Runtime;
 using Orleans.Serialization.Session;
 using Orleans.Serialization.TypeSystem;
-using Orleans.Storage;
 
 namespace Orleans.Replication.Groups.TypeNames;
 
@@ -38,7 +37,7 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     private ImmutableDictionary<string, byte[]> _seen = ImmutableDictionary<string, byte[]>.Empty;
 
     /// <summary>Deserializes a record.</summary>
-    public delegate ValueTask<T?> Reader<T>(IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, CancellationToken cancellationToken);
+    public delegate ValueTask<T?> Reader<T>(ReadOnlyMemory<byte> record, CancellationToken cancellationToken);
 
     /// <summary>Providers add the types of the members to what they write. <see cref="ReadAsync"/> checks them.</summary>
     public RecordedTypes Members => field ??=
@@ -62,9 +61,9 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     }
 
     /// <summary>Deserializes a record. Other exceptions than those below come from the serializer.</summary>
-    /// <param name="serializer">The provider's serializer.</param>
+    /// <param name="isBinary">True for Orleans' binary serializer.</param>
     /// <param name="record">The record.</param>
-    /// <param name="read">Calls the serializer; null for <see cref="IGrainStorageSerializer.Deserialize"/>.</param>
+    /// <param name="read">Calls the serializer.</param>
     /// <param name="state">The grain and the name under which the members are noted; default for none.</param>
     /// <param name="cancellationToken">Cancels the waiting.</param>
     /// <exception cref="ReplicationUnavailableException">A name must be looked up, and the group <c>default</c> did not answer.</exception>
@@ -72,12 +71,11 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     /// No class was found for a name, or two; or a member has another type or place.
     /// </exception>
     public async ValueTask<T?> ReadAsync<T>(
-        IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, Reader<T>? read = null,
-        (GrainId Grain, string Name) state = default, CancellationToken cancellationToken = default)
+        bool isBinary, ReadOnlyMemory<byte> record, Reader<T> read, (GrainId Grain, string Name) state,
+        CancellationToken cancellationToken)
     {
-        read ??= static (serializer, record, _) => new(serializer.Deserialize<T>(new BinaryData(record)));
-        if (serializer is OrleansGrainStorageSerializer)
-            return await ReadBinaryAsync(serializer, record, read, state, cancellationToken).ConfigureAwait(false);
+        if (isBinary)
+            return await ReadBinaryAsync(record, read, state, cancellationToken).ConfigureAwait(false);
 
         if (History.Reused.Count > 0)
             RefuseReused(record.Span);
@@ -85,7 +83,7 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
         {
             try
             {
-                return await read(serializer, record, cancellationToken).ConfigureAwait(false);
+                return await read(record, cancellationToken).ConfigureAwait(false);
             }
             catch (JsonSerializationException) when (record.Span.IndexOf("\"$type\""u8) >= 0 && System.Text.Unicode.Utf8.IsValid(record.Span))
             {
@@ -96,7 +94,7 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
         var (repaired, missing) = await RepairAsync(Encoding.UTF8.GetString(record.Span), typeof(T), cancellationToken).ConfigureAwait(false);
         try
         {
-            return await read(serializer, Encoding.UTF8.GetBytes(repaired), cancellationToken).ConfigureAwait(false);
+            return await read(Encoding.UTF8.GetBytes(repaired), cancellationToken).ConfigureAwait(false);
         }
         catch (JsonSerializationException error) when (missing.Count > 0)
         {
@@ -124,14 +122,14 @@ internal sealed partial class RenamedTypes(IServiceProvider services)
     }
 
     private async ValueTask<T?> ReadBinaryAsync<T>(
-        IGrainStorageSerializer serializer, ReadOnlyMemory<byte> record, Reader<T> read, (GrainId Grain, string Name) state,
+        ReadOnlyMemory<byte> record, Reader<T> read, (GrainId Grain, string Name) state,
         CancellationToken cancellationToken)
     {
         var key = RecordedTypes.KeyOf(state);
         T? value;
         try
         {
-            value = await read(serializer, record, cancellationToken).ConfigureAwait(false);
+            value = await read(record, cancellationToken).ConfigureAwait(false);
         }
         catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
         {

@@ -1,6 +1,5 @@
 using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Configuration;
 using Orleans.EventSourcing;
 using Orleans.Providers;
 using Orleans.Replication.Data;
@@ -51,9 +50,6 @@ internal sealed class JournalKind()
         if (parts.Count == 0 || PartNumbers.Of(parts.Last) != parts.Count - 1)
             throw new FormatException("The events of a journal must be the parts \"0\", \"1\" and so on, without a gap.");
     }
-
-    public override IGrainStorageSerializer? SerializerOf(IServiceProvider services, string name) =>
-        OptionsOf<RaftLogConsistencyOptions>(services, name).GrainStorageSerializer;
 
     public override IEnumerable<Declaration> DeclaredBy(Type grainClass, Type baseClass, IProviderNames providers)
     {

@@ -71,7 +71,8 @@ public static class RaftLogConsistencyServiceCollectionExtensions
         this IServiceCollection services, string name, Action<RaftLogConsistencyOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(services);
-        services.AddSerializingProviderOptions("Log-consistency provider", name, configureOptions, options => options.Group);
+        services.AddSerializingProviderOptions(
+            "Log-consistency provider", DataNames.Journals, name, configureOptions, options => options.Group);
         ProviderClaim.Add<RaftLogConsistencyOptions>(services, DataNames.Journals, name, options => options.Group);
         services.TryAddSingleton(CreateProtocolServices);
         services.AddKeyedSingleton<ILogViewAdaptorFactory>(name, (provider, _) =>

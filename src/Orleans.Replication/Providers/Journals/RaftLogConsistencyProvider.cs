@@ -18,7 +18,7 @@ namespace Orleans.Replication.Providers.Journals;
 
 /// <summary>A named log-consistency provider. Creates the log views of journaled grains.</summary>
 internal sealed class RaftLogConsistencyProvider(
-    string name, ValueWriter values, Func<GrainId, IGroupClient> group, int maxCommandBytes, RenamedTypes renamed,
+    string name, ProviderValues values, Func<GrainId, IGroupClient> group, int maxCommandBytes, RenamedTypes renamed,
     Serializer views, DataRoutes routes, IOldRowGuard? oldRows)
     : ILogViewAdaptorFactory
 {
@@ -28,7 +28,7 @@ internal sealed class RaftLogConsistencyProvider(
         var options = services.GetRequiredService<IOptionsMonitor<RaftLogConsistencyOptions>>().Get(name);
         return new(
             name,
-            ValueWriter.Create(services, options.GrainStorageSerializer),
+            ProviderValues.Of(services, DataNames.Journals, name),
             services.GetRoute(DataNames.Journals, name, options.Group).For,
             services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.MaxCommandBytes,
             services.GetRequiredService<RenamedTypes>(),
@@ -55,7 +55,7 @@ internal sealed class RaftLogConsistencyProvider(
         if (settings is { Every: < 1 })
             throw new ReplicationConfigurationException($"[StoredView] of {typeof(TLogView)} has Every = {settings.Every}. Write 1 or more.");
         return new RaftLogViewAdaptor<TLogView, TLogEntry>(
-            hostGrain, initialState, services, journal, values, renamed, maxCommandBytes)
+            hostGrain, initialState, services, journal, values, maxCommandBytes)
         {
             RequireNew = oldRows is null ? null : () => oldRows.RequireNoRowAsync(services.GrainId, grainTypeName),
 

@@ -2,7 +2,6 @@ using System.Diagnostics.CodeAnalysis;
 using System.Runtime.ExceptionServices;
 using Orleans.EventSourcing;
 using Orleans.EventSourcing.Common;
-using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Groups.Values;
 using Orleans.Runtime;
 
@@ -24,8 +23,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     TView initialState,
     ILogConsistencyProtocolServices services,
     Journal journal,
-    ValueWriter values,
-    RenamedTypes renamed,
+    ProviderValues values,
     int maxCommandBytes) : PrimaryBasedLogViewAdaptor<TView, TEvent, JournalSubmission<TEvent>>(host, initialState, services), ILogViewAdaptor<TView, TEvent>
     where TView : class, new()
     where TEvent : class
@@ -231,9 +229,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     /// <exception cref="ArgumentException">The event is too large, is nested too deeply, or cannot be read again.</exception>
     private JournalSubmission<TEvent> Encode(TEvent entry)
     {
-        const string Kind = "The event";
-        var written = values.Serialize(entry, Kind);
-        var bytes = renamed.Members.Append<TEvent>(values.Serializer, written.Bytes, state: Noted);
+        var (bytes, read) = values.WriteAndRead(entry, "The event", Noted);
         if (bytes.Length > _maxEventBytes)
         {
             throw new ArgumentException(
@@ -242,7 +238,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
                 nameof(entry));
         }
 
-        var stored = values.ReadBack(entry, written, Kind)
+        var stored = read
             ?? throw new ArgumentException("The event would be read as null, so nothing was written.", nameof(entry));
         return new() { Entry = entry, Bytes = bytes, Stored = stored };
     }
@@ -398,7 +394,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     {
         try
         {
-            return await renamed.ReadAsync<TEvent>(values.Serializer, bytes, state: Noted).ConfigureAwait(true)
+            return await values.ReadAsync<TEvent>(bytes, Noted).ConfigureAwait(true)
                 ?? throw new InvalidDataException("The event is null.");
         }
         catch (Exception error) when (error is not (OutOfMemoryException or ReplicationUnavailableException))

@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
 using Orleans.Replication.Tables;
@@ -66,11 +67,18 @@ internal readonly record struct GrainRecord(GrainRecordKind Kind, ReadOnlyMemory
     /// <summary>A command that clears the state, but keeps the record and its version. So an activation with an old etag cannot overwrite it.</summary>
     public static readonly ReadOnlyMemory<byte> Tombstone = new[] { FieldWriter.Format, (byte)GrainRecordKind.Tombstone };
 
+    private static readonly ReadOnlyMemory<byte> Header = StateHeader.ToArray();
+
     /// <summary>The format and the kind of a record with a state.</summary>
     public static ReadOnlySpan<byte> StateHeader => [FieldWriter.Format, (byte)GrainRecordKind.State];
 
     /// <summary>Encodes a state.</summary>
     public static ReadOnlyMemory<byte> Encode(ReadOnlySpan<byte> state) => (byte[])[.. StateHeader, .. state];
+
+    /// <summary>Serializes and encodes a state. See <see cref="ProviderValues.WriteAsync"/>.</summary>
+    public static ValueTask<ReadOnlyMemory<byte>> EncodeAsync<T>(
+        ProviderValues values, T value, (GrainId Grain, string Name) state, CancellationToken cancellationToken) =>
+        values.WriteAsync(value, "The state", Header, state, cancellationToken);
 
     /// <summary>Decodes a record or a command.</summary>
     /// <exception cref="UnreadableStateException">It has another format.</exception>

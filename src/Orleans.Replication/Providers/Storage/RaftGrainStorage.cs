@@ -7,7 +7,6 @@ using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
-using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Model;
 using Orleans.Replication.ProviderSupport;
@@ -32,15 +31,12 @@ namespace Orleans.Replication.Providers.Storage;
 internal sealed partial class RaftGrainStorage(
     string name,
     RaftGrainStorageOptions options,
-    ValueWriter values,
+    ProviderValues values,
     Func<GrainId, IGroupClient> group,
     IActivatorProvider activators,
     ILogger logger,
     ShutdownLimit? shutdown = null) : IGrainStorage
 {
-    /// <summary>Reads states whose classes were renamed; null to use only the serializer.</summary>
-    public RenamedTypes? Renamed { get; init; }
-
     /// <inheritdoc cref="HeldCopies.Excuse"/>
     public Func<EntryId, long, ulong?>? Excuse { get; init; }
 
@@ -55,8 +51,6 @@ internal sealed partial class RaftGrainStorage(
     /// <summary>Null outside a silo.</summary>
     public TransactionalCopies? Copies { get; init; }
 
-    private (string, IGrainStorageSerializer, RenamedTypes?) Reading => (name, options.GrainStorageSerializer, Renamed);
-
     /// <summary>Creates the provider with a name.</summary>
     public static RaftGrainStorage Create(IServiceProvider services, string name)
     {
@@ -65,13 +59,12 @@ internal sealed partial class RaftGrainStorage(
         return new RaftGrainStorage(
             name,
             options,
-            ValueWriter.Create(services, options.GrainStorageSerializer),
+            ProviderValues.Of(services, DataNames.Storage, name),
             services.GetRoute(DataNames.Storage, name, options.Group).For,
             services.GetRequiredService<IActivatorProvider>(),
             services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.RaftGrainStorage).WithPrintableText(),
             name == ProviderConstants.DEFAULT_PUBSUB_PROVIDER_NAME ? services.GetRequiredService<ShutdownLimit>() : null)
         {
-            Renamed = services.GetService<RenamedTypes>(),
             Excuse = (entry, version) => services.GetService<HeldCopies>()?.Excuse(entry, version),
             Caller = () => contexts?.GrainContext?.GrainId,
             Copies = contexts is null ? null : new(contexts),
@@ -163,7 +156,7 @@ internal sealed partial class RaftGrainStorage(
 
         if (record is { } found && GrainRecord.Decode(found.Value) is { Kind: GrainRecordKind.State, State: var bytes })
         {
-            grainState.State = await DeserializeAsync<T>(Reading, stateName, grainId, bytes, found.Version, cancellationToken)
+            grainState.State = await DeserializeAsync<T>(name, values, stateName, grainId, bytes, found.Version, cancellationToken)
                 .ConfigureAwait(false);
             grainState.RecordExists = true;
         }
@@ -175,26 +168,18 @@ internal sealed partial class RaftGrainStorage(
         grainState.ETag = ETagOf(record?.Version ?? 0);
     }
 
-    public async ValueTask<ReadOnlyMemory<byte>> EncodeAsync<T>(
-        string stateName, GrainId grainId, T state, CancellationToken cancellationToken)
-    {
-        var record = await GrainStateSerializer.WriteAsync(values, state, cancellationToken).ConfigureAwait(false);
-        return Renamed?.Members.Append<T>(
-            options.GrainStorageSerializer, record, GrainRecord.HeaderBytes, (grainId, stateName)) ?? record;
-    }
+    public ValueTask<ReadOnlyMemory<byte>> EncodeAsync<T>(
+        string stateName, GrainId grainId, T state, CancellationToken cancellationToken) =>
+        GrainRecord.EncodeAsync(values, state, (grainId, stateName), cancellationToken);
 
     /// <exception cref="UnreadableRecordException">The serializer has failed.</exception>
     public static async ValueTask<T?> DeserializeAsync<T>(
-        (string Name, IGrainStorageSerializer Serializer, RenamedTypes? Renamed) provider, string stateName, GrainId grainId,
+        string name, ProviderValues values, string stateName, GrainId grainId,
         ReadOnlyMemory<byte> state, long version, CancellationToken cancellationToken)
     {
-        var (name, serializer, renamed) = provider;
         try
         {
-            var reading =
-                renamed?.ReadAsync<T>(serializer, state, GrainStateSerializer.ReadAsync<T>, (grainId, stateName), cancellationToken)
-                ?? GrainStateSerializer.ReadAsync<T>(serializer, state, cancellationToken);
-            return await reading.ConfigureAwait(false);
+            return await values.ReadAsync<T>(state, (grainId, stateName), cancellationToken).ConfigureAwait(false);
         }
         catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException or ReplicationUnavailableException))
         {
@@ -240,10 +225,10 @@ internal sealed partial class RaftGrainStorage(
         {
             var stored = await FindAsync(grainId, stateName, cancellationToken).ConfigureAwait(false) is { } found
                 && GrainRecord.Decode(found.Value) is { Kind: GrainRecordKind.State, State: var bytes }
-                ? await DeserializeAsync<T>(Reading, stateName, grainId, bytes, found.Version, cancellationToken)
+                ? await DeserializeAsync<T>(name, values, stateName, grainId, bytes, found.Version, cancellationToken)
                     .ConfigureAwait(false)
                 : default;
-            if (TransactionalSizes.Grows(options.GrainStorageSerializer, stored, next.State))
+            if (TransactionalSizes.Grows(values, stored, next.State))
                 throw;
             return await ChangeAsync("write", stateName, grainId, record, next.ETag, cancellationToken, addsNoData: true).ConfigureAwait(false);
         }

@@ -71,7 +71,8 @@ public static class RaftGrainStorageServiceCollectionExtensions
         this IServiceCollection services, string name, Action<RaftGrainStorageOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(services);
-        services.AddSerializingProviderOptions("Grain storage", name, configureOptions, options => options.Group);
+        services.AddSerializingProviderOptions(
+            "Grain storage", DataNames.Storage, name, configureOptions, options => options.Group);
         ProviderClaim.Add<RaftGrainStorageOptions>(services, DataNames.Storage, name, options => options.Group);
 
         // Do not replace a factory that the application has registered.

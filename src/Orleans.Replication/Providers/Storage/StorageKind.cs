@@ -8,6 +8,7 @@ using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Runtime;
 using Orleans.Storage;
@@ -26,9 +27,6 @@ internal sealed class StorageKind()
 
     public override bool IsValid(string? part, ReadOnlyMemory<byte> record, IServiceProvider services) =>
         record.Span.StartsWith(Frame);
-
-    public override IGrainStorageSerializer? SerializerOf(IServiceProvider services, string name) =>
-        OptionsOf<RaftGrainStorageOptions>(services, name).GrainStorageSerializer;
 
     public override bool KeepsTombstone(IServiceProvider services, string name) =>
         !OptionsOf<RaftGrainStorageOptions>(services, name).DeleteStateOnClear;
@@ -64,16 +62,23 @@ internal sealed class StorageKind()
 
     public override StateDecoder OpenDecoder<TState>(StateSource source, IServiceProvider services)
     {
-        var (name, renamed) = (DataNames.Split(source.Provider).Name, services.GetService<RenamedTypes>());
-        var serializer = SerializerOf(services, name) ?? throw new ReplicationConfigurationException(
+        var name = DataNames.Split(source.Provider).Name;
+        var values = ValuesOf(services, name) ?? ValuesFromOptions(services, name) ?? throw new ReplicationConfigurationException(
             $"This process cannot read the {source}, because it lacks the serializer of the storage '{name}'. Set "
             + $"{nameof(RaftGrainStorageOptions.GrainStorageSerializer)} in the {nameof(RaftGrainStorageOptions)} with that "
             + "name, or let a grain run the query.");
         return async (grain, _, record, stop) =>
             GrainRecord.Decode(record.Value) is { Kind: GrainRecordKind.State, State: var bytes }
             ? await RaftGrainStorage.DeserializeAsync<TState>(
-                (name, serializer, renamed), source.StateName, grain, bytes, record.Version, stop).ConfigureAwait(false)
+                name, values, source.StateName, grain, bytes, record.Version, stop).ConfigureAwait(false)
             : null;
+    }
+
+    /// <summary>A client has no provider, but can set the serializer in its options. It has no former names.</summary>
+    private static ProviderValues? ValuesFromOptions(IServiceProvider services, string name)
+    {
+        var serializer = OptionsOf<RaftGrainStorageOptions>(services, name).GrainStorageSerializer;
+        return serializer is null ? null : new(serializer, services.GetService<RenamedTypes>(), usesStreams: true);
     }
 
     /// <remarks>Grains look for rows of a former store only if the catalog has the mark of a move.</remarks>

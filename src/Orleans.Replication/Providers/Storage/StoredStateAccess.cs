@@ -1,10 +1,8 @@
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Replication.Raft;
 using Orleans.Runtime;
-using Orleans.Storage;
 
 namespace Orleans.Replication.Providers.Storage;
 
@@ -12,7 +10,7 @@ namespace Orleans.Replication.Providers.Storage;
 /// Reads the states of grain storage for indexes and expiry, and knows which rows of a former store fit them.
 /// </summary>
 internal sealed class StoredStateAccess<TState>(
-    StateSource source, Type grainClass, RenamedTypes renamed, IServiceProvider services) : StateAccess
+    StateSource source, Type grainClass, IServiceProvider services) : StateAccess
 {
     private readonly StateMapping _mapping = StateMapping.Of(source.GrainType, grainClass, source.StateName);
     private readonly string _provider = DataNames.Split(source.Provider).Name;
@@ -27,7 +25,7 @@ internal sealed class StoredStateAccess<TState>(
         state = null;
         if (GrainRecord.Decode(record.Value) is not { Kind: GrainRecordKind.State, State: var bytes })
             return true;
-        var reading = renamed.ReadAsync<TState>(Moves.Serializer, bytes, ReadAtOnce, (source.GrainOf(key), source.StateName));
+        var reading = Moves.Values.ReadAtOnceAsync<TState>(bytes, (source.GrainOf(key), source.StateName));
         if (!reading.IsCompleted)
         {
             reading.AsTask().Ignore();
@@ -69,7 +67,7 @@ internal sealed class StoredStateAccess<TState>(
     {
         try
         {
-            var reading = renamed.ReadAsync<TState>(Moves.Serializer, payload, ReadAtOnce, state: default).AsTask();
+            var reading = Moves.Values.ReadAtOnceAsync<TState>(payload).AsTask();
             reading.Ignore();
             return !reading.IsFaulted || reading.Exception.InnerException is ReplicationUnavailableException;
         }
@@ -78,11 +76,4 @@ internal sealed class StoredStateAccess<TState>(
             return error is ReplicationUnavailableException;
         }
     }
-
-    /// <summary>The streaming methods of an application's serializer could wait. Those of Orleans' JSON do not.</summary>
-    private static ValueTask<TState?> ReadAtOnce(
-        IGrainStorageSerializer serializer, ReadOnlyMemory<byte> state, CancellationToken stop) =>
-        serializer is JsonGrainStorageSerializer
-            ? GrainStateSerializer.ReadAsync<TState>(serializer, state, stop)
-            : new(serializer.Deserialize<TState>(new BinaryData(state)));
 }

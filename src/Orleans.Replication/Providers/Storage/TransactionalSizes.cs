@@ -1,4 +1,4 @@
-using Orleans.Storage;
+using Orleans.Replication.Groups.Values;
 using Orleans.Transactions;
 
 namespace Orleans.Replication.Providers.Storage;
@@ -10,23 +10,23 @@ namespace Orleans.Replication.Providers.Storage;
 internal abstract class TransactionalSizes
 {
     /// <summary>True if a record of a transactional state has a larger state than all in the stored record.</summary>
-    public static bool Grows<TRecord>(IGrainStorageSerializer serializer, TRecord? stored, TRecord? next)
+    public static bool Grows<TRecord>(ProviderValues values, TRecord? stored, TRecord? next)
     {
         var sizes = (TransactionalSizes)Activator.CreateInstance(typeof(Of<>).MakeGenericType(typeof(TRecord).GenericTypeArguments))!;
-        return sizes.Largest(serializer, next) > sizes.Largest(serializer, stored);
+        return sizes.Largest(values, next) > sizes.Largest(values, stored);
     }
 
     /// <summary>Returns the size of the largest state in a record, in bytes.</summary>
-    protected abstract int Largest(IGrainStorageSerializer serializer, object? record);
+    protected abstract int Largest(ProviderValues values, object? record);
 
     private sealed class Of<TState> : TransactionalSizes
         where TState : class, new()
     {
-        protected override int Largest(IGrainStorageSerializer serializer, object? record)
+        protected override int Largest(ProviderValues values, object? record)
         {
             var states = (TransactionalStateRecord<TState>?)record ?? new();
             return states.PendingStates.Select(pending => pending.State).Append(states.CommittedState)
-                .Max(state => serializer.Serialize(state).ToMemory().Length);
+                .Max(state => values.BytesOf(state).Length);
         }
     }
 }

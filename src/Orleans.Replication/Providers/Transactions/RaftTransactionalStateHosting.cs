@@ -70,7 +70,8 @@ public static class RaftTransactionalStateServiceCollectionExtensions
         this IServiceCollection services, string name, Action<RaftTransactionalStateOptions>? configureOptions = null)
     {
         ArgumentNullException.ThrowIfNull(services);
-        services.AddSerializingProviderOptions("Transactional state storage", name, configureOptions, options => options.Group);
+        services.AddSerializingProviderOptions(
+            "Transactional state storage", DataNames.Transactions, name, configureOptions, options => options.Group);
         ProviderClaim.Add<RaftTransactionalStateOptions>(services, DataNames.Transactions, name, options => options.Group);
         services.AddKeyedSingleton<ITransactionalStateStorageFactory>(name, (provider, _) =>
         {

@@ -4,7 +4,6 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.Tables;
-using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Groups.Values;
 using Orleans.Replication.ProviderSupport;
 using Orleans.Replication.Raft;
@@ -27,7 +26,7 @@ namespace Orleans.Replication.Providers.Transactions;
 /// <param name="states">Serializes the states.</param>
 /// <param name="serializer">Serializes the metadata of the transaction protocol.</param>
 internal sealed class RaftTransactionalStateStorage<TState>(
-    string name, byte[] key, Func<IGroupClient> group, ValueWriter states, Serializer serializer) : ITransactionalStateStorage<TState>
+    string name, byte[] key, Func<IGroupClient> group, ProviderValues states, Serializer serializer) : ITransactionalStateStorage<TState>
     where TState : class, new()
 {
     private readonly RecordRange[] _all =
@@ -40,9 +39,6 @@ internal sealed class RaftTransactionalStateStorage<TState>(
 
     // The version of the blank header that a missing etag stands for, or 0. Null before the first load.
     private long? _blank;
-
-    /// <summary>Reads states whose classes were renamed; null to use only the serializer.</summary>
-    public RenamedTypes? Renamed { get; init; }
 
     /// <summary>The grain and the name under which the members of the state are noted; default for none.</summary>
     public (GrainId Grain, string Name) Noted { get; init; }
@@ -172,10 +168,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
         serializer.SerializeToArray(new PreparedTransaction(pending.TransactionId, pending.TimeStamp, pending.TransactionManager)),
         Encode(pending.State));
 
-    private ReadOnlyMemory<byte> Encode(TState state) => WithTypes(states.Write(state, "The state"));
-
-    private ReadOnlyMemory<byte> WithTypes(ReadOnlyMemory<byte> state) =>
-        Renamed?.Members.Append<TState>(states.Serializer, state, state: Noted) ?? state;
+    private ReadOnlyMemory<byte> Encode(TState state) => states.Write(state, "The state", Noted);
 
     private async ValueTask<PendingTransactionState<TState>> ToPendingAsync(KeyValuePair<ReadOnlyMemory<byte>, StateRecord> pair)
     {
@@ -196,9 +189,8 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     {
         try
         {
-            var reading = Renamed?.ReadAsync<TState>(states.Serializer, state, state: Noted)
-                ?? new(states.Serializer.Deserialize<TState>(new BinaryData(state)));
-            return await reading.ConfigureAwait(false) ?? throw new InvalidDataException("The state is null.");
+            return await states.ReadAsync<TState>(state, Noted).ConfigureAwait(false)
+                ?? throw new InvalidDataException("The state is null.");
         }
         catch (Exception error) when (error is not (OutOfMemoryException or ReplicationUnavailableException))
         {
@@ -214,11 +206,8 @@ internal sealed class RaftTransactionalStateStorage<TState>(
 
 /// <summary>A named provider. Creates the storage of transactional states.</summary>
 internal sealed class RaftTransactionalStateStorageFactory(
-    string name, ValueWriter states, Func<GrainId, IGroupClient> group, Serializer serializer) : ITransactionalStateStorageFactory
+    string name, ProviderValues states, Func<GrainId, IGroupClient> group, Serializer serializer) : ITransactionalStateStorageFactory
 {
-    /// <inheritdoc cref="RaftTransactionalStateStorage{TState}.Renamed"/>
-    public RenamedTypes? Renamed { get; init; }
-
     public IOldRowGuard? OldRows { get; init; }
 
     public IGrainContextAccessor? Contexts { get; init; }
@@ -229,11 +218,10 @@ internal sealed class RaftTransactionalStateStorageFactory(
         var options = services.GetRequiredService<IOptionsMonitor<RaftTransactionalStateOptions>>().Get(name);
         return new(
             name,
-            ValueWriter.Create(services, options.GrainStorageSerializer),
+            ProviderValues.Of(services, DataNames.Transactions, name),
             services.GetRoute(DataNames.Transactions, name, options.Group).For,
             services.GetRequiredService<Serializer>())
         {
-            Renamed = services.GetService<RenamedTypes>(),
             OldRows = services.GetService<IOldRowGuard>(),
             Contexts = services.GetService<IGrainContextAccessor>(),
         };
@@ -262,7 +250,6 @@ internal sealed class RaftTransactionalStateStorageFactory(
             states,
             serializer)
         {
-            Renamed = Renamed,
             Noted = (grainId, stateName),
             RequireNew = OldRows is null ? null : () => OldRows.RequireNoRowAsync(grainId, stateName),
         };

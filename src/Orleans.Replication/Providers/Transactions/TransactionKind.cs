@@ -1,6 +1,5 @@
 using System.Reflection;
 using Microsoft.Extensions.DependencyInjection;
-using Orleans.Configuration;
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
@@ -48,9 +47,6 @@ internal sealed class TransactionKind()
         _ => PreparedState.Decode(record) is var prepared
             && prepared.Sequence == PartNumbers.Parse(part) && Reads<PreparedTransaction>(prepared.Transaction, services),
     };
-
-    public override IGrainStorageSerializer? SerializerOf(IServiceProvider services, string name) =>
-        OptionsOf<RaftTransactionalStateOptions>(services, name).GrainStorageSerializer;
 
     /// <remarks>Without such a provider, Orleans keeps the state in the grain storage of that name.</remarks>
     public override Declaration? DeclaredBy(ParameterInfo parameter, IFacetMetadata facet, IProviderNames providers) =>

@@ -2,6 +2,7 @@ using CsCheck;
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Groups.Values;
 using Orleans.Runtime;
 using Orleans.Serialization;
 using Orleans.Storage;
@@ -84,9 +85,9 @@ public sealed class NestingTests : IDisposable
     [Fact]
     public void The_same_nesting_limit_applies_to_storage_providers_with_the_Orleans_serializer()
     {
-        var serializer = new OrleansGrainStorageSerializer(Serializer);
-        Assert.NotNull(Nesting.Serialize(serializer, Nest.Of(Nesting.MaxDepth), "The event"));
-        var error = Assert.Throws<ArgumentException>(() => Nesting.Serialize(serializer, Nest.Of(Nesting.MaxDepth + 1), "The event"));
+        var values = new ProviderValues(new OrleansGrainStorageSerializer(Serializer));
+        Assert.False(values.Write(Nest.Of(Nesting.MaxDepth), "The event").IsEmpty);
+        var error = Assert.Throws<ArgumentException>(() => values.Write(Nest.Of(Nesting.MaxDepth + 1), "The event"));
         Assert.StartsWith("The event has objects nested 257 levels deep", error.Message, StringComparison.Ordinal);
     }
 

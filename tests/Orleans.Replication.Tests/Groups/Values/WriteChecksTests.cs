@@ -33,7 +33,7 @@ public sealed class WriteChecksTests
     {
         var options = new OrleansJsonSerializerOptions { JsonSerializerSettings = { MaxDepth = limit } };
         var json = new JsonGrainStorageSerializer(new(Options.Create(options)));
-        var writer = new ValueWriter(json, binary: null, new(decodesAll: false, _time));
+        var writer = new ProviderValues(json, binary: null, new(decodesAll: false, _time));
 
         writer.Write(Chain(limit, ""), "It");
 

@@ -36,7 +36,7 @@ public sealed class JsonDefaultsTests : IDisposable
         foreach (var length in (int[])[10, 100_000, 100_000, 10])
         {
             var note = new Note { FullText = new string('x', length) };
-            var record = await GrainStateSerializer.WriteAsync(new(_json), note, TestContext.Current.CancellationToken);
+            var record = await GrainRecord.EncodeAsync(new(_json, usesStreams: true), note, default, TestContext.Current.CancellationToken);
             var stored = GrainRecord.Decode(record).State;
             Assert.Equal(note, await ReadAsync(stored));
             Assert.Equal(note, Stock.Deserialize<Note>(new BinaryData(stored)));
@@ -129,7 +129,7 @@ public sealed class JsonDefaultsTests : IDisposable
     private ValueTask<Note?> ReadAsync(ReadOnlyMemory<byte> stored) => ReadAsync<Note>(stored);
 
     private ValueTask<T?> ReadAsync<T>(ReadOnlyMemory<byte> stored) =>
-        GrainStateSerializer.ReadAsync<T>(_json, stored, TestContext.Current.CancellationToken);
+        new ProviderValues(_json, usesStreams: true).ReadAsync<T>(stored, default, TestContext.Current.CancellationToken);
 
     /// <summary>Its grain sets the price after the read.</summary>
     private sealed class Basket

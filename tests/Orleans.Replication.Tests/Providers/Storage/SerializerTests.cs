@@ -63,9 +63,9 @@ public sealed class SerializerTests
         var parcel = new Parcel { Label = "Посылка", Content = RandomNumberGenerator.GetBytes(100_000) };
         var plain = Serializers[serializer]();
         var whole = GrainRecord.Encode(plain.Serialize(parcel).ToMemory().Span);
-        var streamed = await GrainStateSerializer.WriteAsync(new(plain), parcel, Cancelled);
+        var streamed = await GrainRecord.EncodeAsync(new(plain, usesStreams: true), parcel, default, Cancelled);
         Assert.True(whole.Span.SequenceEqual(streamed.Span));
-        var read = await GrainStateSerializer.ReadAsync<Parcel>(plain, GrainRecord.Decode(whole).State, Cancelled);
+        var read = await new ProviderValues(plain, usesStreams: true).ReadAsync<Parcel>(GrainRecord.Decode(whole).State, default, Cancelled);
         Assert.True(parcel.Content.AsSpan().SequenceEqual(read!.Content));
     }
 
@@ -74,11 +74,12 @@ public sealed class SerializerTests
     public async Task Serializing_a_large_state_does_not_create_a_string_of_it()
     {
         // The clock stands still, so only the first write is decoded.
-        var newtonsoft = new ValueWriter(Serializers["Newtonsoft"](), binary: null, new(decodesAll: false, new FakeTimeProvider()));
+        var newtonsoft = new ProviderValues(
+            Serializers["Newtonsoft"](), binary: null, new(decodesAll: false, new FakeTimeProvider()), usesStreams: true);
         var parcel = new Parcel { Label = "large", Content = RandomNumberGenerator.GetBytes(LargeBytes) };
-        await GrainStateSerializer.WriteAsync(newtonsoft, parcel, Cancelled);
+        await GrainRecord.EncodeAsync(newtonsoft, parcel, default, Cancelled);
         var before = GC.GetAllocatedBytesForCurrentThread();
-        var record = GrainStateSerializer.WriteAsync(newtonsoft, parcel, Cancelled);
+        var record = GrainRecord.EncodeAsync(newtonsoft, parcel, default, Cancelled);
         Assert.True(record.IsCompletedSuccessfully);
         var allocated = GC.GetAllocatedBytesForCurrentThread() - before;
         Assert.InRange(allocated, LargeBytes, 4 * LargeBytes);

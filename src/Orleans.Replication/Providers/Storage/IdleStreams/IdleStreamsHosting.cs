@@ -7,6 +7,7 @@ using Orleans.Metadata;
 using Orleans.Providers;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
@@ -70,7 +71,8 @@ internal sealed class IdleStreamsHosting(string name, IServiceCollection registe
         var (states, storage) = (Get<RegistryStates>(), services.GetRequiredKeyedService<MovingGrainStorage>(name));
         var records = new RegistryRecords(
             name, Get<GrainTypeResolver>().GetGrainType(states.GrainClass),
-            services.GetRoute(DataNames.Storage, name, options.Group), options.GrainStorageSerializer, states);
+            services.GetRoute(DataNames.Storage, name, options.Group),
+            ProviderValues.Of(services, DataNames.Storage, name), states);
         return new(
             records, storage, Get<Registrations>(), Get<IGrainFactory>(), SiloTime.Of(services),
             Get<ILoggerFactory>().CreateLogger(LogCategories.RaftGrainStorage));

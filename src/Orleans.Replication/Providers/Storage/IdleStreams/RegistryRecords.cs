@@ -2,9 +2,9 @@ using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Internals;
 using Orleans.Runtime;
-using Orleans.Storage;
 
 namespace Orleans.Replication.Providers.Storage.IdleStreams;
 
@@ -17,14 +17,14 @@ internal sealed record RegistryRecord(GrainId Grain, string StateName, long Vers
 
 /// <summary>Reads the records of all registries in one storage provider, without activating them.</summary>
 internal sealed class RegistryRecords(
-    string provider, GrainType registry, DataRoute route, IGrainStorageSerializer serializer, RegistryStates states)
+    string provider, GrainType registry, DataRoute route, ProviderValues values, RegistryStates states)
 {
     private readonly IReader _reader =
         (IReader)Activator.CreateInstance(typeof(Reader<>).MakeGenericType(states.StateType))!;
 
     private interface IReader
     {
-        ValueTask<object?> ReadAsync(IGrainStorageSerializer serializer, ReadOnlyMemory<byte> bytes);
+        ValueTask<object?> ReadAsync(ProviderValues values, ReadOnlyMemory<byte> bytes);
     }
 
     public string Provider => provider;
@@ -64,7 +64,7 @@ internal sealed class RegistryRecords(
             var (kind, bytes) = GrainRecord.Decode(record.Value);
             if (kind == GrainRecordKind.Tombstone)
                 return new(grain, name, record.Version, []) { IsCleared = true };
-            var state = await _reader.ReadAsync(serializer, bytes).ConfigureAwait(false);
+            var state = await _reader.ReadAsync(values, bytes).ConfigureAwait(false);
             return new(grain, name, record.Version, state is null ? null : states.FindRegistrationsOnly(state));
         }
         catch (Exception)
@@ -79,11 +79,11 @@ internal sealed class RegistryRecords(
         /// A serializer that did not write the record may skip all its members, so that it looks empty. Such a state is
         /// much smaller than its record, and counts as unreadable.
         /// </remarks>
-        public async ValueTask<object?> ReadAsync(IGrainStorageSerializer serializer, ReadOnlyMemory<byte> bytes)
+        public async ValueTask<object?> ReadAsync(ProviderValues values, ReadOnlyMemory<byte> bytes)
         {
             const int MaxShapeBytes = 64;
-            var state = await GrainStateSerializer.ReadAsync<T>(serializer, bytes, default).ConfigureAwait(false);
-            return bytes.Length <= (2 * serializer.Serialize(state).ToMemory().Length) + MaxShapeBytes ? state : null;
+            var state = await values.ReadAsync<T>(bytes).ConfigureAwait(false);
+            return bytes.Length <= (2 * values.BytesOf(state).Length) + MaxShapeBytes ? state : null;
         }
     }
 }

@@ -1,17 +1,16 @@
 using System.Collections.Concurrent;
-using Orleans.Replication.Groups.TypeNames;
-using Orleans.Storage;
+using Orleans.Replication.Groups.Values;
 
 namespace Orleans.Replication.Providers.Storage.Moves;
 
 /// <summary>Deserializes the payload of a row as its grain would.</summary>
-internal sealed class PayloadCheck(IGrainStorageSerializer serializer, RenamedTypes renamed)
+internal sealed class PayloadCheck(ProviderValues values)
 {
     private readonly ConcurrentDictionary<Type, IReader> _readers = [];
 
     private interface IReader
     {
-        Task ReadAsync(IGrainStorageSerializer serializer, RenamedTypes renamed, byte[] payload, CancellationToken cancellationToken);
+        Task ReadAsync(ProviderValues values, byte[] payload, CancellationToken cancellationToken);
     }
 
     /// <returns>Null if the payload is readable, or if it or its type is unknown.</returns>
@@ -22,7 +21,7 @@ internal sealed class PayloadCheck(IGrainStorageSerializer serializer, RenamedTy
         var reader = _readers.GetOrAdd(type, static type => (IReader)Activator.CreateInstance(typeof(Reader<>).MakeGenericType(type))!);
         try
         {
-            await reader.ReadAsync(serializer, renamed, payload, cancellationToken).ConfigureAwait(false);
+            await reader.ReadAsync(values, payload, cancellationToken).ConfigureAwait(false);
             return null;
         }
         catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException or ReplicationUnavailableException))
@@ -34,8 +33,7 @@ internal sealed class PayloadCheck(IGrainStorageSerializer serializer, RenamedTy
 
     private sealed class Reader<T> : IReader
     {
-        public Task ReadAsync(IGrainStorageSerializer serializer, RenamedTypes renamed, byte[] payload, CancellationToken cancellationToken) =>
-            renamed.ReadAsync<T>(serializer, payload, GrainStateSerializer.ReadAsync<T>, state: default, cancellationToken)
-                .AsTask();
+        public Task ReadAsync(ProviderValues values, byte[] payload, CancellationToken cancellationToken) =>
+            values.ReadAsync<T>(payload, state: default, cancellationToken).AsTask();
     }
 }

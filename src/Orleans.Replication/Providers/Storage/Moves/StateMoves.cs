@@ -4,10 +4,9 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
-using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Model;
 using Orleans.Runtime;
-using Orleans.Storage;
 
 namespace Orleans.Replication.Providers.Storage.Moves;
 
@@ -28,7 +27,9 @@ internal sealed class StateMoves : IRemovalNotes
     {
         var options = services.GetRequiredService<IOptionsMonitor<RaftGrainStorageOptions>>().Get(name);
         var route = services.GetRoute(DataNames.Storage, name, options.Group);
-        (_services, Routes, Serializer) = (services, route.Routes, options.GrainStorageSerializer);
+        _services = services;
+        Routes = route.Routes;
+        Values = ProviderValues.Of(services, DataNames.Storage, name);
         Provider = DataNames.Of(DataNames.Storage, name);
         (InMark, OutMark) = (MoveMark.In(Routes, Provider), MoveMark.Out(Routes, Provider));
         Rows = new(name, new(services, route, GrainStorageTable.TableName), InMark, IsTransactional);
@@ -42,7 +43,7 @@ internal sealed class StateMoves : IRemovalNotes
 
     public DataRoutes Routes { get; }
 
-    public IGrainStorageSerializer Serializer { get; }
+    public ProviderValues Values { get; }
 
     public MovedRows Rows { get; }
 
@@ -106,7 +107,7 @@ internal sealed class StateMoves : IRemovalNotes
 
     private ClearedCopies Copies => field ??= new(this, Guard.Providers);
 
-    private PayloadCheck Payloads => field ??= new(Serializer, _services.GetRequiredService<RenamedTypes>());
+    private PayloadCheck Payloads => field ??= new(Values);
 
     public static string NameOf(string direction, string name) => DataNames.Of(direction, DataNames.Of(DataNames.Storage, name));
 

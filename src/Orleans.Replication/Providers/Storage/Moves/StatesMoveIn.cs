@@ -46,11 +46,11 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
         Store = MoveMark.StoreOf(old.ServiceId, options.StoreName ?? old.Address);
         var types = services.GetRequiredService<GrainTypeResolver>();
         Mappings = [.. options.Mappings.Select(mapping => StateMapping.Of(types.GetGrainType(mapping.Class), mapping.Class, mapping.StateName))];
-        var own = moves.Serializer;
-        if (own.GetType() != old.Serializer.GetType())
+        var own = moves.Values.SerializerType;
+        if (own != old.Serializer.GetType())
         {
             throw new OrleansConfigurationException(
-                $"The old store of '{name}' was written with {old.Serializer.GetType()}, but the provider would read it with {own.GetType()}. "
+                $"The old store of '{name}' was written with {old.Serializer.GetType()}, but the provider would read it with {own}. "
                 + $"States are copied as bytes: set {nameof(RaftGrainStorageOptions)}.{nameof(RaftGrainStorageOptions.GrainStorageSerializer)} "
                 + "to the old serializer.");
         }
@@ -125,7 +125,7 @@ internal sealed class StatesMoveIn : StoreMove, IMoveIn
 
     public async Task<RowCensus> RehearseAsync(CancellationToken cancellationToken)
     {
-        var payloads = new PayloadCheck(_moves.Serializer, new RenamedTypes(Services) { IsOffline = true });
+        var payloads = new PayloadCheck(_moves.Values.With(new RenamedTypes(Services) { IsOffline = true }));
         var (placement, census) = (_moves.CreatePlacement(KeyFormat, _moves.Declarations.Own, payloads), new RowCensus());
         var (began, rows) = (Time.GetTimestamp(), 0L);
         await foreach (var row in _old.ScanAsync("", cancellationToken).ConfigureAwait(false))

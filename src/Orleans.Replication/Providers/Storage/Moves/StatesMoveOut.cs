@@ -4,6 +4,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Cluster.Stores;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.Values;
 using Orleans.Runtime;
 using Orleans.Storage;
 
@@ -21,7 +22,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
     private readonly ConcurrentDictionary<Type, Copier> _copiers = [];
     private readonly bool _leavesWaitingRows = options.LeaveWaitingRows;
     private readonly Dictionary<string, Type> _named = new(options.StateTypes);
-    private readonly IGrainStorageSerializer _serializer = moves.Serializer;
+    private readonly ProviderValues _values = moves.Values;
 
     private RaftGrainStorage Own => field ??= RaftGrainStorage.Create(Services, DataNames.Split(_provider).Name);
 
@@ -73,7 +74,8 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
         {
             if (await Own.FindAsync(grain, name, cancellationToken).ConfigureAwait(false) is not { } record)
                 return;
-            var type = TypeOf(state, record.Value) ?? throw new NotSupportedException(NoType);
+            var type = await TypeOfAsync(state, record.Value, cancellationToken).ConfigureAwait(false)
+                ?? throw new NotSupportedException(NoType);
             await DoubtKeysAsync(cancellationToken).ConfigureAwait(false);
             await CopyAsync(new(state, type), cancellationToken).ConfigureAwait(false);
         }
@@ -171,7 +173,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
             var isUnused = declared is null && await _rows.IsUnchangedAsync(state, record, cancellationToken).ConfigureAwait(false);
             if (isUnused && Declared.IsElsewhere(_provider, state))
                 continue;
-            if (TypeOf(state, record.Value) is { } type)
+            if (await TypeOfAsync(state, record.Value, cancellationToken).ConfigureAwait(false) is { } type)
                 states.Add(new(state, type, isUnused));
             else
                 pass.AddProblem(state.ToString(), NoType);
@@ -180,22 +182,24 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
         return states;
     }
 
-    private Type? TypeOf(StateId state, ReadOnlyMemory<byte> record) =>
-        Declared.TypeOf(_provider, state) ?? _named.GetValueOrDefault(state.Name) ?? TypeIn(GrainRecord.Decode(record));
+    private async ValueTask<Type?> TypeOfAsync(StateId state, ReadOnlyMemory<byte> record, CancellationToken cancellationToken) =>
+        Declared.TypeOf(_provider, state) ?? _named.GetValueOrDefault(state.Name)
+        ?? await TypeInAsync(GrainRecord.Decode(record), cancellationToken).ConfigureAwait(false);
 
     /// <summary>Orleans' JSON names the class of a state. Any type serves to clear a state.</summary>
-    private Type? TypeIn(GrainRecord record)
+    private async ValueTask<Type?> TypeInAsync(GrainRecord record, CancellationToken cancellationToken)
     {
         if (record.Kind != GrainRecordKind.State)
             return typeof(object);
+        if (!_values.IsOrleansJson)
+            return null;
         try
         {
-            return _serializer is JsonGrainStorageSerializer && _serializer.Deserialize<object>(new BinaryData(record.State))?.GetType() is { } type
-                && Type.GetTypeCode(type) == TypeCode.Object && type.Namespace != "Newtonsoft.Json.Linq"
-                    ? type
-                    : null;
+            var value = await _values.ReadAsync<object>(record.State, state: default, cancellationToken).ConfigureAwait(false);
+            var type = value?.GetType();
+            return Type.GetTypeCode(type) == TypeCode.Object && type?.Namespace != "Newtonsoft.Json.Linq" ? type : null;
         }
-        catch (Exception error) when (error is not OutOfMemoryException)
+        catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException or ReplicationUnavailableException))
         {
             // The class does not exist any more. The caller reports the state.
             return null;
@@ -247,7 +251,7 @@ internal sealed class StatesMoveOut(IServiceProvider services, StateMoves moves,
 
             throw new IOException($"The {state} has changed during each of {MaxCopies} attempts to copy it.");
 
-            ReadOnlyMemory<byte> Bytes(GrainState<T> read) => read.RecordExists ? move._serializer.Serialize(read.State).ToMemory() : default;
+            ReadOnlyMemory<byte> Bytes(GrainState<T> read) => read.RecordExists ? move._values.BytesOf(read.State) : default;
         }
 
         /// <remarks>A copy can run in a call of the grain. A fence would then invalidate the grain's etag.</remarks>

@@ -1,10 +1,9 @@
 using System.Runtime.ExceptionServices;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
-using Orleans.Replication.Groups.Values;
 using Orleans.Storage;
 
-namespace Orleans.Replication.Providers.Storage;
+namespace Orleans.Replication.Groups.Values;
 
 /// <summary>
 /// Orleans' JSON serializer follows an application's <see cref="JsonConvert.DefaultSettings"/>, but ignores them with

@@ -1,0 +1,156 @@
+using System.Diagnostics;
+using Microsoft.Extensions.DependencyInjection;
+using Newtonsoft.Json;
+using Orleans.Replication.Groups.Catalog;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.TypeNames;
+using Orleans.Runtime;
+using Orleans.Serialization;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Groups.Values;
+
+/// <summary>
+/// Writes and reads the application's values for one provider. It combines the serializer, renamed classes, recorded
+/// types and the checks of a write. So grains, indexes, the tool and migrations see the same value. Thread-safe.
+/// </summary>
+/// <remarks>
+/// A write throws an <see cref="ArgumentException"/> for a value that is nested too deeply, or that cannot be read
+/// again. The argument <c>kind</c> begins its message: "The state". The argument <c>state</c> is the grain and the name
+/// under which the members of a binary value are noted; default for none.
+/// </remarks>
+/// <param name="binary">See <see cref="ValueCodec"/>.</param>
+/// <param name="renamed">Null outside a silo. Then former names and recorded types are not used.</param>
+/// <param name="usesStreams">See <see cref="ValueCodec"/>.</param>
+internal sealed partial class ProviderValues(
+    IGrainStorageSerializer serializer, Serializer? binary, WriteChecks checks, RenamedTypes? renamed = null,
+    bool usesStreams = false)
+{
+    private readonly ValueCodec _codec = new(serializer, binary, usesStreams);
+
+    /// <summary>For a serializer that belongs to no provider of this process.</summary>
+    public ProviderValues(IGrainStorageSerializer serializer, RenamedTypes? renamed = null, bool usesStreams = false)
+        : this(serializer, binary: null, new(decodesAll: false, TimeProvider.System), renamed, usesStreams)
+    {
+    }
+
+    public Type SerializerType => serializer.GetType();
+
+    public bool IsOrleansBinary => serializer is OrleansGrainStorageSerializer;
+
+    public bool IsOrleansJson => serializer is JsonGrainStorageSerializer;
+
+    /// <summary>Returns the object of a provider that this silo has.</summary>
+    /// <param name="kind">The kind of provider (<see cref="DataNames"/>).</param>
+    public static ProviderValues Of(IServiceProvider services, string kind, string name) =>
+        services.GetRequiredKeyedService<ProviderValues>(DataNames.Of(kind, name));
+
+    /// <summary>Returns a copy that finds former names elsewhere. A rehearsal needs it, because it has no cluster.</summary>
+    public ProviderValues With(RenamedTypes other) => new(serializer, binary, checks, other, usesStreams);
+
+    /// <summary>Returns the bytes to store. Decodes them first, if that is due.</summary>
+    public ReadOnlyMemory<byte> Write<T>(T value, string kind, (GrainId Grain, string Name) state = default)
+    {
+        var written = _codec.Encode(value, kind);
+        if (IsCheckDue(value, written))
+            ReadBack(value, written, kind, ReadPurpose.CheckWrite);
+        return AddTypes<T>(written.Bytes, start: 0, state);
+    }
+
+    /// <summary>Returns the bytes to store, and the value that a reader gets from them.</summary>
+    public (ReadOnlyMemory<byte> Bytes, T? Read) WriteAndRead<T>(T value, string kind, (GrainId Grain, string Name) state)
+    {
+        var written = _codec.Encode(value, kind);
+        var bytes = AddTypes<T>(written.Bytes, start: 0, state);
+        return (bytes, ReadBack(value, written, kind, ReadPurpose.Use));
+    }
+
+    /// <summary>Like <see cref="Write"/>, for a provider that uses streams.</summary>
+    /// <param name="header">The result starts with these bytes.</param>
+    public async ValueTask<ReadOnlyMemory<byte>> WriteAsync<T>(
+        T value, string kind, ReadOnlyMemory<byte> header, (GrainId Grain, string Name) state,
+        CancellationToken cancellationToken)
+    {
+        var record = await _codec.EncodeAsync(value, kind, header, cancellationToken).ConfigureAwait(false);
+        if (IsCheckDue(value, record))
+        {
+            var written = record with { Bytes = record.Bytes[header.Length..] };
+            try
+            {
+                await _codec.DecodeAsync<T>(written.Bytes, ReadPurpose.CheckWrite, cancellationToken).ConfigureAwait(false);
+                checks.Pass(WriteChecks.ClassOf(value));
+            }
+            catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
+            {
+                Judge(value, written, kind, error);
+            }
+        }
+
+        return AddTypes<T>(record.Bytes, header.Length, state);
+    }
+
+    /// <summary>Only serializes a value, to measure or compare it. The bytes are not checked, so do not store them.</summary>
+    public ReadOnlyMemory<byte> BytesOf<T>(T value) => _codec.Serialize(value);
+
+    /// <summary>Reads a stored value as its grain does. For the exceptions, see <see cref="RenamedTypes.ReadAsync"/>.</summary>
+    public ValueTask<T?> ReadAsync<T>(
+        ReadOnlyMemory<byte> bytes, (GrainId Grain, string Name) state = default,
+        CancellationToken cancellationToken = default) =>
+        ReadWithAsync((one, stop) => _codec.DecodeAsync<T>(one, ReadPurpose.Use, stop), bytes, state, cancellationToken);
+
+    /// <summary>
+    /// Like <see cref="ReadAsync"/>, for the leader's thread. The result is incomplete only while a former name is looked
+    /// up. The streaming methods of an application's serializer could wait; those of Orleans' JSON do not.
+    /// </summary>
+    public ValueTask<T?> ReadAtOnceAsync<T>(ReadOnlyMemory<byte> bytes, (GrainId Grain, string Name) state = default) =>
+        IsOrleansJson ? ReadAsync<T>(bytes, state) : ReadWithoutStreamAsync<T>(bytes, state, CancellationToken.None);
+
+    private ValueTask<T?> ReadWithoutStreamAsync<T>(
+        ReadOnlyMemory<byte> bytes, (GrainId Grain, string Name) state, CancellationToken cancellationToken) =>
+        ReadWithAsync<T>((one, _) => new(_codec.Decode<T>(one, ReadPurpose.Use)), bytes, state, cancellationToken);
+
+    private ValueTask<T?> ReadWithAsync<T>(
+        RenamedTypes.Reader<T> decode, ReadOnlyMemory<byte> bytes, (GrainId Grain, string Name) state,
+        CancellationToken cancellationToken) =>
+        renamed is null
+            ? decode(bytes, cancellationToken)
+            : renamed.ReadAsync(IsOrleansBinary, bytes, decode, state, cancellationToken);
+
+    private ReadOnlyMemory<byte> AddTypes<T>(ReadOnlyMemory<byte> record, int start, (GrainId Grain, string Name) state) =>
+        IsOrleansBinary && renamed is not null ? renamed.Members.Append<T>(record, start, state) : record;
+
+    private bool IsCheckDue<T>(T value, WrittenValue written) =>
+        written.IsSuspect || checks.IsDue(WriteChecks.ClassOf(value));
+
+    private T? ReadBack<T>(T value, WrittenValue written, string kind, ReadPurpose purpose)
+    {
+        Debug.Assert(!usesStreams, "A write must be checked in the way in which its grain reads.");
+        try
+        {
+            var read = _codec.Decode<T>(written.Bytes, purpose);
+            checks.Pass(WriteChecks.ClassOf(value));
+            return read;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            Judge(value, written, kind, error);
+            return value;
+        }
+    }
+
+    /// <summary>
+    /// Refuses a value that the serializer could not decode. But an application may still write the former name of a class,
+    /// so that it can roll back. Only a provider's read finds that class, so such a value passes.
+    /// </summary>
+    private void Judge<T>(T value, WrittenValue written, string kind, Exception error)
+    {
+        if (error is JsonSerializationException && !written.IsSuspect && renamed?.HasFormerName(written.Bytes.Span) == true)
+        {
+            checks.Pass(WriteChecks.ClassOf(value));
+            return;
+        }
+
+        checks.Fail(WriteChecks.ClassOf(value));
+        throw UnreadableWrite.ToError($"{kind} ({WriteChecks.ClassOf(value)})", error);
+    }
+}

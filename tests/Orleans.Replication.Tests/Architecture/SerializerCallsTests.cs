@@ -1,0 +1,40 @@
+using Mono.Cecil;
+using Orleans.Replication.Groups.Values;
+using Orleans.Replication.Raft.Tests.Architecture;
+using Orleans.Storage;
+
+namespace Orleans.Replication.Tests.Architecture;
+
+/// <summary>
+/// Values go through <see cref="ProviderValues"/>. Another caller of the serializer would read without former names or
+/// JSON's corrections, and so differ from the grain.
+/// </summary>
+public sealed class SerializerCallsTests
+{
+    private static readonly string[] Serializers =
+    [
+        nameof(IGrainStorageSerializer), nameof(IGrainStorageStreamingSerializer), nameof(GrainStorageSerializerExtensions),
+        nameof(JsonGrainStorageSerializer), nameof(OrleansGrainStorageSerializer),
+    ];
+
+    [Fact]
+    public void Only_the_codec_calls_the_serializer_of_a_provider() =>
+        PackageLayers.AssertOnly(CallersOf(Serializers), nameof(ValueCodec), nameof(JsonDefaults));
+
+    [Fact]
+    public void Only_the_values_of_a_provider_call_the_codec() => PackageLayers.AssertOnly(
+        CallersOf(nameof(ValueCodec), nameof(JsonDefaults)), nameof(ProviderValues));
+
+    /// <summary>The other types that call a method of these, also from lambdas and state machines.</summary>
+    private static HashSet<string> CallersOf(params string[] types)
+    {
+        using var module = ModuleDefinition.ReadModule(typeof(ProviderValues).Assembly.Location);
+        var callers =
+            from method in module.GetTypes().SelectMany(type => type.Methods)
+            where method.HasBody
+            from called in method.Body.Instructions.Select(instruction => instruction.Operand).OfType<MethodReference>()
+            where called.Name != ".ctor" && types.Contains(called.DeclaringType.Name)
+            select method.DeclaringType.FullName.Split('/')[0].Split('.')[^1];
+        return [.. callers.Except(types)];
+    }
+}

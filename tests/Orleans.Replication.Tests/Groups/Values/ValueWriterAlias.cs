@@ -1,0 +1,2 @@
+// JsonContractsTests uses this name.
+global using ValueWriter = Orleans.Replication.Groups.Values.ProviderValues;
