@@ -25,11 +25,42 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
     public void LosesDefault(JsonMember member) => Log(
         member.Declared, "reads its initial value after 0, false or null was stored. Set that value when you create the state.");
 
-    public void KeepsInitialItems(JsonMember member) => Log(
-        member.Declared, "gets its initial items again at each read. Start it empty, and add them when you create the state.");
-
     public void CannotCreate(JsonMember member) => Log(
-        member.Declared, "is not read, because JSON cannot create its object. Give the class a [JsonConstructor] or a [JsonConverter].");
+        member.Declared,
+        "is not read, because JSON cannot create its object. Unless your code computes it again, the next save loses it. "
+        + "Store a list or an array, or give the class a [JsonConstructor] or a [JsonConverter].");
+
+    /// <param name="error">Null if the correction has changed other members.</param>
+    public void CannotCorrect(JsonMember member, Exception? error) => Log(
+        member.Declared,
+        "is not read as it was stored, and the next save keeps what was read. If it is computed, mark it [JsonIgnore]. "
+        + $"Otherwise, give it an automatic setter and no initial value. {error?.Message}".TrimEnd());
+
+    public void ShowsFilledList(JsonMember getter)
+    {
+        if (IsMovingOut)
+            Log(getter.Declared, "doubles its list after the migration out. Before you switch, mark it [JsonIgnore].");
+    }
+
+    public void NeedsDefaults(JsonMember member) =>
+        NeedsContracts(member, "DefaultValueHandling = DefaultValueHandling.Include, NullValueHandling = NullValueHandling.Include");
+
+    /// <summary>Finds what JSON does with the initial value of a member.</summary>
+    /// <param name="inner">The contract of that value, if it is filled member by member.</param>
+    public void ReviewInitial(JsonMember member, object? initial, JsonObjectContract? inner, bool isShared)
+    {
+        var isCollection = initial is not null && JsonProbe.IsFillable(initial);
+        var hasItems = isCollection && JsonProbe.HasItems(initial!);
+        var isReplaced = inner is null
+            ? isCollection && (isShared || (hasItems && JsonProbe.IsList(initial!)))
+            : isShared || JsonMember.Of(inner).Any(part => part.IsParameter && !part.Property.Writable);
+        if (member.Property.Writable && isReplaced)
+            NeedsContracts(member, "ObjectCreationHandling = ObjectCreationHandling.Replace");
+        else if (hasItems && !isShared)
+            Log(member.Declared, "gets its initial items again at each read. Start it empty, and add them when you create the state.");
+        else if (member is { Property.Writable: false, IsParameter: false } && (isReplaced || (inner is null && !isCollection)))
+            IsNotRead(member);
+    }
 
     /// <summary>Without a setter and without an [Id], the member is probably a constant.</summary>
     public void IsNotRead(JsonMember member)
@@ -52,7 +83,7 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
         var written = JsonMember.Of(contract).ToList();
         foreach (var member in written.Where(member => member.HoldsValue))
         {
-            if (member.HasPrivateSetter)
+            if (member is { HasPrivateSetter: true, IsParameter: false, Property.Writable: true })
                 NeedsContracts(member, "");
             if (member is { Property.Converter: null, Type.Name: "Stack`1" or "ConcurrentStack`1" or "ImmutableStack`1" })
                 Log(member.Declared, "is read in reverse order. Use a list.");
@@ -65,10 +96,7 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
             if (names.Contains(MemberNote.Plain(stored.Name)) || stored.IsDefined(typeof(JsonIgnoreAttribute)))
                 continue;
 
-            // JSON fills a private list through a getter that returns it.
-            var held = blank is null || JsonMember.UsesParameters(contract) ? null : (stored as FieldInfo)?.GetValue(blank);
-            if (held is null or string or Array or ValueType
-                || !written.Exists(getter => getter.Type.IsInstanceOfType(held) && ReferenceEquals(getter.ValueIn(blank), held)))
+            if (blank is null || stored is not FieldInfo list || !written.Exists(getter => Returns(getter, list, blank)))
                 Log(stored, "has an [Id], but is not stored. Give it [JsonProperty], or mark it [JsonIgnore].");
         }
     }
@@ -77,6 +105,14 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
     {
         if (_logged.TryAdd((resolver, "", null), true))
             LogOwnResolver(resolver);
+    }
+
+    /// <summary>JSON fills a private list through a getter that returns it. That getter may create it: <c>_lines ??= []</c>.</summary>
+    private static bool Returns(JsonMember getter, FieldInfo list, object blank)
+    {
+        var isLikely = list.GetValue(blank) is { } held ? getter.Type.IsInstanceOfType(held) : getter.Type.IsAssignableFrom(list.FieldType);
+        return isLikely && list.FieldType is { IsValueType: false, IsArray: false } && list.FieldType != typeof(string)
+            && getter.ValueIn(blank) is { } shown and not Array && ReferenceEquals(shown, list.GetValue(blank));
     }
 
     /// <param name="topic">A member gets one warning for each topic.</param>

@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Reflection;
 using Microsoft.Extensions.Options;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
@@ -10,30 +9,47 @@ using Orleans.Storage;
 namespace Orleans.Replication.Groups.Values;
 
 /// <summary>
-/// Makes Orleans' JSON settings keep the values that they would lose: those that <see cref="InitialValues"/> describes,
-/// and those of properties with an [Id] and a private setter. Other classes keep their bytes. Thread-safe.
+/// Makes Orleans' JSON settings keep the values that they would lose. Writes use the <see cref="WritingContracts"/>, and
+/// each read is a <see cref="JsonCorrection"/>. Thread-safe.
 /// </summary>
 /// <remarks>A resolver of the application decides the stored names. So it is never hidden, even if it is set later.</remarks>
-internal sealed class JsonContracts : DefaultContractResolver
+internal sealed class JsonContracts : IContractResolver
 {
     [ThreadStatic]
     private static bool _ignoresDefaults;
 
-    private readonly ConcurrentDictionary<Type, JsonContract> _contracts = [];
+    /// <summary>It has as many as there have been reads at the same time.</summary>
+    private readonly ConcurrentQueue<ReadingContracts> _idle = [];
+
+    private readonly SharedObjects _shared = new();
     private readonly JsonSerializerSettings _given;
-    private readonly InitialValues _initial;
+    private readonly JsonInternals _internals;
+    private readonly JsonAdvice _advice;
+    private readonly JsonProbe _probe;
+    private readonly WritingContracts _writing;
     private Tuple<Delegate, IContractResolver?>? _defaults;
 
-    private JsonContracts(JsonSerializerSettings given, JsonAdvice advice)
+    private JsonContracts(JsonSerializerSettings given, JsonInternals internals, JsonAdvice advice)
     {
-        var probe = new JsonProbe(given, base.ResolveContract);
-        (_given, _initial) = (given, new(given, probe, new(probe, advice), advice));
+        _given = given;
+        _internals = internals;
+        _advice = advice;
+        _probe = new(given);
+        _writing = new(_probe, new(_probe, _shared, advice), TakeOverReads);
     }
+
+    /// <summary>The application's handler of errors. A serializer does not show it.</summary>
+    public EventHandler<Newtonsoft.Json.Serialization.ErrorEventArgs>? ErrorHandler =>
+        (_ignoresDefaults ? null : JsonConvert.DefaultSettings?.Invoke()?.Error) + _given.Error;
+
+    public Func<IReferenceResolver?>? ReferenceProvider => _given.ReferenceResolverProvider;
+
+    private IContractResolver? Own => OwnOf(_given) ?? FindDefault();
 
     /// <summary>Returns a copy of Orleans' JSON serializer with these contracts. Returns any other one as it is.</summary>
     public static IGrainStorageSerializer AddTo(IGrainStorageSerializer serializer, InternalParts parts, JsonAdvice advice)
     {
-        if (StorageSerializers.FindJson(parts, serializer) is not { } given || Create(given, advice) is not { } contracts)
+        if (StorageSerializers.FindJson(parts, serializer) is not { } given || Create(given, parts, advice) is not { } contracts)
             return serializer;
 
         // The list is shared, because an application may add a converter after the start.
@@ -43,10 +59,10 @@ internal sealed class JsonContracts : DefaultContractResolver
     }
 
     /// <returns>Null if the settings have a resolver already.</returns>
-    public static JsonContracts? Create(JsonSerializerSettings given, JsonAdvice advice)
+    public static JsonContracts? Create(JsonSerializerSettings given, InternalParts parts, JsonAdvice advice)
     {
         if ((given.ContractResolver ?? JsonConvert.DefaultSettings?.Invoke()?.ContractResolver) is not { } own)
-            return new(given, advice);
+            return new(given, new(parts), advice);
         if (own is not JsonContracts && given.DefaultValueHandling == DefaultValueHandling.Ignore)
             advice.OwnResolver(own.GetType());
         return null;
@@ -70,49 +86,36 @@ internal sealed class JsonContracts : DefaultContractResolver
         }
     }
 
-    public override JsonContract ResolveContract(Type type) =>
-        (OwnOf(_given) ?? FindDefault())?.ResolveContract(type)
-        ?? _contracts.GetOrAdd(type, static (type, self) => self.Prepare(type), this);
-
-    protected override JsonProperty CreateProperty(MemberInfo member, MemberSerialization memberSerialization)
+    /// <summary>Reads a record as a serializer with these settings does, but without a copy of its text.</summary>
+    /// <returns>False if the caller must use that serializer.</returns>
+    public static bool TryRead<T>(JsonSerializerSettings? settings, ReadOnlyMemory<byte> bytes, out T? value)
     {
-        var property = base.CreateProperty(member, memberSerialization);
-        if (!JsonMember.IsOfApplication(member.DeclaringType!))
-            return property;
-        property.Writable |= member is PropertyInfo { SetMethod: not null } && member.IsDefined(typeof(IdAttribute));
-        if (property.PropertyType is ({ IsValueType: false } or { IsGenericType: true }) and var type && type != typeof(string))
+        value = default;
+        if (settings?.ContractResolver is not JsonContracts { Own: null } contracts || bytes.Span is not [(byte)'{', .., (byte)'}'])
+            return false;
+        using var record = new JsonRecord(bytes, typeof(T), () =>
         {
-            var isWanted = property.ShouldSerialize;
-            property.ShouldSerialize = owner => JsonWatch.MayGoDeeper() && isWanted?.Invoke(owner) != false;
+            var serializer = JsonSerializer.CreateDefault(settings);
+            serializer.CheckAdditionalContent = true;
+            return serializer;
+        });
+        value = (T?)contracts.Read(record).Value;
+        return true;
+    }
+
+    public JsonContract ResolveContract(Type type) => (Own ?? _writing).ResolveContract(type);
+
+    public JsonReading Read(JsonRecord record)
+    {
+        var contracts = _idle.TryDequeue(out var idle) ? idle : new(_probe, _shared, _advice, _writing);
+        try
+        {
+            return new JsonCorrection(record, contracts, _probe, _advice).Read();
         }
-
-        return property;
-    }
-
-    /// <summary>The compiler's classes for collection expressions cannot be read, unless their member is skipped.</summary>
-    protected override JsonArrayContract CreateArrayContract(Type objectType)
-    {
-        var contract = base.CreateArrayContract(objectType);
-        if (objectType.Name.StartsWith("<>z__", StringComparison.Ordinal))
-            contract.OnSerializingCallbacks.Add(static (_, _) => JsonWatch.Suspect());
-        return contract;
-    }
-
-    /// <summary>A dictionary without an empty constructor, such as an immutable one, cannot be read with an <c>$id</c>.</summary>
-    protected override JsonDictionaryContract CreateDictionaryContract(Type objectType)
-    {
-        var contract = base.CreateDictionaryContract(objectType);
-        if (contract.DefaultCreator is null)
-            contract.OnSerializingCallbacks.Add(static (_, _) => JsonWatch.Suspect());
-        return contract;
-    }
-
-    /// <summary>A reader can take these keys for its own metadata.</summary>
-    protected override string ResolveDictionaryKey(string dictionaryKey)
-    {
-        if (dictionaryKey is "$id" or "$ref" or "$type" or "$values")
-            JsonWatch.Suspect();
-        return dictionaryKey;
+        finally
+        {
+            _idle.Enqueue(contracts);
+        }
     }
 
     private IContractResolver? FindDefault()
@@ -124,9 +127,16 @@ internal sealed class JsonContracts : DefaultContractResolver
         return known.Item2;
     }
 
-    private JsonContract Prepare(Type type)
+    private void TakeOverReads(JsonContract contract)
     {
-        _initial.Mark(type);
-        return base.ResolveContract(type);
+        // Our own converters only prepare the serializer for the value inside.
+        if (contract is not JsonContainerContract { InternalConverter: null }
+            || contract.Converter?.GetType().Assembly == typeof(JsonContracts).Assembly)
+            return;
+        var own = contract.Converter ?? _given.Converters.FirstOrDefault(one => one.CanConvert(contract.UnderlyingType));
+        if (own is null)
+            _internals.SetLastConverter(contract, new RecordConverter(this, _shared, _internals, own: null));
+        else if (JsonMember.IsOfApplication(own.GetType()))
+            contract.Converter = new RecordConverter(this, _shared, _internals, own);
     }
 }

@@ -116,7 +116,7 @@ internal static class JsonDefaults
             serializer.Converters.Insert(0, doubts);
             serializer.Error += (_, _) => doubts.HasAny = true;
             whole.Value = serializer.Deserialize(reader, objectType.GenericTypeArguments[0]);
-            whole.IsCertain = !doubts.HasAny;
+            whole.IsCertain = !doubts.HasAny && serializer.ContractResolver is not JsonContracts { ErrorHandler: not null };
             return whole;
         }
 

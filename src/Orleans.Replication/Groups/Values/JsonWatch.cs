@@ -20,6 +20,25 @@ internal static class JsonWatch
 
     private enum Finding { NotWatched, Nothing, Suspect, Cut }
 
+    /// <summary>True while a value is decoded before it is stored.</summary>
+    [field: ThreadStatic]
+    public static bool IsChecking { get; private set; }
+
+    /// <summary>Decodes a value that can still be refused. This also fails if a setter refuses a stored default.</summary>
+    public static T Check<T>(Func<T> read)
+    {
+        var outer = IsChecking;
+        IsChecking = true;
+        try
+        {
+            return read();
+        }
+        finally
+        {
+            IsChecking = outer;
+        }
+    }
+
     /// <summary>Calls a serializer.</summary>
     /// <exception cref="ArgumentException">The value is too deep for the stack.</exception>
     public static (TResult Result, bool IsSuspect) Run<TCall, TResult>(string kind, TCall call, Func<TCall, TResult> serialize)

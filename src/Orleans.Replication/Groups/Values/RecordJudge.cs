@@ -1,0 +1,265 @@
+using System.Collections;
+using System.Globalization;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+using System.Text.Json;
+using Newtonsoft.Json;
+using Newtonsoft.Json.Serialization;
+
+namespace Orleans.Replication.Groups.Values;
+
+/// <summary>Why a member may need its other way of reading. The strongest reason comes first.</summary>
+internal enum Evidence
+{
+    /// <summary>Its stored value was skipped, and it has another one.</summary>
+    Skipped,
+
+    /// <summary>It was read, and has another value, such as a list with twice its items.</summary>
+    Differs,
+
+    /// <summary>A part of its initial object has another value.</summary>
+    PartDiffers,
+
+    /// <summary>It could not be compared.</summary>
+    Unknown,
+}
+
+/// <summary>Bytes of a record that a reading does not show.</summary>
+/// <param name="Absent">A member of the object at <paramref name="Start"/> that has a value, but none in the record.</param>
+internal readonly record struct Difference(int Start, int End, MemberSwitch? Absent);
+
+/// <summary>Walks a record beside the object that was read from it, and finds the switches that are to blame.</summary>
+/// <param name="comparesAll">False to compare only what a switch could change.</param>
+internal sealed class RecordJudge(
+    JsonRecord record, JsonReading reading, ReadingContracts contracts, JsonProbe probe, bool comparesAll)
+{
+    private readonly Dictionary<string, object> _read = [];
+    private readonly Dictionary<string, (object? Value, Blame Blame)> _first = [];
+    private readonly Dictionary<Type, int> _compared = [];
+
+    /// <summary>In the order of the record.</summary>
+    public List<Difference> Differences { get; } = [];
+
+    public Dictionary<MemberSwitch, Evidence> Blamed { get; } = [];
+
+    /// <summary>The members that differ, and whose stored object JSON cannot create. They look derived.</summary>
+    public HashSet<MemberSwitch> NeverCreated { get; } = [];
+
+    public RecordJudge Compare()
+    {
+        foreach (var (id, value) in reading.Ids)
+            _read[id] = value;
+        if (record.Parse() is { } root)
+            Walk(root, reading.Value, converter: null, default);
+        foreach (var member in reading.Met)
+        {
+            var owner = member.Member.Owner.CreatedType;
+            if (member.CanSet && _compared.GetValueOrDefault(owner) < reading.Counts.GetValueOrDefault(owner))
+                Blamed.TryAdd(member, Evidence.Unknown);
+        }
+
+        Differences.Sort(static (one, other) => one.Start - other.Start);
+        return this;
+    }
+
+    private static bool HasParts(JsonElement stored) => stored.ValueKind is JsonValueKind.Object or JsonValueKind.Array;
+
+    private static string? TextOf(JsonElement stored, ReadOnlySpan<byte> name) =>
+        stored.ValueKind == JsonValueKind.Object && stored.TryGetProperty(name, out var text)
+        && text.ValueKind == JsonValueKind.String
+            ? text.GetString()
+            : null;
+
+    private void Walk(JsonElement stored, object? value, JsonConverter? converter, Blame blame)
+    {
+        try
+        {
+            if (RuntimeHelpers.TryEnsureSufficientExecutionStack() && Agrees(stored, value, converter, blame))
+                return;
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // What cannot be compared differs.
+        }
+
+        Add(stored, blame);
+    }
+
+    private bool Agrees(JsonElement stored, object? value, JsonConverter? converter, Blame blame)
+    {
+        if (TextOf(stored, "$ref"u8) is { } reference)
+            return ReferenceAgrees(stored, reference, value);
+        if (TextOf(stored, "$id"u8) is { } id)
+        {
+            // A set or a callback can change the order of objects. Their ids still pair them with the record.
+            if (blame.Member is null && _read.TryGetValue(id, out var read) && !reading.IsShared(read) && read != value)
+            {
+                Add(stored, blame, onlyStart: true);
+                value = read;
+            }
+
+            _first[id] = (value, blame);
+        }
+
+        var contract = value is null || converter is { CanWrite: true } || !HasParts(stored) ? null : record.FindWalked(value.GetType());
+        switch (contract)
+        {
+            case JsonObjectContract when !HasOtherClass(stored, value!, blame):
+                WalkMembers(stored, value!, blame);
+                return true;
+            case JsonDictionaryContract when value is IDictionary map:
+                WalkEntries(stored, map, blame);
+                return true;
+            case JsonArrayContract:
+                WalkItems(stored, (IEnumerable)value!, blame);
+                return true;
+            default:
+                SearchParts(stored, blame);
+                return !Matters(blame) || (value is null ? stored.ValueKind == JsonValueKind.Null : record.Shows(stored, value, converter));
+        }
+    }
+
+    private bool Matters(Blame blame) => comparesAll || blame.Member is not null;
+
+    private bool HasOtherClass(JsonElement stored, object value, Blame blame) =>
+        Matters(blame) && TextOf(stored, "$type"u8) is { } name
+        && !name.StartsWith($"{value.GetType().FullName},", StringComparison.Ordinal) && probe.FindType(name) != value.GetType();
+
+    private bool ReferenceAgrees(JsonElement stored, string id, object? value)
+    {
+        if (!_first.TryGetValue(id, out var first))
+            return value is not null;
+        if (value is not null && (value == first.Value || (first.Value is null && !_read.ContainsKey(id))))
+            return true;
+
+        // Other members need the object, so the member with its first place does not look derived.
+        Add(stored, value is null ? first.Blame with { Stored = default } : first.Blame);
+        return false;
+    }
+
+    private void WalkMembers(JsonElement stored, object owner, Blame outer)
+    {
+        CollectionsMarshal.GetValueRefOrAddDefault(_compared, owner.GetType(), out _)++;
+        if (!outer.IsSkipped)
+            outer = reading.IsInitial(owner) ? outer with { Evidence = Evidence.PartDiffers } : default;
+        var members = contracts.SwitchesOf(owner.GetType())!;
+        var absent = Matters(outer) ? members.Where(member => member.HoldsValue).ToList() : null;
+        var properties = ((JsonObjectContract)contracts.ResolveContract(owner.GetType())).Properties;
+        foreach (var part in stored.EnumerateObject())
+        {
+            var member = Find(members, properties.GetClosestMatchProperty(part.Name));
+            if (member is null)
+                continue;
+            absent?.Remove(member);
+            WalkMember(part.Value, owner, member, outer);
+        }
+
+        // An absent member is a default that was left out, or it is new. Only a new object can show the former.
+        foreach (var member in absent?.Where(member => !member.Has(owner, member.Omitted)) ?? [])
+            Add(stored, outer, onlyStart: true, member);
+
+        static MemberSwitch? Find(MemberSwitch[] members, Newtonsoft.Json.Serialization.JsonProperty? property) =>
+            property is null ? null : Array.Find(members, member => member.Member.Property == property);
+    }
+
+    private void WalkMember(JsonElement stored, object owner, MemberSwitch member, Blame outer)
+    {
+        var isMet = !outer.IsSkipped && reading.Met.Contains(member);
+        if (!HasParts(stored) && !(member.HoldsValue && (isMet || Matters(outer))))
+            return;
+
+        // A getter that only computes may use the clock, or cache its result too early.
+        if (!member.HoldsValue && !isMet && !reading.FillingGetters.Contains(member) && !(outer.IsSkipped && member.HasOwnField))
+        {
+            Search(stored, outer.IsSkipped ? outer : new(member, Evidence.Skipped, stored));
+            return;
+        }
+
+        var value = member.ValueIn(owner);
+        var isFilled = value is not null && (reading.IsInitial(value) || reading.Filled.ContainsKey(value));
+        var isSkipped = (member.IsPrivate && !isFilled) || (value is not null && reading.IsShared(value));
+        Walk(stored, value, member.Converter, isMet ? new(member, isSkipped ? Evidence.Skipped : Evidence.Differs, stored) : outer);
+    }
+
+    private void WalkItems(JsonElement stored, IEnumerable collection, Blame blame)
+    {
+        var list = stored.ValueKind == JsonValueKind.Object ? stored.GetProperty("$values"u8) : stored;
+        var count = list.GetArrayLength();
+        var items = collection.Cast<object?>().Take(count + 1).ToList();
+        if (items.Count != count)
+        {
+            Add(stored, blame);
+            SearchParts(list, blame);
+            return;
+        }
+
+        var inner = BlameOfItems(collection, blame);
+        foreach (var (part, item) in list.EnumerateArray().Zip(items))
+            Walk(part, item, converter: null, inner);
+    }
+
+    private void WalkEntries(JsonElement stored, IDictionary map, Blame blame)
+    {
+        var entries = stored.EnumerateObject().Where(entry => entry.Name is not ("$id" or "$type")).ToList();
+        if (entries.Count != map.Count)
+            Add(stored, blame, onlyStart: !blame.IsSkipped);
+        var keys = map.Keys.Cast<object>().ToList();
+        var byName = keys.ToLookup(key => Convert.ToString(key, CultureInfo.InvariantCulture));
+        var inner = BlameOfItems(map, blame);
+        foreach (var (index, entry) in entries.Index())
+        {
+            // A key such as a date has another text in JSON. Its place can pair it, but cannot show that it is the same.
+            var key = byName[entry.Name].FirstOrDefault();
+            if (key is null && !inner.IsSkipped && entries.Count == keys.Count)
+                key = keys[index];
+            Walk(entry.Value, key is null ? null : map[key], converter: null, inner);
+        }
+    }
+
+    /// <summary>JSON has created all items of a collection that was empty. Its member cannot make them better.</summary>
+    private Blame BlameOfItems(object collection, Blame blame) =>
+        !blame.IsSkipped && reading.Filled.GetValueOrDefault(collection, true) ? default : blame;
+
+    /// <summary>Finds the objects in a part of the record that has no counterpart. Other members may refer to them.</summary>
+    private void Search(JsonElement stored, Blame blame)
+    {
+        var id = TextOf(stored, "$id"u8);
+        if (id is not null && _read.TryGetValue(id, out var read))
+        {
+            Walk(stored, read, converter: null, reading.IsShared(read) ? blame : default);
+            return;
+        }
+
+        if (id is not null)
+            _first[id] = (null, blame);
+        SearchParts(stored, blame);
+    }
+
+    private void SearchParts(JsonElement stored, Blame blame)
+    {
+        if (!HasParts(stored) || !RuntimeHelpers.TryEnsureSufficientExecutionStack())
+            return;
+        var isList = stored.ValueKind == JsonValueKind.Array;
+        foreach (var part in isList ? stored.EnumerateArray() : stored.EnumerateObject().Select(member => member.Value))
+            Search(part, blame);
+    }
+
+    /// <param name="onlyStart">True if the parts are compared too, so that this difference must not cover theirs.</param>
+    private void Add(JsonElement stored, Blame blame, bool onlyStart = false, MemberSwitch? absent = null)
+    {
+        var (start, end) = record.RangeOf(stored);
+        Differences.Add(new(start, onlyStart ? start + 1 : end, absent));
+        if (blame.Member is not { } member || Blamed.GetValueOrDefault(member, Evidence.Unknown) <= blame.Evidence)
+            return;
+        if (TextOf(blame.Stored, "$type"u8) is { } name && member.Converter is null && probe.IsNeverCreated(name))
+            NeverCreated.Add(member);
+        else
+            Blamed[member] = blame.Evidence;
+    }
+
+    /// <summary>The switch that could change a part of the record, if any, and the stored value of its member.</summary>
+    private readonly record struct Blame(MemberSwitch? Member, Evidence Evidence, JsonElement Stored)
+    {
+        public bool IsSkipped => Member is not null && Evidence == Evidence.Skipped;
+    }
+}
