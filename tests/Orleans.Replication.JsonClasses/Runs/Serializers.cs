@@ -1,0 +1,46 @@
+using System.Reflection;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Options;
+using Newtonsoft.Json;
+using Orleans.Serialization;
+using Orleans.Serialization.Configuration;
+using Orleans.Storage;
+
+namespace Orleans.Replication.JsonClasses.Runs;
+
+/// <summary>Plain is Orleans' own serializer, as in release 0.4.0. Frozen is that of release 0.5.0.</summary>
+internal enum Build { Plain, Frozen, Current }
+
+/// <summary>Takes serializers from a silo that never starts, so they have Orleans' real settings.</summary>
+internal static class Serializers
+{
+    public static IGrainStorageSerializer Create(Build build, Assembly classes)
+    {
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        builder.UseOrleans(silo =>
+        {
+            silo.UseLocalhostClustering();
+            if (build == Build.Current)
+                CurrentSerializer.AddTo(silo);
+        });
+
+        // Orleans' source generator would register the types of an application.
+        builder.Services.Configure<TypeManifestOptions>(manifest =>
+            manifest.AllowedTypes.UnionWith(classes.GetExportedTypes().Select(type => type.FullName!)));
+        var services = builder.Build().Services;
+        return build switch
+        {
+            Build.Plain => services.GetRequiredService<IGrainStorageSerializer>(),
+            Build.Frozen => CreateFrozen(services),
+            _ => CurrentSerializer.From(services),
+        };
+    }
+
+    private static JsonGrainStorageSerializer CreateFrozen(IServiceProvider services)
+    {
+        var given = services.GetRequiredService<IOptions<OrleansJsonSerializerOptions>>().Value.JsonSerializerSettings;
+        var settings = new JsonSerializerSettings(given) { ContractResolver = Frozen.JsonContracts.Create(given, new()) };
+        return new(new(Options.Create(new OrleansJsonSerializerOptions { JsonSerializerSettings = settings })));
+    }
+}
