@@ -23,7 +23,7 @@ internal sealed record Member(Kind Kind, int Position, Setter Setter, string Cha
 /// <summary>The choices that make one class. They depend only on the seed and on the number of the class.</summary>
 internal sealed record StateClass(int Number, Member[] Members, Constructor Constructor, Nesting Nesting, Edit Edit)
 {
-    private static readonly Kind[] Kinds =
+    public static readonly Kind[] Kinds =
         [.. ValueKinds.All, .. CollectionKinds.All, .. ObjectKinds.All, .. DerivedKinds.All];
 
     /// <summary>A setter that is listed more often is chosen more often.</summary>
@@ -33,6 +33,9 @@ internal sealed record StateClass(int Number, Member[] Members, Constructor Cons
         Setter.Field, Setter.Code, Setter.PrivateCode, Setter.StoredField,
     ];
 
+    /// <summary>False if the application has turned off the <c>$id</c> of Orleans' JSON settings.</summary>
+    public bool HasIds { get; init; } = true;
+
     public static StateClass[] Generate(int seed, int count)
     {
         var random = new Random(seed);
@@ -41,10 +44,12 @@ internal sealed record StateClass(int Number, Member[] Members, Constructor Cons
 
     private static StateClass Generate(Random random, int number)
     {
+        if (number < KnownFaults.All.Length)
+            return KnownFaults.All[number] with { Number = number };
         var constructor = Vary<Constructor>(random, percent: 60);
         var nesting = Vary<Nesting>(random, percent: 55);
         var edit = Vary<Edit>(random, percent: 25);
-        var members = new Member[Pick(random, [1, 1, 2, 2, 2, 3, 3, 4])];
+        var members = new Member[Pick(random, [1, 1, 1, 2, 2, 2, 3, 4])];
 
         // One member takes the kinds in turn, so that a small set has all of them.
         var inTurn = random.Next(members.Length);
@@ -60,7 +65,7 @@ internal sealed record StateClass(int Number, Member[] Members, Constructor Cons
         // The constructor of a positional record has no body.
         if (constructor == Constructor.Record && members.Any(member => member.Kind.OnCreated != ""))
             constructor = Constructor.Parameters;
-        return new(number, members, constructor, nesting, edit);
+        return new(number, members, constructor, nesting, edit) { HasIds = random.Next(10) > 0 };
     }
 
     private static Member GenerateMember(Random random, Kind kind, int position, Constructor constructor)

@@ -15,7 +15,7 @@ internal enum Build { Plain, Frozen, Current }
 /// <summary>Takes serializers from a silo that never starts, so they have Orleans' real settings.</summary>
 internal static class Serializers
 {
-    public static IGrainStorageSerializer Create(Build build, Assembly classes)
+    public static IGrainStorageSerializer Create(Build build, Assembly classes, bool hasIds)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         builder.UseOrleans(silo =>
@@ -24,6 +24,12 @@ internal static class Serializers
             if (build == Build.Current)
                 CurrentSerializer.AddTo(silo);
         });
+
+        if (!hasIds)
+        {
+            builder.Services.Configure<OrleansJsonSerializerOptions>(json =>
+                json.JsonSerializerSettings.PreserveReferencesHandling = PreserveReferencesHandling.None);
+        }
 
         // Orleans' source generator would register the types of an application.
         builder.Services.Configure<TypeManifestOptions>(manifest =>

@@ -20,10 +20,13 @@ internal sealed class Worker(Assembly library, IGrainStorageSerializer serialize
     public static void Run(Workspace workspace, Job job)
     {
         var library = Assembly.LoadFrom(workspace.Library);
-        var worker = new Worker(library, Serializers.Create(job.Reader ?? job.Writer, library));
+        var build = job.Reader ?? job.Writer;
+        var usual = new Worker(library, Serializers.Create(build, library, hasIds: true));
+        var withoutIds = new Worker(library, Serializers.Create(build, library, hasIds: false));
         var written = job.Reader is null ? null : workspace.Load(new(job.Writer));
         foreach (var (index, state) in workspace.Classes.Index())
         {
+            var worker = state.HasIds ? usual : withoutIds;
             var outcome = written is null ? worker.Write(state) : worker.Read(state, written[index].Record);
             Console.WriteLine(JsonSerializer.Serialize(outcome));
         }

@@ -31,7 +31,7 @@ internal static class Report
     public static void Show(Trial trial)
     {
         Console.WriteLine(new ClassSource(trial.Class));
-        Console.WriteLine($"\nEdit of the records: {trial.Class.Edit}");
+        Console.WriteLine($"\nEdit of the records: {trial.Class.Edit}. Settings with $id: {trial.Class.HasIds}.");
         Console.WriteLine($"Expected: {string.Join(" | ", trial.WrittenBy(Build.Plain).Seen)}");
         foreach (var pairs in Job.Reads.GroupBy(pair => pair.Writer))
         {
@@ -55,10 +55,12 @@ internal static class Report
         PrintCounts("nestings", failures.Select(failure => failure.Trial.Class.Nesting));
         PrintCounts("edits", failures.Select(failure => failure.Trial.Class.Edit));
 
-        // An exception names no member. So a class is listed under the most frequent kind among its suspects.
+        // An exception names no member. So the classes with the fewest suspects name the groups.
         while (failures.Count > 0)
         {
-            var kind = failures.SelectMany(Suspects).CountBy(member => member.Kind.Name).MaxBy(same => same.Value).Key;
+            var fewest = failures.Min(failure => Suspects(failure).Length);
+            var suspects = failures.Where(failure => Suspects(failure).Length == fewest).SelectMany(Suspects);
+            var kind = suspects.CountBy(member => member.Kind.Name).MaxBy(same => same.Value).Key;
             var group = failures.FindAll(failure => Suspects(failure).Any(member => member.Kind.Name == kind));
             PrintGroup(kind, group);
             failures.RemoveAll(group.Contains);
