@@ -1,5 +1,5 @@
-using System.Diagnostics;
 using Orleans.Replication.Groups.States;
+using Orleans.Replication.Raft.Runtime;
 
 namespace Orleans.Replication.Groups.Values;
 
@@ -41,7 +41,7 @@ internal sealed partial class ProviderValues
     {
         if (!withoutDefaults)
             return BytesOf(await ReadWithoutStreamAsync<T>(json, state: default, cancellationToken).ConfigureAwait(false));
-        Debug.Assert(IsOrleansJson && usesStreams, "Only grain storage with Orleans' JSON has a second form.");
+        Invariant.Holds(IsOrleansJson && usesStreams, "Only grain storage with Orleans' JSON has a second form.");
         var value = await ReadWithAsync(_codec.DecodeWithoutDefaultsAsync<T>, json, state: default, cancellationToken)
             .ConfigureAwait(false);
         var written = await _codec.EncodeWithoutDefaultsAsync(value, ToolKind, cancellationToken).ConfigureAwait(false);

@@ -1,9 +1,9 @@
-using System.Diagnostics;
 using Microsoft.Extensions.DependencyInjection;
 using Newtonsoft.Json;
 using Orleans.Replication.Groups.Catalog;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.TypeNames;
+using Orleans.Replication.Raft.Runtime;
 using Orleans.Runtime;
 using Orleans.Serialization;
 using Orleans.Storage;
@@ -124,7 +124,7 @@ internal sealed partial class ProviderValues(
 
     private T? ReadBack<T>(T value, WrittenValue written, string kind, ReadPurpose purpose)
     {
-        Debug.Assert(!usesStreams, "A write must be checked in the way in which its grain reads.");
+        Invariant.Holds(!usesStreams, "A write must be checked in the way in which its grain reads.");
         try
         {
             var read = _codec.Decode<T>(written.Bytes, purpose);
