@@ -2,7 +2,8 @@ namespace Orleans.Replication;
 
 /// <summary>
 /// Stores snapshots of a journaled grain's view, so that an activation replays only the events after the last one. Put it on
-/// the class of the view. Orleans' serializer must write all of its data. The events are kept.
+/// the class of the view. The events are kept. All data needs an <c>[Id]</c>, and a cache needs <c>[NonSerialized]</c>:
+/// a view that would lose the value of another field is not stored.
 /// </summary>
 /// <param name="version">
 /// Raise it whenever the same events would give another view, for example after a correction of an <c>Apply</c> method. A

@@ -19,7 +19,7 @@ namespace Orleans.Replication.Providers.Journals;
 /// <summary>A named log-consistency provider. Creates the log views of journaled grains.</summary>
 internal sealed class RaftLogConsistencyProvider(
     string name, ProviderValues values, Func<GrainId, IGroupClient> group, int maxCommandBytes, RenamedTypes renamed,
-    Serializer views, DataRoutes routes, IOldRowGuard? oldRows)
+    Serializer views, ViewWarnings warnings, DataRoutes routes, IOldRowGuard? oldRows)
     : ILogViewAdaptorFactory
 {
     /// <summary>Creates the provider with a name.</summary>
@@ -33,6 +33,7 @@ internal sealed class RaftLogConsistencyProvider(
             services.GetRequiredService<IOptions<RaftReplicationOptions>>().Value.MaxCommandBytes,
             services.GetRequiredService<RenamedTypes>(),
             services.GetRequiredService<Serializer>(),
+            new(services.GetRequiredService<ILoggerFactory>().CreateLogger(LogCategories.JournalProtocolServices)),
             services.GetRequiredService<DataRoutes>(),
             services.GetService<IOldRowGuard>());
     }
@@ -64,7 +65,7 @@ internal sealed class RaftLogConsistencyProvider(
                 ? null
                 : new(
                     settings, journal, views.GetSerializer<TLogView>(), renamed.Members,
-                    () => routes.View.Catalog.Version > 0, services),
+                    () => routes.View.Catalog.Version > 0, warnings, services),
         };
     }
 }

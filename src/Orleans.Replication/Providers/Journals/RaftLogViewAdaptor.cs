@@ -303,17 +303,36 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     /// <returns>True when the first new event belongs to <paramref name="batch"/>: an earlier attempt appended the batch, but its answer was lost.</returns>
     private async Task<bool> FollowAsync(Guid? batch)
     {
-        var noticed = _noticed;
-
         // A snapshot could contain the batch, which must be found among the events.
         var snapshot = _position.Count == 0 && batch is null && Snapshots is not null ? await Snapshots.ReadAsync().ConfigureAwait(true) : null;
+        if (snapshot is { IsDoubtful: true })
+        {
+            try
+            {
+                return await FollowFromAsync(snapshot: null, batch).ConfigureAwait(true);
+            }
+            catch (UnreadableRecordException error) when (_position.Count < snapshot.Position.Count)
+            {
+                // An application may have removed the classes of events that its stored views contain.
+                Snapshots!.UseDoubtful(error);
+            }
+        }
+
+        return await FollowFromAsync(snapshot, batch).ConfigureAwait(true);
+    }
+
+    /// <inheritdoc cref="FollowAsync"/>
+    private async Task<bool> FollowFromAsync(ViewSnapshot<TView>? snapshot, Guid? batch)
+    {
+        var noticed = _noticed;
         using var reading = await journal.OpenAsync(snapshot?.Position ?? _position).ConfigureAwait(true);
         if (reading.Position.Count == 0 && RequireNew is not null)
             await RequireNew().ConfigureAwait(true);
         RequireNew = null;
         if (snapshot is not null && !reading.Restarted)
         {
-            (_view, _position) = snapshot.Value;
+            _view = snapshot.View;
+            _position = snapshot.Position;
         }
         else if (reading.Restarted)
         {

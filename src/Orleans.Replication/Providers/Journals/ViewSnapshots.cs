@@ -7,6 +7,11 @@ using Orleans.Serialization;
 
 namespace Orleans.Replication.Providers.Journals;
 
+/// <summary>A stored view.</summary>
+/// <param name="Position">Has no version.</param>
+/// <param name="IsDoubtful">True if it has <see cref="OmittedFields"/>, and was stored without comparing them.</param>
+internal sealed record ViewSnapshot<TView>(TView View, JournalPosition Position, bool IsDoubtful);
+
 /// <summary>
 /// Reads and writes the snapshot of one activation's view (<see cref="StoredViewAttribute"/>). A snapshot only saves time, so a
 /// failure is logged, and the events are used. Runs on the activation's scheduler.
@@ -15,10 +20,12 @@ namespace Orleans.Replication.Providers.Journals;
 [SuppressMessage("Design", "CA1031", Justification = "The serializer runs application code, and no failure may reach the grain.")]
 internal sealed class ViewSnapshots<TView>(
     StoredViewAttribute settings, Journal journal, Serializer<TView> serializer, RecordedTypes members, Func<bool> mayWrite,
-    ILogConsistencyProtocolServices services)
+    ViewWarnings warnings, ILogConsistencyProtocolServices services)
+    where TView : class
 {
     private JournalPosition _stored;
     private long _every = settings.Every;
+    private bool _usesDoubtful;
     private Task _writing = Task.CompletedTask;
 
     /// <summary>The attribute of the view; null if it has none.</summary>
@@ -27,22 +34,32 @@ internal sealed class ViewSnapshots<TView>(
     /// <summary>Names the code that has built a view.</summary>
     private string Builder => $"{typeof(TView)} {settings.Version}";
 
+    /// <summary>
+    /// Marks a view whose <see cref="OmittedFields"/> were compared. Releases up to 0.5.0 take it for other code, and replay
+    /// the events. So a view without such fields is not marked.
+    /// </summary>
+    private string CheckedBuilder => $"{Builder} checked";
+
     /// <summary>The key under which the members of the view are noted.</summary>
     private byte[] Noted => RecordedTypes.KeyOf((services.GrainId, "(view)"));
 
-    /// <summary>Returns the snapshot, and its position without a version; null if there is no usable one.</summary>
+    /// <summary>Returns the snapshot; null if there is no usable one.</summary>
     /// <exception cref="ReplicationException">The group did not answer.</exception>
-    public async Task<(TView View, JournalPosition Position)?> ReadAsync()
+    public async Task<ViewSnapshot<TView>?> ReadAsync()
     {
         var record = await journal.ReadViewAsync().ConfigureAwait(true);
         try
         {
             var view = record is null ? default : JournalView.Decode(record.Value);
-            if (view.Builder != Builder)
+            if (view.Builder != Builder && view.Builder != CheckedBuilder)
                 return null;
-            var value = serializer.Deserialize(view.Bytes) ?? throw new InvalidDataException("The view is null.");
+            var value = Decode(view.Bytes);
             members.Check(typeof(TView), new(view.Bytes), Noted);
-            return (value, _stored = new(view.Incarnation, view.Count, Version: 0));
+            var position = new JournalPosition(view.Incarnation, view.Count, Version: 0);
+            var isDoubtful = view.Builder == Builder && OmittedFields.AreIn(value, Nesting.Measure(view.Bytes.Span).NamesTypes);
+            if (!isDoubtful)
+                _stored = position;
+            return new(value, position, isDoubtful);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {
@@ -51,13 +68,23 @@ internal sealed class ViewSnapshots<TView>(
         }
     }
 
+    /// <summary>Reports that the view comes from a doubtful snapshot. It is then never stored, which would mark it as checked.</summary>
+    public void UseDoubtful(Exception cause)
+    {
+        _usesDoubtful = true;
+        warnings.UsedUnchecked(typeof(TView), cause);
+    }
+
     /// <summary>Starts to store a complete view, if enough events have passed.</summary>
     public void Offer(TView view, JournalPosition position)
     {
         var since = position.Count - (position.Incarnation == _stored.Incarnation ? _stored.Count : 0);
-        if (since >= _every && _writing.IsCompleted && mayWrite())
+        if (since >= _every && !_usesDoubtful && _writing.IsCompleted && mayWrite())
             _writing = WriteAsync(view, _stored = position);
     }
+
+    private TView Decode(ReadOnlyMemory<byte> bytes) =>
+        serializer.Deserialize(bytes) ?? throw new InvalidDataException("The view is null.");
 
     /// <summary>Serializes the view before its first wait, so later events cannot change it.</summary>
     private async Task WriteAsync(TView view, JournalPosition position)
@@ -66,8 +93,19 @@ internal sealed class ViewSnapshots<TView>(
         {
             using var bytes = new FieldWriter();
             var size = Nesting.Serialize(serializer, view, bytes, "The view of", default);
+            var hasOmitted = OmittedFields.AreIn(view, size.NamesTypes);
+            var lost = hasOmitted ? OmittedFields.FindLost(view, Decode(bytes.WrittenMemory)) : null;
+            if (lost is not null)
+            {
+                // The field may be empty again later, but probably it is not.
+                _every *= 2;
+                warnings.NotStored(typeof(TView), lost);
+                return;
+            }
+
+            var builder = hasOmitted ? CheckedBuilder : Builder;
             bytes.Rest(members.SuffixOf(typeof(TView), bytes.WrittenMemory.Span, size.NamesTypes, Noted));
-            await journal.WriteViewAsync(new(position.Incarnation, position.Count, Builder, bytes.WrittenMemory)).ConfigureAwait(true);
+            await journal.WriteViewAsync(new(position.Incarnation, position.Count, builder, bytes.WrittenMemory)).ConfigureAwait(true);
         }
         catch (Exception error) when (error is ReplicationUnavailableException or ReplicationOutcomeUnknownException)
         {
