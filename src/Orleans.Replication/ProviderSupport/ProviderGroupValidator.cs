@@ -86,10 +86,13 @@ internal static class ProviderOptions
     public static void AddSerializingProviderOptions<TOptions>(
         this IServiceCollection services, string kind, string dataKind, string name, Action<TOptions>? configure,
         Func<TOptions, string> group)
-        where TOptions : class, IStorageProviderSerializerOptions, new()
+        where TOptions : class, ISerializerChoice, new()
     {
         services.AddProviderOptions(kind, name, configure, group, canShard: true);
         RenamedTypes.AddTo(services);
+        services.AddTransient<IConfigurationValidator>(provider =>
+            new SerializerChoiceValidator($"{kind} '{name}'", provider.GetRequiredService<IOptionsMonitor<TOptions>>().Get(name)));
+        services.AddTransient<IPostConfigureOptions<TOptions>, SerializerChoice<TOptions>>();
         services.AddTransient<IPostConfigureOptions<TOptions>, DefaultStorageProviderSerializerOptionsConfigurator<TOptions>>();
         InternalParts.AddTo(services);
         services.TryAddSingleton<JsonAdvice>();

@@ -50,6 +50,9 @@ internal sealed partial class CatalogCheck(
 
     /// <summary>The permits that could not be used, with the reason.</summary>
     private readonly ConcurrentDictionary<string, string> _refused = [];
+
+    /// <summary>The providers whose new serializer was reported.</summary>
+    private readonly ConcurrentDictionary<string, bool> _warned = [];
     private volatile bool _hasBegun;
     private volatile bool _hasUnwritten;
     private bool _hasAgreed;
@@ -109,6 +112,7 @@ internal sealed partial class CatalogCheck(
         while (_hasBegun)
         {
             var catalog = await routes.ReadCatalogAsync(CancellationToken.None).ConfigureAwait(false);
+            WarnOfNewSerializers(catalog);
 
             // Read once: if the version rose during the comparison, the first catalog would lack the stored providers.
             var canWrite = CanWrite(catalog);
@@ -122,6 +126,19 @@ internal sealed partial class CatalogCheck(
             _hasAgreed |= conflicts.Count == 0;
             routes.View = new(catalog, conflicts);
             return;
+        }
+    }
+
+    /// <summary>Only warns, because an application's new serializer may read the former format too.</summary>
+    private void WarnOfNewSerializers(CatalogContent catalog)
+    {
+        foreach (var claim in claims.Own)
+        {
+            var entry = catalog.Find(claim.Name);
+            if (entry is null || !CatalogRules.ChangesSerializer(entry, claim) || Data?.IsEmpty(catalog.Locate(entry)) == true)
+                continue;
+            if (_warned.TryAdd(claim.Name, true))
+                LogNewSerializer(claim.Name, claim.Serializers[0], entry.Serializers);
         }
     }
 
@@ -253,6 +270,12 @@ internal sealed partial class CatalogCheck(
 
     [LoggerMessage(Level = LogLevel.Warning, Message = "'{Name}' and later names cannot be added to the catalog, so they are not checked. {Reason}")]
     private partial void LogNotRegistered(string name, string reason);
+
+    [LoggerMessage(Level = LogLevel.Warning, Message =
+        "'{Name}' has the serializer {Serializer} on this silo, but it has used {Former} so far. Stored data is not converted, so "
+        + "grains may fail to read it. Unless the new serializer reads that data, undo the change of UseBinarySerializer, "
+        + "SerializerKey or GrainStorageSerializer.")]
+    private partial void LogNewSerializer(string name, string serializer, IEnumerable<string> former);
 
     [LoggerMessage(Level = LogLevel.Information, Message =
         "The catalog could not be read within {Timeout}. The silo starts, and compares its settings when the group 'default' answers.")]

@@ -28,6 +28,10 @@ internal sealed class LocalData(ILocalReplicas host, ShardReplicas shards, Known
         }
     }
 
+    /// <summary>True if this silo has all replicas of a provider's place, and they have no data of it.</summary>
+    public bool IsEmpty(CatalogEntry provider) => DataRange.Of(provider.Name) is { } all
+        && provider.Places.All(place => IsAllHere(place) && Look(place, all).All(found => found == false));
+
     /// <summary>Returns another place with data of a claim, if the claimed places certainly have none.</summary>
     /// <param name="claims">All claims of this silo. They tell which other places there are.</param>
     public string? FindElsewhere(CatalogEntry claim, IReadOnlyList<CatalogEntry> claims)

@@ -81,6 +81,13 @@ internal static class CatalogRules
             && (catalog.Find(name) is not null || (silo.HasReplicas && silo.Claims.Any(claim => claim.Name == name)));
     }
 
+    /// <summary>True if a provider has had serializers, but never the one that a silo claims.</summary>
+    /// <remarks>An entry does not show which of its serializers is in use. A full list may lack that one.</remarks>
+    public static bool ChangesSerializer(CatalogEntry entry, CatalogEntry claim) =>
+        DataNames.KindOf(entry.Name) is DataNames.Storage or DataNames.Journals or DataNames.Transactions
+        && entry.Serializers.Count is > 0 and < MaxDetails
+        && claim.Serializers.Except(entry.Serializers).Any();
+
     /// <summary>Points a name to other places. Its data stays behind, so settings that name a former place are refused.</summary>
     /// <exception cref="ArgumentException">The places do not fit the kind of name.</exception>
     public static CatalogEntry Set(CatalogEntry entry, IReadOnlyList<string> places)

@@ -11,6 +11,7 @@ using Orleans.Replication.Groups.TypeNames;
 using Orleans.Replication.Groups.Values;
 using Orleans.Replication.Providers.Storage.Moves;
 using Orleans.Runtime;
+using Orleans.Serialization;
 using Orleans.Storage;
 
 namespace Orleans.Replication.Providers.Storage;
@@ -65,6 +66,7 @@ internal sealed class StorageKind()
         var name = DataNames.Split(source.Provider).Name;
         var values = ValuesOf(services, name) ?? ValuesFromOptions(services, name) ?? throw new ReplicationConfigurationException(
             $"This process cannot read the {source}, because it lacks the serializer of the storage '{name}'. Set "
+            + $"{nameof(RaftGrainStorageOptions.UseBinarySerializer)} or "
             + $"{nameof(RaftGrainStorageOptions.GrainStorageSerializer)} in the {nameof(RaftGrainStorageOptions)} with that "
             + "name, or let a grain run the query.");
         return async (grain, _, record, stop) =>
@@ -77,7 +79,10 @@ internal sealed class StorageKind()
     /// <summary>A client has no provider, but can set the serializer in its options. It has no former names.</summary>
     private static ProviderValues? ValuesFromOptions(IServiceProvider services, string name)
     {
-        var serializer = OptionsOf<RaftGrainStorageOptions>(services, name).GrainStorageSerializer;
+        var options = OptionsOf<RaftGrainStorageOptions>(services, name);
+        var serializer = options.GrainStorageSerializer;
+        if (options.UseBinarySerializer)
+            serializer ??= new OrleansGrainStorageSerializer(services.GetRequiredService<Serializer>());
         return serializer is null ? null : new(serializer, services.GetService<RenamedTypes>(), usesStreams: true);
     }
 

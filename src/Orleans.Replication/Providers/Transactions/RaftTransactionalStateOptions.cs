@@ -1,10 +1,11 @@
 using Orleans.Replication;
+using Orleans.Replication.ProviderSupport;
 using Orleans.Storage;
 
 namespace Orleans.Configuration;
 
 /// <summary>Options for transactional states in a Raft group.</summary>
-public sealed class RaftTransactionalStateOptions : IStorageProviderSerializerOptions
+public sealed class RaftTransactionalStateOptions : IStorageProviderSerializerOptions, ISerializerChoice
 {
     /// <summary>
     /// The group that stores the states. Several providers can use the same group, because the name of the provider is part of every
@@ -17,4 +18,11 @@ public sealed class RaftTransactionalStateOptions : IStorageProviderSerializerOp
     /// Orleans' JSON serializer.
     /// </summary>
     public IGrainStorageSerializer GrainStorageSerializer { get; set; } = null!;
+
+    /// <summary>
+    /// Whether the states are stored with Orleans' binary serializer. It is faster than JSON, and keeps more values as they were.
+    /// Each member needs an <c>[Id]</c>. Set it on all silos, and only for a provider without data: it cannot read JSON.
+    /// If <see cref="GrainStorageSerializer"/> is set to another serializer too, the silo does not start. Default: false.
+    /// </summary>
+    public bool UseBinarySerializer { get; set; }
 }
