@@ -4,7 +4,7 @@ namespace Orleans.Replication.JsonClasses.Classes;
 internal static class DerivedKinds
 {
     public const string Counter = "callback counts";
-    public const string Index = "callback indexes";
+    public const string Selection = "callback selects an item";
     public const string BuiltFlag = "callback builds once";
 
     public static readonly Kind[] All =
@@ -30,7 +30,7 @@ internal static class DerivedKinds
             Beside = "public Line? Last# => @.LastOrDefault();",
         },
         new("last item with private setters", "List<Step>",
-            "[]", "@.Add(Step.Of(1)); @.Add(Step.Of(2));", "@.Add(new());")
+            "[]", "@.Add(new());", "@.Add(Step.Of(1)); @.Add(Step.Of(2));")
         {
             Beside = "public Step? Last# => @.LastOrDefault();",
         },
@@ -86,7 +86,13 @@ internal static class DerivedKinds
             OnRead = "Top# = [.. @.OrderDescending()];",
             Observed = "@, Top#",
         },
-        new(Index, "List<Line>", "[]", "Index# = new() { [1] = @.Push(Line.Of(1)) };")
+        new(Selection, "List<Line>", "[]", "Last# = @.Push(Line.Of(1));")
+        {
+            Beside = "[Id(1#)] public Line? Last# { get; private set; }",
+            OnRead = "Last# = @.LastOrDefault();",
+            Observed = "@, @.IndexOf(Last#)",
+        },
+        new("callback indexes", "List<Line>", "[]", "Index# = new() { [1] = @.Push(Line.Of(1)) };")
         {
             Beside = "[Id(1#)] public Dictionary<int, Line>? Index# { get; private set; }",
             OnRead = "foreach (var line in @) (Index# ??= []).Add(line.Count, line);",

@@ -26,4 +26,7 @@ internal sealed record Kind(string Name, string Type, string Initial, params str
 
     /// <summary>The setters that make sense for this kind; null for all.</summary>
     public Setter[]? Setters { get; init; }
+
+    /// <summary>True if it uses a static object that another member of the class may use too.</summary>
+    public bool MayShareObject => Observed.Contains("Cash.") || Initial.Contains("ImmutableDictionary");
 }

@@ -3,6 +3,8 @@ namespace Orleans.Replication.JsonClasses.Classes;
 /// <summary>Inner objects: initial, shared, polymorphic, and reached through several members.</summary>
 internal static class ObjectKinds
 {
+    public const string InitialAlias = "alias from the constructor";
+
     public static readonly Kind[] All =
     [
         new("optional object", "Line?", "default", "= Line.Of(0)", "= Line.Of(2)"),
@@ -47,7 +49,7 @@ internal static class ObjectKinds
             Beside = "[Id(1#)] public List<int>? Same# { get; set; }",
             Observed = "@, Same#, @ == Same#",
         },
-        new("alias from the constructor", "Line", "new()", "@.Count = 2;")
+        new(InitialAlias, "Line", "new()", "@.Count = 2;")
         {
             Beside = "[Id(1#)] public Line Same# { get; private set; }",
             OnCreated = "Same# = @;",

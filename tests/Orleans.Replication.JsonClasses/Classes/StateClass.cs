@@ -59,6 +59,9 @@ internal sealed record StateClass(int Number, Member[] Members, Constructor Cons
             members[position] = GenerateMember(random, kind, position, constructor);
         }
 
+        // An edit must not put a $ref before its target, or remove that target.
+        if (edit is Edit.OtherOrder or Edit.FirstMemberAbsent && members.Count(member => member.Kind.MayShareObject) > 1)
+            edit = Edit.None;
         if (edit == Edit.FirstMemberAbsent)
             members[0] = members[0] with { Change = "", IsParameter = false };
 

@@ -12,9 +12,7 @@ internal static class OlderRecords
 
     public static string Apply(Edit edit, string record)
     {
-        // No writer puts a reference before its target, or leaves that target out.
-        var mayBreakReference = edit is Edit.OtherOrder or Edit.FirstMemberAbsent && record.Contains("\"$ref\"");
-        if (edit == Edit.None || mayBreakReference)
+        if (edit == Edit.None)
             return record;
         var root = JsonNode.Parse(record)!;
         foreach (var state in FindStates(root).ToList())

@@ -25,8 +25,8 @@ internal static class Limits
     {
         Build.Current when member is { Kind.Name: DerivedKinds.Counter, HasPrivateSetter: true, Change: "= 1" } => Counter,
         Build.Current when member is { Kind.Name: DerivedKinds.BuiltFlag, HasPrivateSetter: true, Change: not "" } => BuiltFlag,
-        Build.Plain when member is { Kind.Name: DerivedKinds.Index, IsBelow: true } && KeepsOrder(trial.Class)
-            && !trial.IsRight(new(Build.Frozen, Build.Plain)) => SkippedId,
+        Build.Plain when member is { Kind.Name: DerivedKinds.Selection or ObjectKinds.InitialAlias, IsBelow: true }
+            && KeepsOrder(trial.Class) && !trial.IsRight(new(Build.Frozen, Build.Plain)) => SkippedId,
         _ => null,
     };
 
