@@ -106,7 +106,8 @@ internal static class ProviderOptions
                 StorageSerializers.FindBinary(provider.GetRequiredService<InternalParts>(), serializer),
                 WriteChecks.Create(provider),
                 provider.GetRequiredService<RenamedTypes>(),
-                usesStreams: dataKind == DataNames.Storage);
+                usesStreams: dataKind == DataNames.Storage,
+                StorageSerializers.FindJson(provider.GetRequiredService<InternalParts>(), serializer));
         });
     }
 

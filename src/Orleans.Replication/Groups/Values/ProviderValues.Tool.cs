@@ -28,7 +28,7 @@ internal sealed partial class ProviderValues
     public T? ReadBinary<T>(ReadOnlyMemory<byte> bytes)
     {
         Nesting.Check(serializer, bytes.Span, ToolKind);
-        var value = _codec.Decode<T>(bytes, ReadPurpose.Use);
+        var value = _codec.Decode<T>(bytes);
         if (IsOrleansBinary)
             renamed?.Members.Check(typeof(T), new(bytes));
         return value;

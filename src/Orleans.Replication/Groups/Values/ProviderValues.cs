@@ -22,11 +22,12 @@ namespace Orleans.Replication.Groups.Values;
 /// <param name="binary">See <see cref="ValueCodec"/>.</param>
 /// <param name="renamed">Null outside a silo. Then former names and recorded types are not used.</param>
 /// <param name="usesStreams">See <see cref="ValueCodec"/>.</param>
+/// <param name="json">See <see cref="ValueCodec"/>.</param>
 internal sealed partial class ProviderValues(
     IGrainStorageSerializer serializer, Serializer? binary, WriteChecks checks, RenamedTypes? renamed = null,
-    bool usesStreams = false)
+    bool usesStreams = false, JsonSerializerSettings? json = null)
 {
-    private readonly ValueCodec _codec = new(serializer, binary, usesStreams);
+    private readonly ValueCodec _codec = new(serializer, binary, usesStreams, json);
 
     /// <summary>For a serializer that belongs to no provider of this process.</summary>
     public ProviderValues(IGrainStorageSerializer serializer, RenamedTypes? renamed = null, bool usesStreams = false)
@@ -46,14 +47,14 @@ internal sealed partial class ProviderValues(
         services.GetRequiredKeyedService<ProviderValues>(DataNames.Of(kind, name));
 
     /// <summary>Returns a copy that finds former names elsewhere. A rehearsal needs it, because it has no cluster.</summary>
-    public ProviderValues With(RenamedTypes other) => new(serializer, binary, checks, other, usesStreams);
+    public ProviderValues With(RenamedTypes other) => new(serializer, binary, checks, other, usesStreams, json);
 
     /// <summary>Returns the bytes to store. Decodes them first, if that is due.</summary>
     public ReadOnlyMemory<byte> Write<T>(T value, string kind, (GrainId Grain, string Name) state = default)
     {
         var written = _codec.Encode(value, kind);
         if (IsCheckDue(value, written))
-            ReadBack(value, written, kind, ReadPurpose.CheckWrite);
+            ReadBack(value, written, kind);
         return AddTypes<T>(written.Bytes, start: 0, state);
     }
 
@@ -62,7 +63,7 @@ internal sealed partial class ProviderValues(
     {
         var written = _codec.Encode(value, kind);
         var bytes = AddTypes<T>(written.Bytes, start: 0, state);
-        return (bytes, ReadBack(value, written, kind, ReadPurpose.Use));
+        return (bytes, ReadBack(value, written, kind));
     }
 
     /// <summary>Like <see cref="Write"/>, for a provider that uses streams.</summary>
@@ -77,7 +78,7 @@ internal sealed partial class ProviderValues(
             var written = record with { Bytes = record.Bytes[header.Length..] };
             try
             {
-                await _codec.DecodeAsync<T>(written.Bytes, ReadPurpose.CheckWrite, cancellationToken).ConfigureAwait(false);
+                await JsonWatch.Check(() => _codec.DecodeAsync<T>(written.Bytes, cancellationToken).AsTask()).ConfigureAwait(false);
                 checks.Pass(WriteChecks.ClassOf(value));
             }
             catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
@@ -96,7 +97,7 @@ internal sealed partial class ProviderValues(
     public ValueTask<T?> ReadAsync<T>(
         ReadOnlyMemory<byte> bytes, (GrainId Grain, string Name) state = default,
         CancellationToken cancellationToken = default) =>
-        ReadWithAsync((one, stop) => _codec.DecodeAsync<T>(one, ReadPurpose.Use, stop), bytes, state, cancellationToken);
+        ReadWithAsync((one, stop) => _codec.DecodeAsync<T>(one, stop), bytes, state, cancellationToken);
 
     /// <summary>
     /// Like <see cref="ReadAsync"/>, for the leader's thread. The result is incomplete only while a former name is looked
@@ -107,7 +108,7 @@ internal sealed partial class ProviderValues(
 
     private ValueTask<T?> ReadWithoutStreamAsync<T>(
         ReadOnlyMemory<byte> bytes, (GrainId Grain, string Name) state, CancellationToken cancellationToken) =>
-        ReadWithAsync<T>((one, _) => new(_codec.Decode<T>(one, ReadPurpose.Use)), bytes, state, cancellationToken);
+        ReadWithAsync<T>((one, _) => new(_codec.Decode<T>(one)), bytes, state, cancellationToken);
 
     private ValueTask<T?> ReadWithAsync<T>(
         RenamedTypes.Reader<T> decode, ReadOnlyMemory<byte> bytes, (GrainId Grain, string Name) state,
@@ -122,12 +123,12 @@ internal sealed partial class ProviderValues(
     private bool IsCheckDue<T>(T value, WrittenValue written) =>
         written.IsSuspect || checks.IsDue(WriteChecks.ClassOf(value));
 
-    private T? ReadBack<T>(T value, WrittenValue written, string kind, ReadPurpose purpose)
+    private T? ReadBack<T>(T value, WrittenValue written, string kind)
     {
         Invariant.Holds(!usesStreams, "A write must be checked in the way in which its grain reads.");
         try
         {
-            var read = _codec.Decode<T>(written.Bytes, purpose);
+            var read = JsonWatch.Check(() => _codec.Decode<T>(written.Bytes));
             checks.Pass(WriteChecks.ClassOf(value));
             return read;
         }

@@ -1,5 +1,5 @@
-using System.Diagnostics;
 using System.Runtime.InteropServices;
+using Newtonsoft.Json;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Serialization;
@@ -12,16 +12,6 @@ namespace Orleans.Replication.Groups.Values;
 /// <param name="IsSuspect">True if there is a reason to think that it cannot be read. It must then be decoded.</param>
 internal readonly record struct WrittenValue(ReadOnlyMemory<byte> Bytes, bool IsSuspect);
 
-/// <summary>Why a value is decoded.</summary>
-internal enum ReadPurpose
-{
-    /// <summary>The caller uses the value.</summary>
-    Use,
-
-    /// <summary>A write checks that decoding does not throw. The value is dropped.</summary>
-    CheckWrite,
-}
-
 /// <summary>Calls the serializer of a provider, for <see cref="ProviderValues"/>. Thread-safe.</summary>
 /// <param name="binary">The serializer inside Orleans' binary one; null for others.</param>
 /// <param name="usesStreams">
@@ -29,7 +19,9 @@ internal enum ReadPurpose
 /// bytes are the same, except with <see cref="JsonDefaults"/>. Other providers have never used streams, so they skip
 /// that check, which can run getters.
 /// </param>
-internal sealed class ValueCodec(IGrainStorageSerializer serializer, Serializer? binary, bool usesStreams)
+/// <param name="json">The settings of Orleans' JSON serializer, if they are known. They make reads faster.</param>
+internal sealed class ValueCodec(
+    IGrainStorageSerializer serializer, Serializer? binary, bool usesStreams, JsonSerializerSettings? json)
 {
     /// <summary>Below this size, a stream costs more than it saves.</summary>
     private const int LargeBytes = 16 << 10;
@@ -70,24 +62,23 @@ internal sealed class ValueCodec(IGrainStorageSerializer serializer, Serializer?
     }
 
     /// <summary>Decodes a value without a stream.</summary>
-    public T? Decode<T>(ReadOnlyMemory<byte> bytes, ReadPurpose purpose)
-    {
-        Debug.Assert(Enum.IsDefined(purpose));
-        return serializer.Deserialize<T>(new BinaryData(bytes));
-    }
+    public T? Decode<T>(ReadOnlyMemory<byte> bytes) =>
+        JsonContracts.TryRead(json, bytes, out T? value) ? value : serializer.Deserialize<T>(new BinaryData(bytes));
 
     /// <summary>Decodes a value in any form that the provider may have stored.</summary>
-    public ValueTask<T?> DecodeAsync<T>(ReadOnlyMemory<byte> bytes, ReadPurpose purpose, CancellationToken cancellationToken)
+    public ValueTask<T?> DecodeAsync<T>(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken)
     {
         if (HasTwoForms)
             return JsonDefaults.ReadAsync<T>((JsonGrainStorageSerializer)serializer, bytes, cancellationToken);
+        if (JsonContracts.TryRead(json, bytes, out T? value))
+            return new(value);
 
         // Only a stream accepts a byte order mark, or other bytes around the object.
         var isSmallJson = serializer is JsonGrainStorageSerializer
             && bytes is { Length: < LargeBytes, Span: [(byte)'{', .., (byte)'}'] };
         return usesStreams && !isSmallJson && serializer is IGrainStorageStreamingSerializer
             ? DecodeStreamAsync<T>(bytes, cancellationToken)
-            : new(Decode<T>(bytes, purpose));
+            : new(Decode<T>(bytes));
     }
 
     public ValueTask<WrittenValue> EncodeWithoutDefaultsAsync<T>(T value, string kind, CancellationToken cancellationToken) =>
