@@ -28,6 +28,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new ServeTransportsCommand(),
     new FramesCommand(),
     new StateSizesCommand(),
+    new JsonCommand(),
     new ServeSiloCommand(),
     new RecoveryCommand(),
     new RestartCommand(),

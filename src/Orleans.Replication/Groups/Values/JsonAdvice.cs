@@ -33,8 +33,8 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
     /// <param name="error">Null if the correction has changed other members.</param>
     public void CannotCorrect(JsonMember member, Exception? error) => Log(
         member.Declared,
-        "is not read as it was stored, and the next save keeps what was read. If it is computed, mark it [JsonIgnore]. "
-        + $"Otherwise, give it an automatic setter and no initial value. {error?.Message}".TrimEnd());
+        "is not read as it was stored, and the next save keeps what was read. 'state get' shows the stored value. If it is "
+        + $"computed, mark it [JsonIgnore]. Otherwise, give it an automatic setter. {error?.Message}".TrimEnd());
 
     public void ShowsFilledList(JsonMember getter)
     {

@@ -95,7 +95,7 @@ internal sealed class JsonCorrection(JsonRecord record, ReadingContracts contrac
     /// <summary>Usually, one further reading corrects all members.</summary>
     private Attempt? TryTogether(Attempt best)
     {
-        MemberSwitch[] members = [.. best.Blamed.Where(one => one.Value < Evidence.Unknown && !one.Key.IsSimple).Select(one => one.Key)];
+        MemberSwitch[] members = [.. best.Blamed.Where(one => one.Value <= Evidence.Differs && !one.Key.IsSimple).Select(one => one.Key)];
         if (members.Length < 2)
             return null;
         var next = ReadAllStored([.. best.Reading.Turned, .. members]);

@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using Newtonsoft.Json.Serialization;
-using Orleans.Replication.Raft.Runtime;
 using Place = Orleans.Replication.Groups.Values.SharedObjects.Place;
 
 namespace Orleans.Replication.Groups.Values;
@@ -14,8 +13,9 @@ internal sealed class JsonReading(MemberSwitch[] turned, SharedObjects shared, I
     /// <summary>A getter can return many shared objects. Each record starts again only for the first.</summary>
     private readonly List<Place> _sharedPlaces = before?._sharedPlaces ?? [];
 
-    private readonly (Place Place, object Value)? _askedBefore = before?._asked;
-    private (Place Place, object Value)? _asked;
+    /// <summary>The object that an earlier reading of this record has found in each unknown place.</summary>
+    private Dictionary<Place, object>? _asked = before?._asked;
+
     private Dictionary<object, Place>? _initial;
     private HashSet<object>? _shared;
     private List<(MemberSwitch Member, object Owner, object? Value)>? _expected;
@@ -28,7 +28,7 @@ internal sealed class JsonReading(MemberSwitch[] turned, SharedObjects shared, I
     public Exception? Error { get; set; }
 
     /// <summary>True if an object may be shared. Only another reading can tell, and this one is then useless.</summary>
-    public bool StartsAgain => _asked is not null;
+    public bool StartsAgain { get; private set; }
 
     /// <summary>The switches that could change an object of this reading, and are not turned yet.</summary>
     public HashSet<MemberSwitch> Met { get; } = [];
@@ -106,15 +106,13 @@ internal sealed class JsonReading(MemberSwitch[] turned, SharedObjects shared, I
     {
         if (StartsAgain || _sharedPlaces.Contains(place))
             return false;
-        if (_askedBefore is not { } asked || asked.Place != place)
-        {
-            _asked = (place, value);
+        _asked ??= [];
+        StartsAgain = _asked.TryAdd(place, value);
+        if (StartsAgain)
             return false;
-        }
-
-        if (shared.Learn(place, asked.Value, value))
+        var isShared = shared.Learn(place, _asked[place], value);
+        if (isShared)
             _sharedPlaces.Add(place);
-        Invariant.Holds(place.IsOwn || _sharedPlaces.Contains(place), "A record starts again only once for each place.");
-        return !_sharedPlaces.Contains(place);
+        return !isShared;
     }
 }

@@ -178,7 +178,12 @@ internal sealed class RecordJudge(
         var value = member.ValueIn(owner);
         var isFilled = value is not null && (reading.IsInitial(value) || reading.Filled.ContainsKey(value));
         var isSkipped = (member.IsPrivate && !isFilled) || (value is not null && reading.IsShared(value));
+        var before = Differences.Count;
         Walk(stored, value, member.Converter, isMet ? new(member, isSkipped ? Evidence.Skipped : Evidence.Differs, stored) : outer);
+
+        // If the member's own correction fails, a new outer object may still help.
+        if (isMet && Differences.Count > before)
+            Accuse(outer);
     }
 
     private void WalkItems(JsonElement stored, IEnumerable collection, Blame blame)
@@ -249,6 +254,11 @@ internal sealed class RecordJudge(
     {
         var (start, end) = record.RangeOf(stored);
         Differences.Add(new(start, onlyStart ? start + 1 : end, absent));
+        Accuse(blame);
+    }
+
+    private void Accuse(Blame blame)
+    {
         if (blame.Member is not { } member || Blamed.GetValueOrDefault(member, Evidence.Unknown) <= blame.Evidence)
             return;
         if (TextOf(blame.Stored, "$type"u8) is { } name && member.Converter is null && probe.IsNeverCreated(name))

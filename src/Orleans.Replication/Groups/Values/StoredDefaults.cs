@@ -96,7 +96,7 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
             property.ValueProvider = new Suspecting(property.ValueProvider!, empty);
         var isStored = (property.DefaultValueHandling ?? probe.Given.DefaultValueHandling) == DefaultValueHandling.Include;
         if (isOwnStruct && !isStored)
-            TryDefaultWhenWritten(member);
+            TryDefaultWhenWritten(member, hasBlank: !JsonMember.UsesParameters(member.Owner));
         if (!isStored || (member.MayBeNull && member.SkipsNull(probe.Given)))
             advice.NeedsDefaults(member);
         member.IncludeDefaults(probe.Given);
@@ -104,10 +104,16 @@ internal sealed class StoredDefaults(JsonProbe probe, SharedObjects shared, Json
     }
 
     /// <summary>The trial of a struct gives zeros to its constructor. So it waits until the application stores them.</summary>
-    private void TryDefaultWhenWritten(JsonMember member)
+    private void TryDefaultWhenWritten(JsonMember member, bool hasBlank)
     {
         var empty = member.Default;
-        var isRead = new Lazy<bool>(() => probe.ReadsDefault(member));
+        var isRead = new Lazy<bool>(() =>
+        {
+            var reads = probe.ReadsDefault(member);
+            if (!reads && hasBlank)
+                advice.LosesDefault(member);
+            return reads;
+        });
         var isWanted = member.Property.ShouldSerialize;
         member.Property.ShouldSerialize = owner => isWanted?.Invoke(owner) != false
             && (!Equals(member.ValueIn(owner), empty) || isRead.Value);

@@ -115,7 +115,7 @@ public sealed class JsonContractsTests : IDisposable
     [Fact]
     public void Known_ways_to_an_unreadable_record_are_refused_also_between_two_samples()
     {
-        var writer = new ValueWriter(Ours, binary: null, new(decodesAll: false, new FakeTimeProvider()));
+        var writer = new ProviderValues(Ours, binary: null, new(decodesAll: false, new FakeTimeProvider()));
 
         AssertRefused(new Validated(), new Validated().Reset());
         AssertRefused<IReadOnlyList<int>[]>([[]], [[1, 2]]);
