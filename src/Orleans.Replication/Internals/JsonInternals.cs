@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Reflection;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
@@ -15,6 +16,7 @@ internal sealed class JsonInternals
 
     private static readonly Part<FieldInfo> Buffer = FieldOf<char[]>("_chars");
     private static readonly Part<FieldInfo> Position = FieldOf<int>("_charPos");
+    private static readonly SearchValues<char> BeforeNumber = SearchValues.Create(":,[/ \t\r\n");
 
     private readonly InternalParts _parts;
 
@@ -34,7 +36,7 @@ internal sealed class JsonInternals
     {
         var buffer = (char[])_parts.Find(Buffer)!.GetValue(reader)!;
         var read = buffer.AsSpan(0, (int)_parts.Find(Position)!.GetValue(reader)!);
-        return read[(read.LastIndexOfAny(":,[/ \t\r\n") + 1)..].ToString();
+        return read[(read.LastIndexOfAny(BeforeNumber) + 1)..].ToString();
     }
 
     private static Part<FieldInfo> FieldOf<T>(string name) => new($"{nameof(JsonTextReader)}.{name}", () =>
