@@ -132,6 +132,7 @@ public sealed class OmittedFieldsTests(RefactoringTests.Silo silo) : IClassFixtu
         return await _grain.LookAsync();
     }
 
+#pragma warning disable ORLEANS0004 // Fields without an [Id] are the subject of these tests.
     [GenerateSerializer, StoredView(version: 1, Every = 10)]
     public class Payments
     {
@@ -173,6 +174,7 @@ public sealed class OmittedFieldsTests(RefactoringTests.Silo silo) : IClassFixtu
         [Id(0)]
         public IList<string> Tags { get => [.. _tags.Order()]; set => _tags = [.. value]; }
     }
+#pragma warning restore ORLEANS0004
 
     [LogConsistencyProvider(ProviderName = LedgerGrain.ProviderName)]
     public sealed class PaymentsGrain : JournaledGrain<Payments, string>, IPaymentsGrain
