@@ -1,2 +1,0 @@
-// JsonContractsTests uses this name.
-global using ValueWriter = Orleans.Replication.Groups.Values.ProviderValues;
