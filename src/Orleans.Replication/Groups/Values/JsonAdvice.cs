@@ -25,6 +25,9 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
     public void LosesDefault(JsonMember member) => Log(
         member.Declared, "reads its initial value after 0, false or null was stored. Set that value when you create the state.");
 
+    public void KeepsInitialItems(JsonMember member) => Log(
+        member.Declared, "gets its initial items again at each read. Start it empty, and add them when you create the state.");
+
     public void CannotCreate(JsonMember member) => Log(
         member.Declared,
         "is not read, because JSON cannot create its object. Unless your code computes it again, the next save loses it. "
@@ -42,8 +45,8 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
             Log(getter.Declared, "doubles its list after the migration out. Before you switch, mark it [JsonIgnore].");
     }
 
-    public void NeedsDefaults(JsonMember member) =>
-        NeedsContracts(member, "DefaultValueHandling = DefaultValueHandling.Include, NullValueHandling = NullValueHandling.Include");
+    public void NeedsDefaults(JsonMember member) => NeedsContracts(
+        member, "DefaultValueHandling = DefaultValueHandling.Include, NullValueHandling = NullValueHandling.Include");
 
     /// <summary>Finds what JSON does with the initial value of a member.</summary>
     /// <param name="inner">The contract of that value, if it is filled member by member.</param>
@@ -57,7 +60,7 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
         if (member.Property.Writable && isReplaced)
             NeedsContracts(member, "ObjectCreationHandling = ObjectCreationHandling.Replace");
         else if (hasItems && !isShared)
-            Log(member.Declared, "gets its initial items again at each read. Start it empty, and add them when you create the state.");
+            KeepsInitialItems(member);
         else if (member is { Property.Writable: false, IsParameter: false } && (isReplaced || (inner is null && !isCollection)))
             IsNotRead(member);
     }
@@ -110,7 +113,9 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
     /// <summary>JSON fills a private list through a getter that returns it. That getter may create it: <c>_lines ??= []</c>.</summary>
     private static bool Returns(JsonMember getter, FieldInfo list, object blank)
     {
-        var isLikely = list.GetValue(blank) is { } held ? getter.Type.IsInstanceOfType(held) : getter.Type.IsAssignableFrom(list.FieldType);
+        var isLikely = list.GetValue(blank) is { } held
+            ? getter.Type.IsInstanceOfType(held)
+            : getter.Type.IsAssignableFrom(list.FieldType);
         return isLikely && list.FieldType is { IsValueType: false, IsArray: false } && list.FieldType != typeof(string)
             && getter.ValueIn(blank) is { } shown and not Array && ReferenceEquals(shown, list.GetValue(blank));
     }

@@ -91,7 +91,8 @@ internal sealed class JsonContracts : IContractResolver
     public static bool TryRead<T>(JsonSerializerSettings? settings, ReadOnlyMemory<byte> bytes, out T? value)
     {
         value = default;
-        if (settings?.ContractResolver is not JsonContracts { Own: null } contracts || bytes.Span is not [(byte)'{', .., (byte)'}'])
+        if (settings?.ContractResolver is not JsonContracts { Own: null } contracts
+            || bytes.Span is not [(byte)'{', .., (byte)'}'])
             return false;
         using var record = new JsonRecord(bytes, typeof(T), () =>
         {

@@ -45,6 +45,20 @@ internal sealed class JsonCorrection(JsonRecord record, ReadingContracts contrac
         return true;
     }
 
+    /// <summary>True if an error in the correction of a member is an error of the whole read.</summary>
+    private static bool MustNotFail(Attempt best, MemberSwitch member, Evidence evidence)
+    {
+        if (!member.CanSet || member.IsSimple)
+            return false;
+
+        // A setter refuses a stored default. Only a write can still be refused.
+        if (best.Missed.Contains(member))
+            return JsonWatch.IsChecking && !member.Member.IsPlain;
+
+        // Going on without the stored value would lose it at the next save.
+        return evidence == Evidence.Skipped || (evidence == Evidence.Unknown && member.IsPrivate);
+    }
+
     /// <summary>
     /// Reads until no stored object is skipped that its field lacks. Nothing else holds that object, so the next save would
     /// lose it. After an error nothing can be compared, and each member that the reading has met is corrected.
@@ -95,7 +109,7 @@ internal sealed class JsonCorrection(JsonRecord record, ReadingContracts contrac
     /// <summary>Usually, one further reading corrects all members.</summary>
     private Attempt? TryTogether(Attempt best)
     {
-        MemberSwitch[] members = [.. best.Blamed.Where(one => one.Value <= Evidence.Differs && !one.Key.IsSimple).Select(one => one.Key)];
+        var members = best.Blamed.Keys.Where(member => best.Blamed[member] <= Evidence.Differs && !member.IsSimple).ToArray();
         if (members.Length < 2)
             return null;
         var next = ReadAllStored([.. best.Reading.Turned, .. members]);
@@ -113,7 +127,7 @@ internal sealed class JsonCorrection(JsonRecord record, ReadingContracts contrac
             if (member is null)
                 return best;
             var next = ReadAllStored([.. best.Reading.Turned, member]);
-            if (next.Reading.Error is { } error && MustNotFail(member, evidence))
+            if (next.Reading.Error is { } error && MustNotFail(best, member, evidence))
                 ExceptionDispatchInfo.Throw(error);
             if (next.Reading.Error is null && IsBetter(best, next, member, evidence))
             {
@@ -125,11 +139,6 @@ internal sealed class JsonCorrection(JsonRecord record, ReadingContracts contrac
             if (!member.IsSimple)
                 advice.CannotCorrect(member.Member, next.Reading.Error);
         }
-
-        // Going on without a private member would lose it. A write can still be refused if a setter refuses its value.
-        bool MustNotFail(MemberSwitch member, Evidence evidence) =>
-            member is { CanSet: true, IsSimple: false } && evidence is Evidence.Skipped or Evidence.Unknown
-            && (best.Missed.Contains(member) ? JsonWatch.IsChecking && !member.Member.IsPlain : member.IsPrivate || evidence == Evidence.Skipped);
     }
 
     private bool IsBetter(Attempt best, Attempt next, MemberSwitch member, Evidence evidence)

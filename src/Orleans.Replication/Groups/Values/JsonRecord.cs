@@ -11,7 +11,8 @@ namespace Orleans.Replication.Groups.Values;
 
 /// <summary>Stored JSON, which can be read several times, and compared with values.</summary>
 /// <param name="createSerializer">Returns a new serializer with the caller's settings.</param>
-internal sealed partial class JsonRecord(ReadOnlyMemory<byte> bytes, Type type, Func<JsonSerializer> createSerializer) : IDisposable
+internal sealed partial class JsonRecord(ReadOnlyMemory<byte> bytes, Type type, Func<JsonSerializer> createSerializer)
+    : IDisposable
 {
     /// <summary>A larger record is not also held in memory as text.</summary>
     private const int LargeBytes = 16 << 10;
@@ -53,7 +54,8 @@ internal sealed partial class JsonRecord(ReadOnlyMemory<byte> bytes, Type type, 
         if (!_walked.TryGetValue(walked, out var contract))
         {
             contract = JsonProbe.Plain.ResolveContract(walked);
-            var hasParts = contract is JsonObjectContract or JsonDictionaryContract or JsonArrayContract { IsMultidimensionalArray: false };
+            var hasParts = contract
+                is JsonObjectContract or JsonDictionaryContract or JsonArrayContract { IsMultidimensionalArray: false };
             var converter = contract.Converter ?? Serializer.Converters.FirstOrDefault(one => one.CanConvert(walked));
             contract = hasParts && converter is not { CanWrite: true } ? contract : null;
             _walked[walked] = contract;

@@ -80,7 +80,7 @@ internal sealed class ProviderValues(
             var written = record with { Bytes = record.Bytes[header.Length..] };
             try
             {
-                await JsonWatch.Check(() => _codec.DecodeAsync<T>(written.Bytes, cancellationToken).AsTask()).ConfigureAwait(false);
+                await CheckAsync<T>(written.Bytes, cancellationToken).ConfigureAwait(false);
                 checks.Pass(WriteChecks.ClassOf(value));
             }
             catch (Exception error) when (error is not (OutOfMemoryException or OperationCanceledException))
@@ -179,6 +179,9 @@ internal sealed class ProviderValues(
 
     private ReadOnlyMemory<byte> AddTypes<T>(ReadOnlyMemory<byte> record, int start, (GrainId Grain, string Name) state) =>
         IsOrleansBinary && renamed is not null ? renamed.Members.Append<T>(record, start, state) : record;
+
+    private Task<T?> CheckAsync<T>(ReadOnlyMemory<byte> bytes, CancellationToken cancellationToken) =>
+        JsonWatch.Check(() => _codec.DecodeAsync<T>(bytes, cancellationToken).AsTask());
 
     private bool IsCheckDue<T>(T value, WrittenValue written) =>
         written.IsSuspect || checks.IsDue(WriteChecks.ClassOf(value));

@@ -61,7 +61,7 @@ internal sealed class ReadingContracts(JsonProbe probe, SharedObjects shared, Js
         }
 
         if (contract.ExtensionDataSetter is { } extend)
-            contract.ExtensionDataSetter = (owner, key, value) => (Current.IsShared(owner) ? null : extend)?.Invoke(owner, key, value);
+            contract.ExtensionDataSetter = Guard(extend);
         Guard(contract.OnDeserializingCallbacks);
         Guard(contract.OnDeserializedCallbacks);
         var skipped = Array.FindAll(switches, one => one is { IsPrivate: true, IsSimple: false });
@@ -77,6 +77,12 @@ internal sealed class ReadingContracts(JsonProbe probe, SharedObjects shared, Js
             nullable.Properties.Add(property);
         return _switches[bare];
     }
+
+    private ExtensionDataSetter Guard(ExtensionDataSetter extend) => (owner, key, value) =>
+    {
+        if (!Current.IsShared(owner))
+            extend(owner, key, value);
+    };
 
     private void Guard(IList<SerializationCallback> callbacks)
     {

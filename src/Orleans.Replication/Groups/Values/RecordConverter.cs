@@ -33,7 +33,11 @@ internal sealed class RecordConverter(JsonContracts contracts, SharedObjects sha
 
         if (existingValue is not (null or ValueType) && !shared.Contains(existingValue)
             && (existingValue is not IEnumerable || JsonProbe.IsFillable(existingValue)))
-            return own is { CanRead: true } ? own.ReadJson(reader, objectType, existingValue, serializer) : Fill(existingValue, reader, serializer);
+        {
+            return own is { CanRead: true }
+                ? own.ReadJson(reader, objectType, existingValue, serializer)
+                : Fill(existingValue, reader, serializer);
+        }
 
         using var record = new JsonRecord(Encoding.UTF8.GetBytes(TextOf(reader)), objectType, () => Copy(serializer, reader));
         var reading = contracts.Read(record);

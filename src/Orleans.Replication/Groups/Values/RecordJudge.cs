@@ -101,8 +101,8 @@ internal sealed class RecordJudge(
             _first[id] = (value, blame);
         }
 
-        var contract = value is null || converter is { CanWrite: true } || !HasParts(stored) ? null : record.FindWalked(value.GetType());
-        switch (contract)
+        var isLeaf = value is null || converter is { CanWrite: true } || !HasParts(stored);
+        switch (isLeaf ? null : record.FindWalked(value!.GetType()))
         {
             case JsonObjectContract when !HasOtherClass(stored, value!, blame):
                 WalkMembers(stored, value!, blame);
@@ -115,7 +115,9 @@ internal sealed class RecordJudge(
                 return true;
             default:
                 SearchParts(stored, blame);
-                return !Matters(blame) || (value is null ? stored.ValueKind == JsonValueKind.Null : record.Shows(stored, value, converter));
+                if (!Matters(blame))
+                    return true;
+                return value is null ? stored.ValueKind == JsonValueKind.Null : record.Shows(stored, value, converter);
         }
     }
 
@@ -178,8 +180,9 @@ internal sealed class RecordJudge(
         var value = member.ValueIn(owner);
         var isFilled = value is not null && (reading.IsInitial(value) || reading.Filled.ContainsKey(value));
         var isSkipped = (member.IsPrivate && !isFilled) || (value is not null && reading.IsShared(value));
+        var evidence = isSkipped ? Evidence.Skipped : Evidence.Differs;
         var before = Differences.Count;
-        Walk(stored, value, member.Converter, isMet ? new(member, isSkipped ? Evidence.Skipped : Evidence.Differs, stored) : outer);
+        Walk(stored, value, member.Converter, isMet ? new(member, evidence, stored) : outer);
 
         // If the member's own correction fails, a new outer object may still help.
         if (isMet && Differences.Count > before)

@@ -44,7 +44,8 @@ internal sealed class WritingContracts(JsonProbe probe, StoredDefaults defaults,
     {
         var property = base.CreateProperty(member, memberSerialization);
         var type = property.PropertyType!;
-        if (JsonMember.IsOfApplication(member.DeclaringType!) && (!type.IsValueType || type.IsGenericType) && type != typeof(string))
+        var mayNest = (!type.IsValueType || type.IsGenericType) && type != typeof(string);
+        if (mayNest && JsonMember.IsOfApplication(member.DeclaringType!))
         {
             var isWanted = property.ShouldSerialize;
             property.ShouldSerialize = owner => JsonWatch.MayGoDeeper() && isWanted?.Invoke(owner) != false;
