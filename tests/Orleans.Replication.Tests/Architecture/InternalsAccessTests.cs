@@ -32,7 +32,7 @@ public sealed partial class InternalsAccessTests
         "StoredMembers.cs: NonPublic", "StoredMembers.cs: GetMember", "StoredMembers.cs: GetProperty",
         "ObjectJson.cs: StoredMembers.Own", "ObjectJson.cs: GetField", "ObjectJson.cs: GetProperty",
         "StateMethod.cs: NonPublic", "Immutability.cs: StoredMembers.Own",
-        "JsonMember.cs: GetMember", "JsonMember.cs: StoredMembers.Own",
+        "JsonProbe.cs: GetType", "JsonMember.cs: GetMember", "JsonMember.cs: StoredMembers.Own",
         // Our own generic methods.
         "ReplicatedStateAttributeMapper.cs: GetMethod", "ReplicatedStateAttributeMapper.cs: "
         + "NonPublic", "StateStream.cs: NonPublic",

@@ -101,7 +101,7 @@ internal sealed class JsonProbe(JsonSerializerSettings given)
         {
             JsonArrayContract { CollectionItemType: { } item } when !CanCreate(item) => true,
             JsonDictionaryContract { DictionaryValueType: { } item } when !CanCreate(item) => true,
-            JsonArrayContract when !JsonMember.IsOfApplication(type) =>
+            JsonArrayContract { DefaultCreator: null } when !JsonMember.IsOfApplication(type) =>
                 Try(() => JsonConvert.DeserializeObject("[]", type, Settings)) is null,
             _ => !CanCreate(type),
         };

@@ -191,7 +191,7 @@ internal sealed class RecordJudge(
 
     private void WalkItems(JsonElement stored, IEnumerable collection, Blame blame)
     {
-        var list = stored.ValueKind == JsonValueKind.Object ? stored.GetProperty("$values"u8) : stored;
+        var list = stored.ValueKind == JsonValueKind.Object && stored.TryGetProperty("$values"u8, out var named) ? named : stored;
         var count = list.GetArrayLength();
         var items = collection.Cast<object?>().Take(count + 1).ToList();
         if (items.Count != count)

@@ -2,6 +2,7 @@ using System.Text;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Providers.Storage.Moves;
+using Orleans.Replication.Tests.Groups.Values;
 using Orleans.Replication.Tests.Providers.States;
 using Orleans.Replication.Tests.Silos;
 using Orleans.Runtime;
@@ -37,6 +38,24 @@ public sealed class MoveOutTests : StoreMoveSteps
         await target.ReadStateAsync("user", grain, copy);
         Assert.False(copy.State!.Enabled);
         Assert.Single(log.Of(LogLevel.Warning, "User.Enabled can be misread"));
+    }
+
+    [Fact]
+    [Trait("Takes", "long")]
+    public async Task The_target_reads_a_corrected_state_as_its_grain_does()
+    {
+        var target = new FakeStates(OldKeys.Redis);
+        var grain = GrainId.Create("user", "1");
+        var state = new GrainState<JsonCorrectionTests.Account>(new JsonCorrectionTests.Account().Pay(5));
+        await using var silos = await StartAsync(_ => { });
+        await silos.Services(0).Storage().WriteStateAsync("account", grain, state);
+
+        await RestartAsync(silos, MoveOut(target));
+
+        await WaitAsync(silos, Out, StoreMovePhase.Complete);
+        var copy = new GrainState<JsonCorrectionTests.Account>();
+        await target.ReadStateAsync("account", grain, copy);
+        JsonCorrectionTests.AssertPaid(copy.State!);
     }
 
     [Fact]

@@ -116,7 +116,7 @@ public sealed class JsonCorrectionTests : IDisposable
         AssertPaid(_ofOptions.Deserialize<Account>(record)!);
     }
 
-    private static void AssertPaid(Account account)
+    internal static void AssertPaid(Account account)
     {
         Assert.Equal(5, account.Balance.Amount);
         Assert.Same(account.Balance, account.Last);
@@ -130,11 +130,13 @@ public sealed class JsonCorrectionTests : IDisposable
         return value!;
     }
 
+    [GenerateSerializer]
     internal sealed record Money(decimal Amount)
     {
         public static Money Zero { get; } = new(0);
     }
 
+    [GenerateSerializer]
     internal sealed class Account
     {
         [Id(0)] public int Number { get; private set; } = 1;
