@@ -135,8 +135,11 @@ internal sealed class JsonCorrection(JsonRecord record, ReadingContracts contrac
                 continue;
             }
 
+            // A part that no reading changes is usually a new member, which the record cannot have.
             failed.Add(member);
-            if (!member.IsSimple)
+            var isUseless = evidence == Evidence.PartDiffers && next.Reading.Error is null
+                && DifferencesOf(best).SequenceEqual(DifferencesOf(next));
+            if (!member.IsSimple && !isUseless)
                 advice.CannotCorrect(member.Member, next.Reading.Error);
         }
     }

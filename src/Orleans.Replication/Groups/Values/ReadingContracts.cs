@@ -61,7 +61,7 @@ internal sealed class ReadingContracts(JsonProbe probe, SharedObjects shared, Js
         }
 
         if (contract.ExtensionDataSetter is { } extend)
-            contract.ExtensionDataSetter = Guard(extend);
+            contract.ExtensionDataSetter = Guard(extend, contract, switches);
         Guard(contract.OnDeserializingCallbacks);
         Guard(contract.OnDeserializedCallbacks);
         var skipped = Array.FindAll(switches, one => one is { IsPrivate: true, IsSimple: false });
@@ -78,11 +78,17 @@ internal sealed class ReadingContracts(JsonProbe probe, SharedObjects shared, Js
         return _switches[bare];
     }
 
-    private ExtensionDataSetter Guard(ExtensionDataSetter extend) => (owner, key, value) =>
-    {
-        if (!Current.IsShared(owner))
-            extend(owner, key, value);
-    };
+    /// <summary>JSON gives each skipped member to the extension data. The next save would then store it twice.</summary>
+    private ExtensionDataSetter Guard(ExtensionDataSetter extend, JsonObjectContract contract, MemberSwitch[] switches) =>
+        (owner, key, value) =>
+        {
+            var property = contract.Properties.GetClosestMatchProperty(key);
+            var member = Array.Find(switches, one => one.Member.Property == property);
+            var isRead = member is { IsPrivate: true }
+                || (member is { CanSet: false, FillsList: true } && member.ValueIn(owner) is { } list && JsonProbe.IsFillable(list));
+            if (!isRead && !Current.IsShared(owner))
+                extend(owner, key, value);
+        };
 
     private void Guard(IList<SerializationCallback> callbacks)
     {

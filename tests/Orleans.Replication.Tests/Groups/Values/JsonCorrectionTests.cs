@@ -73,6 +73,21 @@ public sealed class JsonCorrectionTests : IDisposable
     }
 
     [Fact]
+    public void A_skipped_member_stays_out_of_the_extension_data()
+    {
+        var read = Read<Extended>(new("""{"Lines":[1],"Shown":[1],"Codes":[],"Unknown":1}"""));
+
+        Assert.Equal(["Unknown"], read.More.Keys);
+    }
+
+    [Fact]
+    public void A_new_member_of_an_initial_object_causes_no_warning()
+    {
+        Assert.Equal(1, Read<Extended>(new("""{"Account":{}}""")).Account.Number);
+        Assert.Empty(_log);
+    }
+
+    [Fact]
     public void Threads_do_not_see_the_corrections_of_each_other() => Parallel.For(0, 2000, number =>
     {
         var account = Read<Account>(new($$$"""{"Balance":{"Amount":{{{number % 2}}}}}"""));
@@ -163,6 +178,20 @@ public sealed class JsonCorrectionTests : IDisposable
             Top = [1, 2];
             return this;
         }
+    }
+
+    internal sealed class Extended
+    {
+        [Id(0)] public List<int> Lines { get; set; } = [];
+
+        [Id(1)] public int[] Codes { get; private set; } = [];
+
+        [Id(2)] public Account Account { get; private set; } = new();
+
+        public IReadOnlyList<int> Shown => Lines;
+
+        [JsonExtensionData]
+        public Dictionary<string, object> More { get; } = [];
     }
 
     internal sealed class Bank
