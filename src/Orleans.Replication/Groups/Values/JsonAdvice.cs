@@ -39,10 +39,11 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
         "is not read as it was stored, and the next save keeps what was read. 'state get' shows the stored value. If it is "
         + $"computed, mark it [JsonIgnore]. Otherwise, give it an automatic setter. {error?.Message}".TrimEnd());
 
-    public void ShowsFilledList(JsonMember getter)
+    /// <summary>Plain Orleans would fill a list twice through this getter, or skip objects that other members need.</summary>
+    public void ShowsOtherMember(JsonMember getter)
     {
         if (IsMovingOut)
-            Log(getter.Declared, "doubles its list after the migration out. Before you switch, mark it [JsonIgnore].");
+            Log(getter.Declared, "can be misread after the migration out. If it only shows other members, mark it [JsonIgnore].");
     }
 
     public void NeedsDefaults(JsonMember member) => NeedsContracts(
@@ -76,6 +77,8 @@ internal sealed partial class JsonAdvice(ILoggerFactory loggers)
     public void NeedsContracts(JsonMember member, string settings)
     {
         var problem = $"can be misread after the migration out. Before you switch, give it [JsonProperty({settings})].";
+        if (!member.HasOwnField || member is { HasPrivateSetter: true, HasSimpleType: false })
+            problem += " Leave it as it is if your code computes it, or if it starts as an empty List, HashSet or Dictionary.";
         if (IsMovingOut)
             Log(member.Declared, problem, topic: settings);
     }

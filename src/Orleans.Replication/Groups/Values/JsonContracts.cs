@@ -35,7 +35,7 @@ internal sealed class JsonContracts : IContractResolver
         _internals = internals;
         _advice = advice;
         _probe = new(given);
-        _writing = new(_probe, new(_probe, _shared, advice), TakeOverReads);
+        _writing = new(_probe, new(_probe, _shared, advice), advice, TakeOverReads);
     }
 
     /// <summary>The application's handler of errors. A serializer does not show it.</summary>

@@ -1,6 +1,7 @@
 using System.Collections;
 using System.Collections.Concurrent;
 using System.Collections.ObjectModel;
+using System.Reflection;
 using Newtonsoft.Json;
 using Newtonsoft.Json.Serialization;
 
@@ -10,7 +11,7 @@ namespace Orleans.Replication.Groups.Values;
 internal sealed class JsonProbe(JsonSerializerSettings given)
 {
     /// <summary>It grows only with the classes of the program.</summary>
-    private static readonly ConcurrentDictionary<Type, bool> GenericCollections = [];
+    private static readonly ConcurrentDictionary<Type, PropertyInfo?> ReadOnlyFlags = [];
 
     public static DefaultContractResolver Plain { get; } = new();
 
@@ -39,9 +40,7 @@ internal sealed class JsonProbe(JsonSerializerSettings given)
         ValueType or string => false,
         IList list => !list.IsFixedSize,
         IDictionary map => !map.IsReadOnly,
-        _ => value is IEnumerable && GenericCollections.GetOrAdd(value.GetType(), static type =>
-            type.Namespace is not ("System.Collections.Immutable" or "System.Collections.Frozen")
-            && type.GetInterfaces().Any(one => Is(one, typeof(ICollection<>)))),
+        _ => ReadOnlyFlags.GetOrAdd(value.GetType(), FindReadOnlyFlag) is { } flag && Try(() => flag.GetValue(value)) is false,
     };
 
     public static bool HasItems(object collection) =>
@@ -117,6 +116,9 @@ internal sealed class JsonProbe(JsonSerializerSettings given)
         var read = Try(() => JsonConvert.DeserializeObject<Trial>(JsonConvert.SerializeObject(trial, settings), settings));
         return read is not null && trial.IsRight;
     }
+
+    private static PropertyInfo? FindReadOnlyFlag(Type type) =>
+        Array.Find(type.GetInterfaces(), one => Is(one, typeof(ICollection<>)))?.GetProperty(nameof(ICollection<>.IsReadOnly));
 
     private static bool Is(Type type, Type definition) => type.IsGenericType && type.GetGenericTypeDefinition() == definition;
 

@@ -154,7 +154,7 @@ internal sealed class MemberSwitch : IValueProvider
         var hasItems = JsonProbe.HasItems(value);
         var isFilled = hasItems && value is IList && Reading.Filled.ContainsKey(value);
         if (isFilled && !HoldsValue)
-            _advice.ShowsFilledList(Member);
+            _advice.ShowsOtherMember(Member);
         if (isFilled && !CanSet)
             return null;
         if (IsComputed(owner, value))

@@ -11,8 +11,8 @@ namespace Orleans.Replication.Groups.Values;
 /// risks to the <see cref="JsonWatch"/>. Thread-safe.
 /// </summary>
 /// <param name="prepare">Gets each new contract.</param>
-internal sealed class WritingContracts(JsonProbe probe, StoredDefaults defaults, Action<JsonContract> prepare)
-    : DefaultContractResolver
+internal sealed class WritingContracts(
+    JsonProbe probe, StoredDefaults defaults, JsonAdvice advice, Action<JsonContract> prepare) : DefaultContractResolver
 {
     private readonly ConcurrentDictionary<Type, JsonContract> _marked = [];
 
@@ -111,6 +111,8 @@ internal sealed class WritingContracts(JsonProbe probe, StoredDefaults defaults,
         var blank = probe.CreateBlank(contract);
         foreach (var member in movable.Where(member => !IsFilledInPlace(member, blank)).OrderBy(member => !member.HoldsValue))
         {
+            if (!member.HoldsValue && holders.IndexOf(member) < holders.FindLastIndex(other => other.HoldsValue))
+                advice.ShowsOtherMember(member);
             contract.Properties.Remove(member.Property);
             contract.Properties.Add(member.Property);
         }

@@ -88,6 +88,10 @@ public sealed class JsonCorrectionTests : IDisposable
     }
 
     [Fact]
+    public void A_getter_of_the_values_above_a_dictionary_does_not_hide_them() =>
+        Assert.Equal([new(5)], Read<Prices>(_ofOptions.Serialize(new Prices { ByDay = { [1] = new(5) } })).All);
+
+    [Fact]
     public void Threads_do_not_see_the_corrections_of_each_other() => Parallel.For(0, 2000, number =>
     {
         var account = Read<Account>(new($$$"""{"Balance":{"Amount":{{{number % 2}}}}}"""));
@@ -192,6 +196,13 @@ public sealed class JsonCorrectionTests : IDisposable
 
         [JsonExtensionData]
         public Dictionary<string, object> More { get; } = [];
+    }
+
+    internal sealed class Prices
+    {
+        public IEnumerable<Money> All => ByDay.Values;
+
+        public Dictionary<int, Money> ByDay { get; set; } = [];
     }
 
     internal sealed class Bank
