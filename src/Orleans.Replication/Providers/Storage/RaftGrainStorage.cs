@@ -158,6 +158,8 @@ internal sealed partial class RaftGrainStorage(
         {
             grainState.State = await DeserializeAsync<T>(name, values, stateName, grainId, bytes, found.Version, cancellationToken)
                 .ConfigureAwait(false);
+            if (TransactionFence.Guards(typeof(T)) && grainState.State is { } transactional)
+                AbortedStates.RemoveFromRecord(transactional);
             grainState.RecordExists = true;
         }
         else

@@ -57,6 +57,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
     /// <remarks>
     /// Orleans aborts a transaction whose commit it does not find here. So a load is a fence: it writes the header
     /// unchanged, and the new version refuses late writes. A new state gets a blank header, but no etag.
+    /// The fence also deletes the <see cref="AbortedStates"/> above the last live one. After its commit, they would look live.
     /// </remarks>
     /// <exception cref="UnreadableRecordException">The state exists, but cannot be deserialized.</exception>
     /// <exception cref="ReplicationException">The group did not answer. Orleans loads again with the next call.</exception>
@@ -67,9 +68,11 @@ internal sealed class RaftTransactionalStateStorage<TState>(
             var (state, version, metadata) = await ReadAllAsync().ConfigureAwait(false);
             if (_blank is null && IsBlank(state) && RequireNew is not null)
                 await RequireNew().ConfigureAwait(false);
-            if (_own is not { } own || own.Version != version)
+            var live = state.PendingStates.ToList();
+            var abortAfter = AbortedStates.Remove(live);
+            if (_own is not { } own || own.Version != version || abortAfter is not null)
             {
-                var fence = CommandOf(new(metadata, [], null, null), version);
+                var fence = CommandOf(new(metadata, [], null, abortAfter), version);
                 var fencing = Copy.WriteAsync(() => LoadFence.TryWriteAsync(group(), fence, CancellationToken.None), next => next);
                 if (await fencing.ConfigureAwait(false) is not { } fenced)
                     continue;
@@ -77,7 +80,7 @@ internal sealed class RaftTransactionalStateStorage<TState>(
             }
 
             _blank = own.ETag is null ? own.Version : 0;
-            return new(own.ETag, state.CommittedState, state.CommittedSequenceId, state.Metadata, state.PendingStates);
+            return new(own.ETag, state.CommittedState, state.CommittedSequenceId, state.Metadata, live);
         }
 
         throw new ReplicationUnavailableException($"Cannot load {name}: another activation keeps changing it. Retry later.");

@@ -1,5 +1,6 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Core.Internal;
+using Orleans.Replication.Providers.Transactions;
 using Orleans.Runtime.GrainDirectory;
 using Orleans.Transactions.Abstractions;
 
@@ -48,6 +49,60 @@ internal static class WholeTransactions
         await halves.RequireAfterRestartAsync(await adding is null ? [1] : []);
     }
 
+    [Scenario]
+    public static Task A_cascading_abort_undoes_no_later_transaction(Simulation sim) =>
+        CommitAfterAbortsAsync(new(sim, usesGrainStorage: false));
+
+    [Scenario]
+    public static Task A_cascading_abort_undoes_no_later_transaction_in_grain_storage(Simulation sim) =>
+        CommitAfterAbortsAsync(new(sim, usesGrainStorage: true));
+
+    [Scenario]
+    public static async Task An_aborted_state_does_not_return_after_the_commit_below_it(Simulation sim)
+    {
+        var (a, _) = await new Halves(sim, usesGrainStorage: false).StartAsync();
+        var (before, after) = await a.CallAsync(async services =>
+        {
+            var factory = RaftTransactionalStateStorageFactory.Create(services, "Default");
+            var storage = factory.Create<Numbers>("numbers", GrainId.Create("half", Right));
+            await storage.Store(null, new(), [Prepared(1, 5), Prepared(2, 5), Prepared(3, 1), Prepared(4, 2)], null, null);
+            var loaded = await storage.Load();
+            await storage.Store(loaded.ETag, loaded.Metadata, [], commitUpTo: 2, abortAfter: null);
+            var reloaded = await storage.Load();
+            return (loaded.PendingStates.Count, reloaded.PendingStates.Count);
+        });
+        sim.Require(before == 2 && after == 0, $"{before} states were prepared before the commit, and {after} after it.");
+
+        static PendingTransactionState<Numbers> Prepared(int sequence, int second) => new()
+        {
+            SequenceId = sequence,
+            TransactionId = $"{sequence}",
+            TimeStamp = DateTime.UnixEpoch.AddSeconds(second),
+            State = new(),
+        };
+    }
+
+    private static async Task CommitAfterAbortsAsync(Halves halves)
+    {
+        var sim = halves.Sim;
+        var (a, _) = await halves.StartAsync();
+
+        // The right grain decides one transaction, and prepares another one behind it. The third grain aborts both.
+        halves.PreparesLate = "third";
+        var first = TryAsync(a, half => half.Add(1), Right, "third");
+        await sim.Delay(Seconds(1));
+        var behind = TryAsync(a, half => half.Add(2), "fourth", Right);
+        await sim.Delay(Seconds(1));
+        await DeactivateAsync(a, "third");
+        sim.Require(await first is not null && await behind is not null, "Both transactions should have been aborted.");
+        await sim.Delay(Seconds(1));
+
+        halves.Late = nameof(ITransactionalResourceExtension.Confirm);
+        await RunAsync(a, half => half.Add(3), Left, Right);
+        await ReloadRightAsync(sim, a);
+        await halves.RequireAfterRestartAsync([3]);
+    }
+
     private static async Task ConfirmAtOutdatedAsync(Halves halves)
     {
         var (a, b) = await halves.StartAsync();
@@ -86,14 +141,16 @@ internal static class WholeTransactions
     private static async Task ReloadRightAsync(Simulation sim, Node node)
     {
         await sim.Delay(Seconds(1));
-        await node.CallAsync(async services =>
-        {
-            await Half(services, Right).AsReference<IGrainManagementExtension>().DeactivateOnIdle();
-            return true;
-        });
+        await DeactivateAsync(node, Right);
         await sim.Delay(Seconds(1));
         await TryAsync(node, half => half.Read(), Right);
     }
+
+    private static Task<bool> DeactivateAsync(Node node, string key) => node.CallAsync(async services =>
+    {
+        await Half(services, key).AsReference<IGrainManagementExtension>().DeactivateOnIdle();
+        return true;
+    });
 
     /// <summary>Calls the grains in one transaction.</summary>
     private static Task<bool> RunAsync(Node node, Func<IHalf, Task> call, params string[] keys) => node.CallAsync(async services =>
@@ -135,6 +192,9 @@ internal static class WholeTransactions
 
         /// <summary>The method whose calls take five seconds to arrive.</summary>
         public string? Late { get; set; }
+
+        /// <summary>The key of a grain whose requests to prepare take five seconds to arrive.</summary>
+        public string? PreparesLate { get; set; }
 
         /// <summary>The silo of the left grain; null if each silo has its own.</summary>
         public SiloAddress? HomeOfLeft { get; set; }
@@ -180,6 +240,9 @@ internal static class WholeTransactions
             });
             silo.AddOutgoingGrainCallFilter(async call =>
             {
+                if (call.MethodName == "Prepare" && call.TargetId.Key.ToString() == PreparesLate)
+                    await Task.Delay(Seconds(5));
+
                 // A call that waited in the right grain would delay its deactivation.
                 if (call.MethodName == Late && call.TargetId.Key.ToString() == Right)
                     await Task.Delay(Seconds(5));
