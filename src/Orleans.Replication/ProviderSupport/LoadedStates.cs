@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Internals;
 using Orleans.Replication.Raft;
@@ -11,19 +12,27 @@ internal delegate ValueTask<StateRecord?> StateFinder(GrainId grain, string stat
 /// <summary>
 /// Remembers the states that an activation has loaded at its start, to tell whether another one has written them since.
 /// Later reads do not count: the grain has resumed only the subscriptions that it found at its start.
-/// The list is a component of the activation, and ends with it. Only a silo with Raft streams has this service.
+/// Only a silo with Raft streams has this service.
 /// </summary>
-internal sealed class LoadedStates(IGrainContextAccessor contexts, LocalActivations activations, InternalParts parts)
+/// <remarks>
+/// A wrapper of the storage may have left the grain's turn, and the components of an activation are safe only within it.
+/// So the states are found by the grain's id: a silo has one activation of a grain.
+/// </remarks>
+internal sealed class LoadedStates(LocalActivations activations, InternalParts parts)
 {
     private readonly bool _hasParts = parts.Has(LocalActivations.Parts);
+
+    // The first of a list of states, which all belong to one activation. It is removed when that activation ends.
+    private readonly ConcurrentDictionary<GrainId, Loaded> _states = new();
+    private readonly Lock _listChange = new();
 
     /// <summary>
     /// True if a stored version comes neither from the activation's start nor from its own successful writes.
     /// Call it in a turn of that activation.
     /// </summary>
-    public static async Task<bool> IsOutdatedAsync(IGrainContext activation)
+    public async Task<bool> IsOutdatedAsync(IGrainContext activation)
     {
-        for (var state = activation.GetComponent<Loaded>(); state is not null; state = state.Next)
+        for (var state = StatesOf(activation); state is not null; state = state.Next)
         {
             var stored = await state.Find(activation.GrainId, state.Name, CancellationToken.None).ConfigureAwait(true);
 
@@ -40,11 +49,12 @@ internal sealed class LoadedStates(IGrainContextAccessor contexts, LocalActivati
     /// <summary>Notes a read that has just begun. Only the first one of a starting activation counts.</summary>
     public Task NoteRead<T>(StateFinder find, GrainId grain, string name, IGrainState<T> value, Task read)
     {
-        if (ActivationOf(grain) is not { } activation || Find(activation, find, name) is not null
-            || !activations.IsStarting(activation))
+        if (!_hasParts || activations.Find(grain) is not { GrainInstance: IGrain } activation
+            || Find(StatesOf(activation), find, name) is not null || !activations.IsStarting(activation))
             return read;
-        var state = new Loaded(find, name, activation.GetComponent<Loaded>());
-        activation.SetComponent(state);
+        var state = GetOrAdd(activation, find, name);
+        if (state.Next is null)
+            activation.Deactivated.ContinueWith(_ => Forget(activation), TaskScheduler.Default).Ignore();
         return state.Operation = state.FollowAsync(read, value);
     }
 
@@ -53,27 +63,51 @@ internal sealed class LoadedStates(IGrainContextAccessor contexts, LocalActivati
     public Task NoteChange<T>(StateFinder find, GrainId grain, string name, IGrainState<T> value, string? etag, Task change)
     {
         // With a higher etag, the grain has read the version of another writer, and builds on it.
-        if (ActivationOf(grain) is not { } activation || Find(activation, find, name) is not { } state
-            || VersionOf(etag) > state.Version)
+        if (Find(_states.GetValueOrDefault(grain), find, name) is not { } state || VersionOf(etag) > state.Version)
             return change;
         return state.Operation = state.FollowAsync(change, value);
     }
 
     private static long? VersionOf(string? etag) => etag is null ? 0 : VersionETag.TryParse(etag, out var known) ? known : null;
 
-    private static Loaded? Find(IGrainContext activation, StateFinder find, string name)
+    private static Loaded? Find(Loaded? first, StateFinder find, string name)
     {
-        var state = activation.GetComponent<Loaded>();
+        var state = first;
         while (state is not null && (state.Name != name || state.Find != find))
             state = state.Next;
         return state;
     }
 
-    private IGrainContext? ActivationOf(GrainId grain) =>
-        _hasParts && contexts.GrainContext is { GrainInstance: IGrain } current && current.GrainId == grain ? current : null;
+    private Loaded? StatesOf(IGrainContext activation) =>
+        _states.TryGetValue(activation.GrainId, out var first) && ReferenceEquals(first.Activation, activation) ? first : null;
 
-    private sealed class Loaded(StateFinder find, string name, Loaded? next)
+    private Loaded GetOrAdd(IGrainContext activation, StateFinder find, string name)
     {
+        lock (_listChange)
+        {
+            var first = StatesOf(activation);
+            if (Find(first, find, name) is { } known)
+                return known;
+            var added = new Loaded(activation, find, name, first);
+            _states[activation.GrainId] = added;
+            return added;
+        }
+    }
+
+    private void Forget(IGrainContext activation)
+    {
+        lock (_listChange)
+        {
+            // The entry may already belong to a successor.
+            if (StatesOf(activation) is not null)
+                _states.TryRemove(activation.GrainId, out _);
+        }
+    }
+
+    private sealed class Loaded(IGrainContext activation, StateFinder find, string name, Loaded? next)
+    {
+        public IGrainContext Activation => activation;
+
         public StateFinder Find => find;
 
         public string Name => name;

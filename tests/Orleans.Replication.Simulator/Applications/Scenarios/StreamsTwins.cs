@@ -1,6 +1,7 @@
 using Microsoft.Extensions.DependencyInjection;
 using Orleans.Providers.Streams.Common;
 using Orleans.Runtime.GrainDirectory;
+using Orleans.Storage;
 using Orleans.Streams;
 
 namespace Orleans.Replication.Simulator.Applications;
@@ -117,6 +118,19 @@ internal static class StreamsTwins
         sim.Require(activations == Inboxes.Streams, $"The grains have had {activations} activations.");
     }
 
+    [Scenario]
+    public static async Task A_grain_whose_write_leaves_its_turn_stays(Simulation sim)
+    {
+        var activations = 0;
+        var app = await StartAsync(sim, hasWorker: false, () => activations++);
+        await CallAsync(app.Cluster.Nodes[0], TwinGrain.ListsLater, twin => twin.SubscribeAndLeave());
+        await sim.Delay(Seconds(1));
+        await CallAsync(app.Cluster.Nodes[0], TwinGrain.ListsLater, twin => twin.WriteOutsideTurn());
+        await app.PublishAsync(TwinGrain.Space, 1);
+        await sim.Delay(Seconds(30));
+        sim.Require(activations == 2 * Inboxes.Streams, $"The grains have had {activations} activations.");
+    }
+
     private static async Task RunAsync(
         Simulation sim, string habit, Func<ITwin, Task> subscribe, int[]? expected, int ended, Func<ITwin, Task>? afterwards = null)
     {
@@ -139,15 +153,18 @@ internal static class StreamsTwins
         sim.Require(activations == (4 * Inboxes.Streams) + ended, $"The grains have had {activations} activations.");
     }
 
-    private static async Task<Inboxes> StartAsync(Simulation sim, bool hasWorker, Action activated)
+    private static async Task<Inboxes> StartAsync(
+        Simulation sim, bool hasWorker, Action activated, Action<ISiloBuilder>? more = null)
     {
-        var app = new Inboxes(sim, Settings.Default(sim) with { Silos = 1, HasWorker = hasWorker, More = Split });
+        more += silo => Split(silo, "twin", activated);
+        var app = new Inboxes(sim, Settings.Default(sim) with { Silos = 1, HasWorker = hasWorker, More = more });
         await app.Cluster.StartAsync();
         return app;
-
-        void Split(ISiloBuilder silo) => silo.Services.AddSingleton<IGrainDirectoryResolver>(services =>
-            new SplitDirectory("twin", _ => services.GetRequiredService<ILocalSiloDetails>().SiloAddress, activated));
     }
+
+    private static void Split(ISiloBuilder silo, string type, Action activated) =>
+        silo.Services.AddSingleton<IGrainDirectoryResolver>(services =>
+            new SplitDirectory(type, _ => services.GetRequiredService<ILocalSiloDetails>().SiloAddress, activated));
 
     private static Task CallAsync(Node node, string name, Func<ITwin, Task> call) => Inboxes.ForEachKeyAsync(
         node, (services, key) => call(services.GetRequiredService<IGrainFactory>().GetGrain<ITwin>($"{name}/{key}")));
@@ -172,6 +189,10 @@ internal interface ITwin : IGrainWithStringKey
     Task SubscribeAndLeave();
 
     Task KeepWriting();
+
+    Task WriteOutsideTurn();
+
+    Task PublishAndUnsubscribe();
 }
 
 /// <summary>Reports its events to the inbox that its key names. The start of that key says what its activation does.</summary>
@@ -242,6 +263,23 @@ internal sealed class TwinGrain : Grain<List<StreamSubscriptionHandle<int>>>, IT
     {
         this.RegisterGrainTimer(() => WriteStateAsync(), new GrainTimerCreationOptions(Ms(1), Ms(3)) { Interleave = true });
         return Task.CompletedTask;
+    }
+
+    /// <summary>Writes as a wrapper of the storage does after <c>ConfigureAwait(false)</c>.</summary>
+    public async Task WriteOutsideTurn()
+    {
+        var storage = ServiceProvider.GetRequiredService<IGrainStorage>();
+        var grain = this.GetGrainId();
+        var copy = new GrainState<List<StreamSubscriptionHandle<int>>>([]);
+        await storage.ReadStateAsync("state", grain, copy);
+        await Task.Run(() => storage.WriteStateAsync("state", grain, copy));
+    }
+
+    public async Task PublishAndUnsubscribe()
+    {
+        await Stream.OnNextAsync(2);
+        await Task.Delay(Seconds(3));
+        await Task.WhenAll(State.Select(handle => handle.UnsubscribeAsync()));
     }
 
     private Task ReceiveAsync(int number, StreamSequenceToken? token)

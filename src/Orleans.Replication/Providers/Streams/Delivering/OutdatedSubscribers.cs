@@ -15,7 +15,8 @@ namespace Orleans.Replication.Providers.Streams.Delivering;
 /// Each method with a call runs in a turn of the subscriber.
 /// </summary>
 internal sealed class OutdatedSubscribers(
-    InternalParts parts, StreamInternals internals, LocalActivations activations, IServiceProvider services)
+    InternalParts parts, StreamInternals internals, LocalActivations activations, IServiceProvider services,
+    LoadedStates? loaded = null)
 {
     /// <summary>The size at which an activation forgets its searches. Nothing reports a subscription's last batch.</summary>
     private const int MaxSearches = 1000;
@@ -77,9 +78,12 @@ internal sealed class OutdatedSubscribers(
         && !internals.IsImplicit(request.Subscription) && !internals.HasObserver(call.Request, request.Subscription)
         && services.GetKeyedService<EventLogs>(request.Stream.ProviderName) is not null;
 
+    private Task<bool> IsOutdatedAsync(IGrainContext activation) =>
+        loaded?.IsOutdatedAsync(activation) ?? Task.FromResult(false);
+
     private async Task<bool> IsMissedAsync(IIncomingGrainCallContext call, StreamCall request)
     {
-        var isOutdated = await LoadedStates.IsOutdatedAsync(call.TargetContext).ConfigureAwait(true);
+        var isOutdated = await IsOutdatedAsync(call.TargetContext).ConfigureAwait(true);
         if (!isOutdated && HasListed(call, request) != false)
             return false;
 
