@@ -131,6 +131,27 @@ internal static class StreamsTwins
         sim.Require(activations == 2 * Inboxes.Streams, $"The grains have had {activations} activations.");
     }
 
+    [Scenario]
+    public static async Task A_grain_that_ends_many_subscriptions_answers_beside_a_silent_silo(Simulation sim)
+    {
+        var app = await StartAsync(sim, hasWorker: true, () => { }, silo => silo.AddIncomingGrainCallFilter(async call =>
+        {
+            if (call.MethodName == "IsAtWork")
+                await Task.Delay(Seconds(60));
+            await call.Invoke();
+        }));
+        var home = app.Cluster.Nodes[0];
+        await app.PublishAsync(TwinGrain.Space, 1);
+        await sim.Delay(Seconds(20));
+        for (var count = 0; count < 12; count++)
+            await CallAsync(home, TwinGrain.ListsLater, twin => twin.SubscribeAndStore());
+        await sim.Delay(Seconds(5));
+        await CallAsync(home, TwinGrain.ListsLater, twin => twin.PublishAndUnsubscribe());
+        var began = sim.Now;
+        await CallAsync(home, TwinGrain.ListsLater, twin => twin.Reread());
+        sim.Require(sim.Now - began < Seconds(2), $"The next calls have taken {sim.Now - began}.");
+    }
+
     private static async Task RunAsync(
         Simulation sim, string habit, Func<ITwin, Task> subscribe, int[]? expected, int ended, Func<ITwin, Task>? afterwards = null)
     {

@@ -124,8 +124,11 @@ internal sealed class OutdatedSubscribers(
         {
             if (searches.Count >= MaxSearches)
                 searches.Clear();
+
+            // A silent silo must cost the grain one pause, not one for each subscription.
+            var pause = searches.Values.All(other => other.IsCompleted) ? MaxPause : TimeSpan.Zero;
             search = searches[subscription] = Silos.MayWorkElsewhereAsync(subscriber.GrainId);
-            await ((Task)search).WaitAsync(MaxPause, SiloTime.Of(services)).ConfigureAwait(
+            await ((Task)search).WaitAsync(pause, SiloTime.Of(services)).ConfigureAwait(
                 ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
         }
 
