@@ -152,6 +152,24 @@ internal static class StreamsTwins
         sim.Require(sim.Now - began < Seconds(2), $"The next calls have taken {sim.Now - began}.");
     }
 
+    [Scenario]
+    public static async Task A_subscription_whose_answer_was_lost_gets_its_events(Simulation sim)
+    {
+        var app = await StartAsync(sim, hasWorker: false, () => { }, silo => silo.AddIncomingGrainCallFilter(async call =>
+        {
+            await call.Invoke();
+            if (call.MethodName == "RegisterConsumer")
+                throw new SiloUnavailableException("The answer was lost.");
+        }));
+        await app.PublishAsync(TwinGrain.Space, 1);
+        await sim.Delay(Seconds(20));
+        var subscribing = CallAsync(app.Cluster.Nodes[0], TwinGrain.Resumes, twin => twin.Subscribe(rewinds: false));
+        await sim.Delay(Seconds(5));
+        sim.Require(subscribing.Exception is not null, "The calls should have failed.");
+        await app.PublishAsync(TwinGrain.Space, 2, 3);
+        await app.RequireAsync(TwinGrain.Resumes, [2, 3]);
+    }
+
     private static async Task RunAsync(
         Simulation sim, string habit, Func<ITwin, Task> subscribe, int[]? expected, int ended, Func<ITwin, Task>? afterwards = null)
     {

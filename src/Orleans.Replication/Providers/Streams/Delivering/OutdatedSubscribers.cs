@@ -40,10 +40,6 @@ internal sealed class OutdatedSubscribers(
             ? RememberAsync(call, subscriber, request.Stream)
             : call.Invoke();
 
-    /// <summary>A failed attempt can leave a subscription without an observer. The activation has not missed that one.</summary>
-    public static void OnSubscribing(IGrainContext? subscriber, StreamCall request) =>
-        KnownTo(subscriber, request)?.Add(request.Subscription.Guid);
-
     /// <summary>Runs a call that ends a subscription. Its observer is gone before.</summary>
     public static async Task UnsubscribeAsync(IOutgoingGrainCallContext call, StreamCall request)
     {

@@ -49,8 +49,6 @@ internal sealed class SubscriptionFilter(
                 replicated.OnUnsubscribing(source, call.Subscription);
         }
 
-        if (call.Method == StreamMethod.Subscribe)
-            OutdatedSubscribers.OnSubscribing(context.SourceContext, call);
         return call.Method switch
         {
             StreamMethod.Subscribe => starter.SubscribeAsync(context, call.Subscription, call.Stream),
