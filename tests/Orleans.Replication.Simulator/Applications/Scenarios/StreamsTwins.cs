@@ -170,6 +170,21 @@ internal static class StreamsTwins
         await app.RequireAsync(TwinGrain.Resumes, [2, 3]);
     }
 
+    [Scenario]
+    public static async Task An_outdated_registry_drops_no_event(Simulation sim)
+    {
+        var app = await StartAsync(sim, hasWorker: true, () => { }, silo => Split(silo, "pubsubrendezvous", () => { }));
+        await app.PublishAsync(TwinGrain.Space, 1);
+        await sim.Delay(Seconds(20));
+        await CallAsync(app.Cluster.Nodes[0], TwinGrain.Resumes, twin => twin.List());
+        await CallAsync(app.Cluster.Nodes[1], TwinGrain.Resumes, twin => twin.Subscribe(rewinds: false));
+
+        // The application's own listing must not fail.
+        await CallAsync(app.Cluster.Nodes[0], TwinGrain.Resumes, twin => twin.List());
+        await app.PublishAsync(TwinGrain.Space, 2, 3);
+        await app.RequireAsync(TwinGrain.Resumes, [2, 3]);
+    }
+
     private static async Task RunAsync(
         Simulation sim, string habit, Func<ITwin, Task> subscribe, int[]? expected, int ended, Func<ITwin, Task>? afterwards = null)
     {

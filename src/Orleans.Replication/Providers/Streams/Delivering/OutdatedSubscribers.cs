@@ -21,6 +21,9 @@ internal sealed class OutdatedSubscribers(
     /// <summary>The size at which an activation forgets its searches. Nothing reports a subscription's last batch.</summary>
     private const int MaxSearches = 1000;
 
+    /// <summary>In the request context, marks a listing that decides whether a batch is dropped.</summary>
+    private const string NeedsCurrent = "Orleans.Replication.NeedsCurrent";
+
     /// <summary>The grain's other calls wait for a delivery. So a slower search goes on until the agent's next attempt.</summary>
     private static readonly TimeSpan MaxPause = TimeSpan.FromMilliseconds(500);
 
@@ -53,6 +56,24 @@ internal sealed class OutdatedSubscribers(
     public Task DeliverAsync(IIncomingGrainCallContext call, StreamCall request) =>
         WouldDrop(call, request) ? EndIfMissedAsync(call, request) : call.Invoke();
 
+    /// <summary>
+    /// The registry is a grain too, and an outdated one must not decide that a batch is dropped. Call it in the registry's
+    /// turn, before a listing. The application's own listings are not checked.
+    /// </summary>
+    /// <exception cref="ReplicationUnavailableException">The registry ends, and the agent must repeat the batch.</exception>
+    public async Task RequireCurrentRegistryAsync(IGrainContext registry, QualifiedStreamId stream)
+    {
+        if (RequestContext.Get(NeedsCurrent) is true && await IsOutdatedAsync(registry).ConfigureAwait(true))
+            throw End(registry, stream);
+    }
+
+    private static ReplicationUnavailableException End(IGrainContext activation, QualifiedStreamId stream)
+    {
+        var reason = $"Grain {activation.GrainId} is activated again, because it has missed a subscription of stream {stream}.";
+        activation.Deactivate(new(DeactivationReasonCode.RuntimeRequested, reason), CancellationToken.None);
+        return new(reason);
+    }
+
     private static HashSet<Guid>? KnownTo(IGrainContext? subscriber, StreamCall request) =>
         subscriber is { GrainInstance: IGrain } ? subscriber.GetComponent<Known>()?.GetValueOrDefault(request.Stream) : null;
 
@@ -84,6 +105,7 @@ internal sealed class OutdatedSubscribers(
             return false;
 
         // Events can still arrive for a subscription that has ended.
+        RequestContext.Set(NeedsCurrent, true);
         var current = await services.GetRequiredService<IStreamSubscriptionManagerAdmin>()
             .GetStreamSubscriptionManager(StreamSubscriptionManagerType.ExplicitSubscribeOnly)
             .GetSubscriptions(request.Stream.ProviderName, request.Stream.StreamId).ConfigureAwait(true);
@@ -97,12 +119,7 @@ internal sealed class OutdatedSubscribers(
         var stream = request.Stream;
         var mayHaveTwin = await MayHaveTwinAsync(call.TargetContext, request.Subscription.Guid).ConfigureAwait(true);
         if (await IsMissedAsync(call, request).ConfigureAwait(true))
-        {
-            var reason = $"Grain {call.TargetId} is activated again, because it has missed a subscription of stream {stream}.";
-            call.TargetContext.Deactivate(new(DeactivationReasonCode.RuntimeRequested, reason), CancellationToken.None);
-            throw new ReplicationUnavailableException(reason);
-        }
-
+            throw End(call.TargetContext, stream);
         if (mayHaveTwin && WouldDrop(call, request))
             throw new ReplicationUnavailableException($"Grain {call.TargetId} may be subscribing to {stream} on another silo.");
         await call.Invoke().ConfigureAwait(true);

@@ -22,7 +22,7 @@ internal sealed class SubscriptionFilter(
     {
         { Method: StreamMethod.Subscribe } call => RegisterAsync(context, call.Stream, call.Subscription, call.Subscriber),
         { Method: StreamMethod.List } call when services.GetKeyedService<EventLogs>(call.Stream.ProviderName) is not null =>
-            MissedSubscriptions.SendAsync(internals, context, call.Stream),
+            ListAsync(context, call.Stream),
         { Method: StreamMethod.RemoveSubscriber } call when StreamQueue.Of(context.TargetContext) is { } queue =>
             queue.MissedSubscriptions.ReceiveAsync(context, call),
         { IsToSubscriber: true } call when _servesReplicated && replicated.IsReplicated(context.TargetContext) =>
@@ -56,6 +56,12 @@ internal sealed class SubscriptionFilter(
             StreamMethod.List => outdated.ListAsync(context, call),
             _ => context.Invoke(),
         };
+    }
+
+    private async Task ListAsync(IIncomingGrainCallContext context, QualifiedStreamId stream)
+    {
+        await outdated.RequireCurrentRegistryAsync(context.TargetContext, stream).ConfigureAwait(true);
+        await MissedSubscriptions.SendAsync(internals, context, stream).ConfigureAwait(true);
     }
 
     private async Task RegisterAsync(
