@@ -341,22 +341,52 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
             _ = CopyTentativeState();
         }
 
-        bool? own = null;
-        foreach (var stored in reading.Events)
-        {
-            own ??= !reading.Restarted && batch is not null && stored.Batch == batch;
-            UpdateView(await DeserializeInTurnAsync(stored.Bytes).ConfigureAwait(true));
-            // Keep the old version until the end. If a later event is unreadable, this view is incomplete, and with the old version no append can succeed.
-            _position = new(reading.Position.Incarnation, _position.Count + 1, _position.Version);
-            if (_position.Count % EventsInTurn == 0)
-                await Task.Yield();
-        }
-
+        var firstBatch = await ReplayAsync(reading).ConfigureAwait(true);
         _position = reading.Position;
         _failure = null;
         _seen = Math.Max(Math.Max(_seen, noticed), reading.Position.Version);
         Snapshots?.Offer(_view, _position);
-        return own ?? false;
+        return !reading.Restarted && batch is not null && firstBatch == batch;
+    }
+
+    /// <summary>Applies the events. Calls can read the view at each await, so a batch is first decoded, and then applied.</summary>
+    /// <returns>The batch id of the first event; null without events.</returns>
+    private async Task<Guid?> ReplayAsync(JournalReading reading)
+    {
+        Guid? firstBatch = null;
+        var isInBatch = false;
+        List<TEvent> decoded = [];
+        foreach (var stored in reading.Events)
+        {
+            firstBatch ??= stored.Batch;
+
+            // Only the first event of a batch has an id. An import can have none, and must not be held in memory as a whole.
+            var startsBatch = stored.Batch != Guid.Empty;
+            if (startsBatch || !isInBatch)
+                ApplyDecoded();
+            isInBatch |= startsBatch;
+
+            var place = _position.Count + decoded.Count;
+            decoded.Add(await DeserializeInTurnAsync(stored.Bytes, place).ConfigureAwait(true));
+            if ((place + 1) % EventsInTurn == 0)
+                await Task.Yield();
+        }
+
+        ApplyDecoded();
+        return firstBatch;
+
+        void ApplyDecoded()
+        {
+            foreach (var entry in decoded)
+            {
+                UpdateView(entry);
+
+                // Keep the old version until the end. If a later event is unreadable, no append can succeed with it.
+                _position = new(reading.Position.Incarnation, _position.Count + 1, _position.Version);
+            }
+
+            decoded.Clear();
+        }
     }
 
     /// <summary>Retries until the group answers, as the base class requires, or until the activation ends.</summary>
@@ -397,15 +427,15 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     }
 
     /// <summary>Deserializes the next event of the view. Waits for the group here: a new reading would not find the own batch again.</summary>
-    private async ValueTask<TEvent> DeserializeInTurnAsync(ReadOnlyMemory<byte> bytes)
+    private async ValueTask<TEvent> DeserializeInTurnAsync(ReadOnlyMemory<byte> bytes, long place)
     {
         try
         {
-            return await DeserializeAsync(bytes, _position.Count).ConfigureAwait(true);
+            return await DeserializeAsync(bytes, place).ConfigureAwait(true);
         }
         catch (ReplicationUnavailableException)
         {
-            return await RetryAsync(() => DeserializeAsync(bytes, _position.Count).AsTask()).ConfigureAwait(true);
+            return await RetryAsync(() => DeserializeAsync(bytes, place).AsTask()).ConfigureAwait(true);
         }
     }
 
