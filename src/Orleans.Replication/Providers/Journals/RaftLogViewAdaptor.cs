@@ -45,6 +45,9 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     private bool _busy;
     private int _waitingClears;
 
+    // The number of reads and appends that have begun. Each makes the view current, or sets _failure.
+    private long _accesses;
+
     // The event of a range that the base class submits next.
     private JournalSubmission<TEvent>? _next;
 
@@ -96,6 +99,9 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
         await ConfirmSubmittedEntries().ConfigureAwait(true);
         Complete();
     }
+
+    /// <inheritdoc/>
+    Task ILogViewUpdate<TEvent>.Synchronize() => SynchronizeAsync();
 
     /// <summary>Reads confirmed events.</summary>
     /// <param name="fromVersion">The index of the first event.</param>
@@ -155,6 +161,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     protected override async Task ReadAsync()
     {
         _busy = true;
+        _accesses++;
         try
         {
             await RetryAsync(() => FollowAsync(null)).ConfigureAwait(true);
@@ -283,6 +290,8 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     /// <summary>Appends events at the position of this view. Returns false if the journal has another position. Then the view was updated to that position.</summary>
     private Task<bool> AppendAsync(JournalSubmission<TEvent>[] batch)
     {
+        _accesses++;
+
         // All attempts have the same id and position, so at most one can succeed. The position does not change until the outcome is known.
         var id = Guid.NewGuid();
         ReadOnlyMemory<byte>[] events = [.. batch.Select(submission => submission.Bytes)];
@@ -472,6 +481,17 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
         Services.CaughtException("Reading or writing the journal", error);
     }
 
+    /// <summary>
+    /// With queued events, the base class lets their write stand for the read. But nothing is written if they are all
+    /// conditional and have lost, or were withdrawn. So this asks again until the journal was accessed.
+    /// </summary>
+    private async Task SynchronizeAsync()
+    {
+        var before = _accesses;
+        while (_accesses == before)
+            await Synchronize().ConfigureAwait(true);
+    }
+
     private void Notice(long index)
     {
         _noticed = Math.Max(_noticed, index);
@@ -496,7 +516,7 @@ internal sealed class RaftLogViewAdaptor<TView, TEvent>(
     {
         try
         {
-            await Synchronize().ConfigureAwait(true);
+            await SynchronizeAsync().ConfigureAwait(true);
         }
         catch (Exception error)
         {

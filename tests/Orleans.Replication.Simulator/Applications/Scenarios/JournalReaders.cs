@@ -34,6 +34,26 @@ internal static class JournalReaders
         await RequireVersionAsync(sim, reader, 3);
     }
 
+    [Scenario]
+    public static async Task An_activation_follows_after_a_lost_conditional_event(Simulation sim)
+    {
+        var (reader, decoder, bid) = await FallBehindAsync(sim);
+        decoder.WaitsAt = null;
+        sim.Require(!await bid, "The conditional event should have lost.");
+        await RequireVersionAsync(sim, reader, 2);
+    }
+
+    [Scenario]
+    public static async Task A_refresh_beside_a_lost_conditional_event_reads_the_journal(Simulation sim)
+    {
+        var (reader, decoder, bid) = await FallBehindAsync(sim);
+        var refresh = CallAsync(reader, book => book.Refresh());
+        await sim.Delay(Seconds(1));
+        decoder.WaitsAt = null;
+        sim.Require(!await bid, "The conditional event should have lost.");
+        sim.Require(await refresh == 2, "RefreshNow has missed a confirmed event.");
+    }
+
     /// <summary>While the reader replays the first event, it raises a conditional one, and the writer adds a second.</summary>
     private static async Task<(Node Reader, WaitingDecoder Decoder, Task<bool> Bid)> FallBehindAsync(Simulation sim)
     {
