@@ -11,6 +11,7 @@ namespace Orleans.Replication.Groups.Values;
 internal sealed class MemberSwitch : IValueProvider
 {
     private readonly ReadingContracts _contracts;
+    private readonly JsonProbe _probe;
     private readonly JsonAdvice _advice;
     private readonly IValueProvider _value;
     private readonly bool _isWritable;
@@ -22,6 +23,7 @@ internal sealed class MemberSwitch : IValueProvider
     {
         var property = member.Property;
         _contracts = contracts;
+        _probe = probe;
         _advice = advice;
         _value = property.ValueProvider!;
         _isWritable = property.Writable;
@@ -142,7 +144,7 @@ internal sealed class MemberSwitch : IValueProvider
         if (IsComputed(owner, value))
             return value;
         if (!Reading.IsOwn(owner, this, value))
-            return OfferUnlessCorrected(value);
+            return CanReplace(value) ? OfferUnlessCorrected(value) : value;
         if (!HoldsValue)
             Reading.FillingGetters.Add(this);
         var needsConstructor = CanSet && Array.Exists(parts, static part => part.IsParameter && !part.CanSet);
@@ -169,6 +171,9 @@ internal sealed class MemberSwitch : IValueProvider
         var mayDouble = isFilled || (hasItems && JsonProbe.IsList(value));
         return mayDouble && Member.Property.ObjectCreationHandling is null ? OfferUnlessCorrected(value) : value;
     }
+
+    private bool CanReplace(object value) =>
+        _probe.CanCreate(value.GetType()) || (!Member.Type.IsAbstract && _probe.CanCreate(Member.Type));
 
     private bool IsComputed(object owner, object value) =>
         !HoldsValue && !HasOwnField && !ReferenceEquals(value, _value.GetValue(owner));

@@ -146,19 +146,28 @@ internal sealed class RecordJudge(
             outer = reading.IsInitial(owner) ? outer with { Evidence = Evidence.PartDiffers } : default;
         var members = contracts.SwitchesOf(owner.GetType())!;
         var absent = Matters(outer) ? members.Where(member => member.HoldsValue).ToList() : null;
-        var properties = ((JsonObjectContract)contracts.ResolveContract(owner.GetType())).Properties;
+        var contract = (JsonObjectContract)contracts.ResolveContract(owner.GetType());
         foreach (var part in stored.EnumerateObject())
         {
-            var member = Find(members, properties.GetClosestMatchProperty(part.Name));
-            if (member is null)
-                continue;
-            absent?.Remove(member);
-            WalkMember(part.Value, owner, member, outer);
+            var member = Find(members, contract.Properties.GetClosestMatchProperty(part.Name));
+            if (member is not null)
+            {
+                absent?.Remove(member);
+                WalkMember(part.Value, owner, member, outer);
+            }
+            else if (outer.Member is not null && MayBeUnread(part.Name))
+            {
+                Add(part.Value, outer);
+            }
         }
 
         // An absent member is a default that was left out, or it is new. Only a new object can show the former.
         foreach (var member in absent?.Where(member => !member.Has(owner, member.Omitted)) ?? [])
             Add(stored, outer, onlyStart: true, member);
+
+        // A former name has no getter, but a setter, a converter or a parameter may still take it.
+        bool MayBeUnread(string name) =>
+            outer.IsSkipped ? !name.StartsWith('$') : contract.CreatorParameters.GetClosestMatchProperty(name) is not null;
 
         static MemberSwitch? Find(MemberSwitch[] members, Newtonsoft.Json.Serialization.JsonProperty? property) =>
             property is null ? null : Array.Find(members, member => member.Member.Property == property);

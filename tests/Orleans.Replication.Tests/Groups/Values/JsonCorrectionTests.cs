@@ -92,6 +92,17 @@ public sealed class JsonCorrectionTests : IDisposable
         Assert.Equal([new(5)], Read<Prices>(_ofOptions.Serialize(new Prices { ByDay = { [1] = new(5) } })).All);
 
     [Fact]
+    public void A_former_name_reaches_an_object_that_starts_shared() =>
+        Assert.Equal(5, Read<Invoice>(new("""{"Fee":{"Pence":5}}""")).Fee.Cents);
+
+    [Fact]
+    public void A_singleton_that_JSON_cannot_create_does_not_lock_its_state()
+    {
+        Assert.Same(JsonContractsTests.Status.Open, Read<Invoice>(new("""{"Status":{"Name":"paid"}}""")).Status);
+        Assert.Single(_log.Of(LogLevel.Warning, "Invoice.Status is not read"));
+    }
+
+    [Fact]
     public void Threads_do_not_see_the_corrections_of_each_other() => Parallel.For(0, 2000, number =>
     {
         var account = Read<Account>(new($$$"""{"Balance":{"Amount":{{{number % 2}}}}}"""));
@@ -203,6 +214,22 @@ public sealed class JsonCorrectionTests : IDisposable
         public IEnumerable<Money> All => ByDay.Values;
 
         public Dictionary<int, Money> ByDay { get; set; } = [];
+    }
+
+    internal sealed class Fee
+    {
+        public static Fee None { get; } = new();
+
+        public int Cents { get; set; }
+
+        public int Pence { set => Cents = value; }
+    }
+
+    internal sealed class Invoice
+    {
+        public Fee Fee { get; set; } = Fee.None;
+
+        public JsonContractsTests.Status Status { get; set; } = JsonContractsTests.Status.Open;
     }
 
     internal sealed class Bank
