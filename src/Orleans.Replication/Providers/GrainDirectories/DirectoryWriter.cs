@@ -4,6 +4,7 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Providers.GrainDirectories;
 
@@ -15,8 +16,7 @@ internal sealed class DirectoryWriter(
     ShutdownLimit shutdown, IOptions<RaftReplicationOptions> options, IOptions<SiloMessagingOptions> messaging,
     [SiloClock] TimeProvider time)
 {
-    private static readonly TimeSpan FirstPause = TimeSpan.FromMilliseconds(20);
-    private static readonly TimeSpan MaxPause = TimeSpan.FromMilliseconds(500);
+    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(20), TimeSpan.FromMilliseconds(500));
 
     /// <summary>The free places for commands, by the name of the group. A group without a leader delays no other.</summary>
     private readonly ConcurrentDictionary<string, SemaphoreSlim> _places = [];
@@ -74,7 +74,7 @@ internal sealed class DirectoryWriter(
     private async ValueTask<CommandResult> RepeatWhileBusyAsync(
         IGroupClient group, Command command, long began, CancellationToken cancellationToken)
     {
-        var pause = FirstPause;
+        var pause = Pauses.First;
         while (true)
         {
             try
@@ -84,7 +84,7 @@ internal sealed class DirectoryWriter(
             catch (ReplicationBusyException) when (time.GetElapsedTime(began) + pause < MaxWait)
             {
                 await Task.Delay(pause, time, cancellationToken).ConfigureAwait(false);
-                pause = 2 * pause < MaxPause ? 2 * pause : MaxPause;
+                pause = Pauses.After(pause);
             }
         }
     }
