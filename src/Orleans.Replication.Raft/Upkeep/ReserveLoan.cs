@@ -42,7 +42,9 @@ internal sealed class ReserveLoan(
         SpaceUse.Deletes => HasRest() || (disk.IsLow && disk.CanLend(bytes)),
         SpaceUse.Replaces => disk.CanLend(bytes) && (disk.IsLow || HasRest()),
         SpaceUse.Moves => HasRest(),
-        SpaceUse.Adds => HasMoreThan(5) || HasRest(),
+
+        // A grain must activate before it can delete. But it must leave deletions their share of the last loans.
+        SpaceUse.Adds => HasMoreThan(5) || HasRest(share: HasMoreThan(4) ? 1 : 0.5),
         _ => true,
     };
 
@@ -59,7 +61,8 @@ internal sealed class ReserveLoan(
 
     private bool HasMoreThan(int eighths) => disk.FreeBytes > eighths * Eighth && Left > eighths;
 
-    private bool HasRest()
+    /// <param name="share">The part of the loan that may be used.</param>
+    private bool HasRest(double share = 1)
     {
         var (loan, free, left, applied) = (_current, disk.FreeBytes, Left, snapshots.AppliedBytes);
         if (loan is null || (time.GetElapsedTime(loan.Began) >= loan.Length
@@ -73,9 +76,9 @@ internal sealed class ReserveLoan(
 
         // Each byte is written to the log and to the state. The free space also shows the loans of other groups.
         var written = 2 * (applied - loan.AppliedBytes);
-        return loan.Left - left < 1 && (disk.IsLow
-            ? Math.Max(written, loan.FreeBytes - free) < Eighth
-            : written < Math.Min(Eighth, loan.LeastReserveBytes / 8));
+        return loan.Left - left < share && (disk.IsLow
+            ? Math.Max(written, loan.FreeBytes - free) < share * Eighth
+            : written < share * Math.Min(Eighth, loan.LeastReserveBytes / 8));
     }
 
     /// <summary>The sizes are those at its beginning.</summary>

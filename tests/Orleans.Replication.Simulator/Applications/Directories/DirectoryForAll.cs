@@ -48,6 +48,15 @@ internal static class DirectoryForAll
             && service.ImplementationType?.Name == "DefaultDirectoryReport"));
     }
 
+    // The reserve is 1 GiB, and a loan is an eighth of it.
+    [Scenario]
+    public static Task On_nearly_full_disks_grains_activate_while_the_reserve_lends(Simulation sim) =>
+        UseUpLoanAsync(sim, fromMegabytes: 600, toMegabytes: 420);
+
+    [Scenario]
+    public static Task Activations_leave_half_of_a_late_loan_to_deletions(Simulation sim) =>
+        UseUpLoanAsync(sim, fromMegabytes: 380, toMegabytes: 300);
+
     [Scenario]
     public static async Task A_single_silo_keeps_its_grains_through_five_minutes_in_a_debugger(Simulation sim)
     {
@@ -150,6 +159,34 @@ internal static class DirectoryForAll
             var alarm = await node.FindAlarmAsync("settings");
             var namesDirectories = alarm?.Contains("different default grain directories", StringComparison.Ordinal) == true;
             cluster.Sim.Require(namesDirectories == isRaised, $"{node} reports: {alarm ?? "nothing"}");
+        }
+    }
+
+    private static async Task UseUpLoanAsync(Simulation sim, long fromMegabytes, long toMegabytes)
+    {
+        var silos = (await StartAsync(sim, ForAllGrains(sim))).Silos;
+        await CallAllAsync(silos[2], 1, grain => grain.Add(1));
+        await LeaveAsync(megabytes: 900);
+        await FillAsync(silos[2], Grains / 2);
+        await LeaveAsync(fromMegabytes);
+        var stopped = await FillAsync(silos[2], Grains);
+
+        await LeaveAsync(toMegabytes);
+        var oneMore = await Task.WhenAny(FillAsync(silos[2], Grains + 1));
+        sim.Require(oneMore.Exception is not null, "A registration has taken the share of deletions.");
+        await CallAllAsync(silos[2], 1, grain => grain.Clear());
+        await RequireNumbersAsync(silos[0], Grains);
+        await silos[2].StopAsync();
+        await RequireCleanupAsync(silos[0], stopped);
+
+        await LeaveAsync(megabytes: 900);
+        await RequireNumbersAsync(silos[0], Grains + 1);
+
+        Task LeaveAsync(long megabytes)
+        {
+            foreach (var silo in silos)
+                silo.Machine.Disk.FreeBytes = megabytes << 20;
+            return sim.Delay(Seconds(30));
         }
     }
 }

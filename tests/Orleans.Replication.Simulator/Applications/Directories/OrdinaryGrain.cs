@@ -14,6 +14,8 @@ internal interface IOrdinary : IGrainWithStringKey
 
     Task<int[]> Read();
 
+    Task Clear();
+
     Task<SiloAddress> Where();
 
     Task Migrate(SiloAddress target);
@@ -48,6 +50,8 @@ internal sealed class OrdinaryGrain([PersistentState("numbers", OrdinaryGrain.Pr
     }
 
     public Task<int[]> Read() => Task.FromResult(state.State.All.ToArray());
+
+    public Task Clear() => state.ClearStateAsync();
 
     public Task<SiloAddress> Where() => Task.FromResult(GrainContext.Address.SiloAddress!);
 
