@@ -19,9 +19,10 @@ namespace Orleans.Replication.Journaling;
 /// <param name="compactionThresholdBytes">See <see cref="Configuration.RaftJournalStorageOptions.CompactionThresholdBytes"/>.</param>
 /// <param name="group">Returns the group that stores the journal.</param>
 /// <param name="newShards">Learns how far the creation of the journal is.</param>
+/// <param name="writer">Null outside a silo.</param>
 internal sealed class RaftJournalStorage(
-    JournalId id, byte[] key, string format, long compactionThresholdBytes, Func<IGroupClient> group, NewJobShards newShards)
-    : IJournalStorage
+    JournalId id, byte[] key, string format, long compactionThresholdBytes, Func<IGroupClient> group, NewJobShards newShards,
+    PatientWriter? writer) : IJournalStorage
 {
     /// <summary>Number of segments at which compaction is requested. A replacement deletes all segments in one command, which would delay the group if there were many more.</summary>
     public const int MaxSegments = 4096;
@@ -123,8 +124,13 @@ internal sealed class RaftJournalStorage(
         }
     }
 
-    private ValueTask<CommandResult> ChangeAsync(JournalCommand change, long? expectedVersion, CancellationToken cancellationToken) =>
-        group().ProposeAsync(new Command(SegmentKeys.TableName, key, change.Encode(), expectedVersion), cancellationToken);
+    private ValueTask<CommandResult> ChangeAsync(JournalCommand change, long? expectedVersion, CancellationToken cancellationToken)
+    {
+        var command = new Command(SegmentKeys.TableName, key, change.Encode(), expectedVersion);
+        return writer is null
+            ? group().ProposeAsync(command, cancellationToken)
+            : writer.SaveAsync(group(), command, cancellationToken);
+    }
 
     private void Check(CommandResult result)
     {

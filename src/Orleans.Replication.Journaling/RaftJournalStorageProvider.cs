@@ -31,14 +31,20 @@ internal sealed class RaftJournalStorageProvider(string name, string format, Raf
             services.GetRequiredService<IOptions<JournaledStateManagerOptions>>().Value.JournalFormatKey,
             options,
             route.For,
-            route.All);
+            route.All)
+        {
+            Writer = services.GetService<PatientWriter>(),
+        };
     }
+
+    /// <summary>Null outside a silo.</summary>
+    private PatientWriter? Writer { get; init; }
 
     /// <inheritdoc/>
     public IJournalStorage CreateStorage(JournalId journalId) => journalId.IsDefault
         ? throw new ArgumentException("The id of the journal is empty.", nameof(journalId))
         : new RaftJournalStorage(journalId, SegmentKeys.Header(name, journalId.Value), format,
-            options.CompactionThresholdBytes, () => groupOf(SegmentKeys.GrainOf(journalId.Value)), _newShards);
+            options.CompactionThresholdBytes, () => groupOf(SegmentKeys.GrainOf(journalId.Value)), _newShards, Writer);
 
     /// <summary>Lists the journals that existed when the listing started, ordered by the bytes of their ids. Reads only the headers, and the properties if metadata is requested.</summary>
     public async IAsyncEnumerable<JournalCatalogEntry> ListAsync(

@@ -33,6 +33,7 @@ internal sealed class ShutdownLimit(IOptions<RaftReplicationOptions> options, [S
     {
         SiloTime.AddTo(services);
         services.TryAddSingleton<ShutdownLimit>();
+        services.TryAddSingleton<PatientWriter>();
         services.TryAddEnumerable(ServiceDescriptor.Singleton<ILifecycleParticipant<ISiloLifecycle>, ShutdownLimit>(
             provider => provider.GetRequiredService<ShutdownLimit>()));
     }

@@ -4,7 +4,6 @@ using Orleans.Configuration;
 using Orleans.Replication.Groups;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
-using Orleans.Replication.Raft.Time;
 
 namespace Orleans.Replication.Providers.GrainDirectories;
 
@@ -13,26 +12,13 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 /// and deactivates any number of grains at once. Each waiting command belongs to such a grain, or to a cleanup step.
 /// </summary>
 internal sealed class DirectoryWriter(
-    ShutdownLimit shutdown, IOptions<RaftReplicationOptions> options, IOptions<SiloMessagingOptions> messaging,
-    [SiloClock] TimeProvider time)
+    ShutdownLimit shutdown, IOptions<RaftReplicationOptions> options, PatientWriter patient, [SiloClock] TimeProvider time)
 {
-    private static readonly Backoff Pauses = new(TimeSpan.FromMilliseconds(20), TimeSpan.FromMilliseconds(500));
-
     /// <summary>The free places for commands, by the name of the group. A group without a leader delays no other.</summary>
     private readonly ConcurrentDictionary<string, SemaphoreSlim> _places = [];
 
     /// <summary>A quarter of the queue. The rest stays free for the lease, and for the writes of the grains.</summary>
     private int MaxCommands => Math.Max(1, options.Value.MaxQueuedProposals / 4);
-
-    /// <summary>The time limit of a call, but at least the time that a command may wait in the queue itself.</summary>
-    private TimeSpan MaxWait
-    {
-        get
-        {
-            var ticks = Math.Max(messaging.Value.ResponseTimeout.Ticks, options.Value.ProposalTimeout.Ticks);
-            return TimeSpan.FromTicks(Math.Min(ticks, TimeSpan.TicksPerDay));
-        }
-    }
 
     /// <summary>Proposes a command, and waits until it is applied.</summary>
     /// <exception cref="ReplicationBusyException">There was no room in time. Nothing was written.</exception>
@@ -45,8 +31,8 @@ internal sealed class DirectoryWriter(
         try
         {
             return await shutdown.LimitAsync(
-                group, (Writer: this, command, began),
-                static (client, call, token) => call.Writer.RepeatWhileBusyAsync(client, call.command, call.began, token),
+                group, (patient, command, began),
+                static (client, call, token) => call.patient.ProposeAsync(client, call.command, call.began, token),
                 cancellationToken).ConfigureAwait(false);
         }
         finally
@@ -57,7 +43,7 @@ internal sealed class DirectoryWriter(
 
     private async Task WaitForPlaceAsync(IGroupClient group, SemaphoreSlim places, CancellationToken cancellationToken)
     {
-        using var timeout = new CancellationTokenSource(MaxWait, time);
+        using var timeout = new CancellationTokenSource(patient.MaxWait, time);
         using var either = CancellationTokenSource.CreateLinkedTokenSource(timeout.Token, cancellationToken);
         try
         {
@@ -66,26 +52,8 @@ internal sealed class DirectoryWriter(
         catch (OperationCanceledException) when (!cancellationToken.IsCancellationRequested)
         {
             throw new ReplicationBusyException(
-                $"The grain directory has waited {MaxWait} for its earlier writes to group '{group.Name}'. "
+                $"The grain directory has waited {patient.MaxWait} for its earlier writes to group '{group.Name}'. "
                 + "Nothing was written. Retry later.");
-        }
-    }
-
-    private async ValueTask<CommandResult> RepeatWhileBusyAsync(
-        IGroupClient group, Command command, long began, CancellationToken cancellationToken)
-    {
-        var pause = Pauses.First;
-        while (true)
-        {
-            try
-            {
-                return await group.ProposeAsync(command, cancellationToken).ConfigureAwait(false);
-            }
-            catch (ReplicationBusyException) when (time.GetElapsedTime(began) + pause < MaxWait)
-            {
-                await Task.Delay(pause, time, cancellationToken).ConfigureAwait(false);
-                pause = Pauses.After(pause);
-            }
         }
     }
 }

@@ -26,10 +26,6 @@ internal sealed class RaftGrainDirectory(
 
     private readonly TimeProvider _time = time ?? TimeProvider.System;
 
-    /// <summary>True if a later attempt can succeed.</summary>
-    public static bool IsOutage(Exception error) =>
-        error is ReplicationUnavailableException or ReplicationOutcomeUnknownException or TimeoutException;
-
     /// <inheritdoc/>
     public Task<GrainAddress?> Register(GrainAddress address) => Register(address, null, CancellationToken.None);
 
@@ -119,6 +115,10 @@ internal sealed class RaftGrainDirectory(
         foreach (var silo in siloAddresses.Distinct())
             await CleanUpAsync((cleanup, stop) => cleanup.RemoveAsync(silo, stop), cancellationToken).ConfigureAwait(false);
     }
+
+    /// <summary>True if a later attempt can succeed.</summary>
+    private static bool IsOutage(Exception error) =>
+        error is ReplicationUnavailableException or ReplicationOutcomeUnknownException or TimeoutException;
 
     private static DirectoryEntry ToEntry(GrainAddress address) => new(address.SiloAddress!, address.ActivationId, address.MembershipVersion.Value);
 

@@ -51,6 +51,9 @@ internal sealed partial class RaftGrainStorage(
     /// <summary>Null outside a silo.</summary>
     public TransactionalCopies? Copies { get; init; }
 
+    /// <summary>Null outside a silo.</summary>
+    public PatientWriter? Writer { get; init; }
+
     /// <summary>Creates the provider with a name.</summary>
     public static RaftGrainStorage Create(IServiceProvider services, string name)
     {
@@ -68,6 +71,7 @@ internal sealed partial class RaftGrainStorage(
             Excuse = (entry, version) => services.GetService<HeldCopies>()?.Excuse(entry, version),
             Caller = () => contexts?.GrainContext?.GrainId,
             Copies = contexts is null ? null : new(contexts),
+            Writer = services.GetService<PatientWriter>(),
         };
     }
 
@@ -197,9 +201,19 @@ internal sealed partial class RaftGrainStorage(
             : shutdown.LimitAsync(group(grainId), key, static (access, key, stop) => access.FindAsync(GrainStorageTable.TableName, key, stop), cancellationToken);
     }
 
-    private ValueTask<CommandResult> ProposeAsync(GrainId grainId, Command command, CancellationToken cancellationToken) => shutdown is null
-        ? group(grainId).ProposeAsync(command, cancellationToken)
-        : shutdown.LimitAsync(group(grainId), command, static (access, command, stop) => access.ProposeAsync(command, stop), cancellationToken);
+    private ValueTask<CommandResult> ProposeAsync(GrainId grainId, Command command, CancellationToken cancellationToken)
+    {
+        var client = group(grainId);
+        if (shutdown is not null)
+        {
+            return shutdown.LimitAsync(
+                client, command, static (access, command, stop) => access.ProposeAsync(command, stop), cancellationToken);
+        }
+
+        return Writer is null
+            ? client.ProposeAsync(command, cancellationToken)
+            : Writer.SaveAsync(client, command, cancellationToken);
+    }
 
     /// <returns>The new etag.</returns>
     public Task<string?> WriteAsync<T>(

@@ -56,14 +56,24 @@ internal static class DirectoryLoad
     }
 
     [Scenario]
-    public static async Task A_burst_of_activations_waits_for_room_and_so_does_the_stop(Simulation sim)
+    public static Task A_burst_of_activations_waits_for_room_and_so_does_the_stop(Simulation sim) =>
+        ActivateAndStopAsync(sim, grains: 600, flushTime: Ms(1));
+
+    [Scenario]
+    public static Task A_burst_and_a_stop_wait_for_slow_disks(Simulation sim) =>
+        ActivateAndStopAsync(sim, grains: 200, flushTime: Ms(150));
+
+    /// <summary>All grains save at their deactivation, and they are more than the queue holds.</summary>
+    private static async Task ActivateAndStopAsync(Simulation sim, int grains, TimeSpan flushTime)
     {
         var silos = (await StartAsync(sim, ForAllGrains(sim, options => options.MaxQueuedProposals = 64))).Silos;
-        var stopped = await FillAsync(silos[2], 600);
-        await CallAllAsync(silos[2], 20, grain => grain.Note(1));
+        foreach (var silo in silos)
+            silo.Machine.Disk.FlushTime = flushTime;
+        var stopped = await FillAsync(silos[2], grains);
+        await CallAllAsync(silos[2], grains, grain => grain.Note(1));
         sim.Require(await silos[2].TryStopAsync(TimeSpan.Zero), "The stop has not ended in time.");
         await RequireCleanupAsync(silos[0], stopped);
-        await RequireNumbersAsync(silos[0], 20, 1);
+        await RequireNumbersAsync(silos[0], grains, 1);
     }
 
     private static async Task LoseSiloAsync(Simulation sim, int grains)
