@@ -2,7 +2,11 @@ namespace Orleans.Replication.Simulator.Applications;
 
 /// <summary>Something that an operator does, by the steps in the documentation.</summary>
 /// <param name="Weight">How often it is drawn, relative to the others; 0 while it makes no sense.</param>
-internal sealed record Act(string Name, int Weight, Func<Task> RunAsync);
+internal sealed record Act(string Name, int Weight, Func<Task> RunAsync)
+{
+    /// <summary>True if the act is known to replace no stored data, so that a history of calls can span it.</summary>
+    public bool KeepsData { get; init; }
+}
 
 /// <summary>
 /// A whole application on real Orleans silos. Grains write while an operator performs random acts, and most acts meet
@@ -87,6 +91,10 @@ internal sealed class ApplicationWorld
     {
         if (settings is { Version: < 3, Store: StorePhase.MovingOut })
             settings = settings with { Store = StorePhase.Here };
+
+        // The remainder of the seed has chosen the world, so another property of it chooses the directory.
+        if (int.PopCount(sim.Seed) % 2 == 0)
+            settings = settings with { HasRaftAsDefaultDirectory = true, HasOrdinaryGrains = true };
         var world = new ApplicationWorld(sim, settings, kinds);
         sim.Network.RoundTrip = Ms(sim.Pick(0.3, 4, 20));
         try
@@ -134,7 +142,16 @@ internal sealed class ApplicationWorld
         _conditions.Apply(Sim);
     }
 
-    private async Task PerformAsync(Act act, bool hasFault)
+    private Task PerformAsync(Act act, bool hasFault)
+    {
+        // The activation lease exists since cluster version 3.
+        if (!Settings.HasOrdinaryGrains || !act.KeepsData || Users.Version < 3)
+            return RunActAsync(act, hasFault);
+        var isPlanned = !hasFault && act.Name == MachineActs.Rollout && Settings.Silos > 1;
+        return new OrdinaryCalls(Deployment, grains: 3, Ms(700)).AccompanyAsync(() => RunActAsync(act, hasFault), isPlanned);
+    }
+
+    private async Task RunActAsync(Act act, bool hasFault)
     {
         Sim.Note($"ACT: {act.Name}");
         Sim.Count($"acts ({act.Name})");

@@ -3,15 +3,19 @@ namespace Orleans.Replication.Simulator.Applications;
 /// <summary>Restarts, new machines, upgrades and long outages.</summary>
 internal sealed class MachineActs(ApplicationWorld world)
 {
+    public const string Rollout = "rollout";
+
     /// <summary>Calls that fail for this time need an alarm.</summary>
     private static readonly TimeSpan Long = Seconds(60);
 
     private readonly Simulation _sim = world.Sim;
     private readonly Deployment _deployment = world.Deployment;
 
-    public IEnumerable<Act> All =>
+    public IEnumerable<Act> All => Acts.Select(act => act with { KeepsData = true });
+
+    private IEnumerable<Act> Acts =>
     [
-        new("rollout", 2, () => _deployment.RollOutAsync(world.Settings)),
+        new(Rollout, 2, () => _deployment.RollOutAsync(world.Settings)),
         new("cold start", 1, () => _deployment.RestartAsync(world.Settings)),
         new("new machine", world.Settings.Silos > 1 ? 2 : 0, ReplaceAsync),
         new("removal", world.Settings is { Silos: > 1, HasShards: false } or { Silos: 4, HasStandby: false } ? 2 : 0, RemoveAsync),
