@@ -16,7 +16,7 @@ using Orleans.Replication.Nemesis.Silo.Providers;
 using Orleans.Replication.Nemesis.Silo.Storage;
 
 // One silo with one job, which it begins when it serves and reports on, a line of JSON for each event, on its standard output:
-//   --job lock|election|activations|calls|providers|members|mesh|storage --name NAME --silo-port N --gateway-port N --lease SECONDS, Orleans:Replication:… for the replica,
+//   --job lock|election|activations|ordinary|calls|providers|members|mesh|storage --name NAME --silo-port N --gateway-port N --lease SECONDS, Orleans:Replication:… for the replica,
 //   --transport libp2p for Orleans' connections over libp2p, --missed-probes N before a silo is suspected,
 //   --pause-ms N for the job mesh, and --http N --storage GROUP --address IP --grains true --leased true --money true for the job storage.
 var builder = Host.CreateEmptyApplicationBuilder(null);
@@ -27,6 +27,8 @@ builder.Services.Configure<ConsoleLoggerOptions>(console => console.LogToStandar
 builder.UseOrleans(silo =>
 {
     Configure(silo);
+    if (settings["job"] == "ordinary")
+        silo.UseRaftGrainDirectoryAsDefault();
     if (settings["transport"] == "libp2p")
         silo.UseLibp2pTransport();
     if (settings.GetValue<bool>("money"))
@@ -39,7 +41,7 @@ if (settings["job"] == "members")
     builder.Services.Configure<ClusterMembershipOptions>(membership => membership.ProbeTimeout = MemberWatch.ProbeTimeout);
 if (settings["missed-probes"] is not null)
     builder.Services.Configure<ClusterMembershipOptions>(membership => membership.NumMissedProbesLimit = Number("missed-probes"));
-if (settings["job"] is "activations" or "providers")
+if (settings["job"] is "activations" or "ordinary" or "providers")
     builder.Services.Configure<RaftReplicationOptions>(replication => replication.ActivationLease = Lease());
 
 // After the silo: it serves when the job begins, and until the job has ended.
@@ -50,6 +52,7 @@ builder.Services.AddSingleton<IHostedService>(services => settings["job"] switch
     "lock" => new Holder(name, new LockOffice(services.GetRequiredService<IGrainFactory>(), name, Lease()), Grains(services)),
     "election" => new Holder(name, new ElectionOffice(services.GetRequiredService<IGrainFactory>(), name, Lease()), Grains(services)),
     "activations" => ActivatorUtilities.CreateInstance<UniqueCalls>(services),
+    "ordinary" => ActivatorUtilities.CreateInstance<OrdinaryCalls>(services),
     "calls" => ActivatorUtilities.CreateInstance<LocalCalls>(services, name),
     "members" => ActivatorUtilities.CreateInstance<MemberWatch>(services, name),
     "mesh" => ActivatorUtilities.CreateInstance<MeshCalls>(
