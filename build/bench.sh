@@ -42,6 +42,8 @@
 #   build/bench.sh calls [--rounds N] [--seconds N] [--json FILE]
 #                                                         a grain call to another silo over libp2p, beside Orleans' plain TCP and Orleans' TLS, at 1, 16 and 128 callers
 #   build/bench.sh leases [--rounds N] [--calls N]        a call of a grain of the Raft directory with the activation lease, beside one without it
+#   build/bench.sh storage --directory                    calls and new grains with the Raft directory for all grains, beside Orleans' default directory
+#   build/bench.sh directory [--grains N...] [--rounds N] a silo with 20,000 and 200,000 active grains: its stop, and the cleanup after its loss
 #   build/bench.sh streams [--events N] [--rounds N]      published events a second, until their delivery, beside Orleans' memory streams
 #   build/bench.sh streams --idle 100000 [--rounds N]     the processor time of an event beside that many idle streams, and beside 1,000
 #   build/bench.sh dashboard [--rounds N]                 the processor time that open pages of the dashboard cost three silos
@@ -60,13 +62,13 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | against | shards | kommander | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | streams | dashboard | write-cost | overload | groups | data | points | transports | frames | json) command="$1"; shift ;;
+  storage | against | shards | kommander | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points | transports | frames | json) command="$1"; shift ;;
 esac
 
 arguments=()
 case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
-  storage | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | streams | dashboard | write-cost | overload | groups | data | points) arguments=(--work "$root/artifacts/$command") ;;
+  storage | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points) arguments=(--work "$root/artifacts/$command") ;;
   shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
   against)
     commit="$(git -C "$root" rev-parse --verify --short "${1:?usage: build/bench.sh against COMMIT}^{commit}")"

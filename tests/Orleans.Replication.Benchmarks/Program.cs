@@ -36,6 +36,7 @@ return await new RootCommand("Measures Orleans.Replication.")
     new ReadsCommand(),
     new CallsCommand(),
     new LeasesCommand(),
+    new DirectoryCommand(),
     new StreamsCommand(),
     new DashboardCommand(),
     new WriteCostCommand(),

@@ -24,6 +24,8 @@ internal abstract class AnsweringProcess : IAsyncDisposable
 
     public int Id => _process.Id;
 
+    public void Kill() => _process.Kill();
+
     public ValueTask DisposeAsync() => _process.DisposeAsync();
 
     protected Task SendLineAsync(string line) => _process.SendLineAsync(line);

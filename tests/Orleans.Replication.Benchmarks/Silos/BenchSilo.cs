@@ -67,6 +67,9 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
     /// <summary>Further options of the replication, as <c>NAME=VALUE</c>.</summary>
     public IReadOnlyList<string> Settings { get; init; } = [];
 
+    /// <summary>True to use the Raft directory for all grains.</summary>
+    public bool HasRaftDirectory { get; init; }
+
     /// <summary>True for the grains of the recipes, instead of those of the sample.</summary>
     public bool HasRecipes { get; init; }
 
@@ -166,6 +169,8 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
                 });
                 silo.AddRaftGrainStorage(BinaryStorage, builder => builder.Configure<Serializer>(
                     (options, serializer) => options.GrainStorageSerializer = new OrleansGrainStorageSerializer(serializer)));
+                if (HasRaftDirectory)
+                    silo.UseRaftGrainDirectoryAsDefault();
                 if (Environment.GetEnvironmentVariable(Indexes.Profile.IndexVariable) is not null)
                     silo.AddStateIndex(Indexes.Profile.ByEmail);
                 if (Shards > 0)

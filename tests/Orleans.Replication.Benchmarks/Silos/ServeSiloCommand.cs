@@ -13,6 +13,9 @@ internal sealed class ServeSiloCommand : Command
     /// <summary>The line that reports that the silo serves, and knows a leader of each of its groups.</summary>
     public const string Started = "started";
 
+    /// <summary>The line that stops the silo, and then reports that it has stopped.</summary>
+    public const string Stop = "stop";
+
     /// <summary>The start of a line with counters.</summary>
     public const string Counters = "counters ";
 
@@ -22,13 +25,14 @@ internal sealed class ServeSiloCommand : Command
     private readonly Option<SiloStore> _store = new("--store") { Required = true };
     private readonly Option<SiloTransport> _transport = new("--transport");
     private readonly Option<int> _shards = new("--shards");
+    private readonly Option<bool> _directory = new("--raft-directory");
     private readonly Option<string[]> _settings = new("--setting");
     private readonly Option<string[]> _servers = new("--servers") { Required = true, AllowMultipleArgumentsPerToken = true };
 
     public ServeSiloCommand() : base("serve-silo", "One silo of a measurement.")
     {
         Hidden = true;
-        foreach (var option in (Option[])[_data, _silo, _gateway, _store, _transport, _shards, _settings, _servers])
+        foreach (var option in (Option[])[_data, _silo, _gateway, _store, _transport, _shards, _directory, _settings, _servers])
             Options.Add(option);
         SetAction(RunAsync);
     }
@@ -39,6 +43,7 @@ internal sealed class ServeSiloCommand : Command
         "serve-silo", "--data", silo.Folder, "--silo-port", $"{silo.SiloPort}", "--gateway-port", $"{silo.GatewayPort}", "--store", $"{silo.Store}",
         "--transport", $"{silo.Transport}", "--shards", $"{silo.Shards}", "--servers", .. silo.Servers,
         .. silo.Settings.SelectMany(setting => (string[])["--setting", setting]),
+        .. silo.HasRaftDirectory ? (string[])["--raft-directory"] : [],
     ];
 
     private async Task<int> RunAsync(ParseResult arguments, CancellationToken cancellationToken)
@@ -52,6 +57,7 @@ internal sealed class ServeSiloCommand : Command
         {
             Transport = arguments.GetValue(_transport),
             Shards = arguments.GetValue(_shards),
+            HasRaftDirectory = arguments.GetValue(_directory),
             Settings = arguments.GetValue(_settings) ?? [],
         };
         using var host = silo.Build();
@@ -59,9 +65,13 @@ internal sealed class ServeSiloCommand : Command
         while (host.Services.GetService<IReplicationHost>()?.Groups.Count(group => group.GetStatus().Leader is not null) <= silo.Shards)
             await Task.Delay(TimeSpan.FromMilliseconds(100), cancellationToken);
         await Console.Out.WriteLineAsync(Started);
-        while (await Console.In.ReadLineAsync(cancellationToken) is not null)
+        while (await Console.In.ReadLineAsync(cancellationToken) is not (null or Stop))
             await Console.Out.WriteLineAsync($"{Counters}{RuntimeCounters.Now()}");
         await host.StopAsync(cancellationToken);
+        await Console.Out.WriteLineAsync(Stop);
+
+        // The reader takes an exit before it has read the line for a failure.
+        await Console.In.ReadLineAsync(cancellationToken);
         return 0;
     }
 }

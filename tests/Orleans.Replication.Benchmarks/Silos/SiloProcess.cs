@@ -16,6 +16,13 @@ internal sealed class SiloProcess : AnsweringProcess
     /// <summary>Waits until the silo serves.</summary>
     public Task WaitUntilStartedAsync(CancellationToken cancellationToken) => ReadAsync(ServeSiloCommand.Started, cancellationToken);
 
+    /// <summary>Stops the silo in order, and waits for that.</summary>
+    public async Task StopAsync(CancellationToken cancellationToken)
+    {
+        await SendLineAsync(ServeSiloCommand.Stop);
+        await ReadAsync(ServeSiloCommand.Stop, cancellationToken);
+    }
+
     public async Task<RuntimeCounters> ReadCountersAsync(CancellationToken cancellationToken)
     {
         await SendLineAsync("counters");

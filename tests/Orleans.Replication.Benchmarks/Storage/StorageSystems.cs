@@ -113,6 +113,24 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
         return [Compare(Write, targets)];
     }
 
+    /// <summary>Silos with the Raft directory for all grains, beside silos with Orleans' default directory.</summary>
+    public async Task<IReadOnlyList<StorageComparison>> CompareDirectoriesAsync(CancellationToken cancellationToken)
+    {
+        List<(string Name, SiloCluster Silos)> pair = [];
+        foreach (var isRaft in (bool[])[true, false])
+        {
+            var name = isRaft ? "Raft directory" : "default directory";
+            var plan = BenchSilo.Plan(Path.Combine(folder, name), 3).Select(silo => silo with { HasRaftDirectory = isRaft });
+            pair.Add((name, await StartSilosAsync([.. plan], Defaults, () => [], cancellationToken)));
+        }
+
+        var writes = pair.Select(side => side.Silos.Target<IRememberingGrain>(side.Name, load.Keys));
+        var reads = pair.Select(
+            side => side.Silos.Target<IRememberingGrain>(side.Name, load.Keys, (grain, _) => grain.Read().AsTask()));
+        var newGrains = new ApplicationCalls(pair, load).CompareWrites(part => part == "new-grains").Last();
+        return [Compare(Write, writes), Compare("call without a write", reads) with { Writes = false }, newGrains];
+    }
+
     /// <summary>This build beside another one.</summary>
     /// <param name="program">This program, built from another commit.</param>
     /// <param name="isWanted">Selects the parts of <see cref="Parts"/>.</param>
