@@ -21,7 +21,9 @@ public sealed class StockTests
     {
         // Three silos in this process, with temporary folders and free ports.
         var cancellation = TestContext.Current.CancellationToken;
-        await using var cluster = new InProcessTestClusterBuilder(3).AddRaftReplication().Build();
+        var builder = new InProcessTestClusterBuilder(3).AddRaftReplication();
+        builder.ConfigureSilo((_, silo) => silo.UseRaftGrainDirectoryAsDefault());
+        await using var cluster = builder.Build();
         await cluster.DeployAsync(cancellation);
         var apples = cluster.Client.GetGrain<IStockGrain>("apples");
         await apples.Add(10);
