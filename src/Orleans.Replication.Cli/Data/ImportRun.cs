@@ -104,6 +104,7 @@ internal sealed class ImportRun(AdminClient client, ImportFile file, ImportReque
             FirstLine = batch.FirstLine,
             PartsBefore = batch.PartsBefore,
             Copy = batch.PartsBefore > 0 ? Last.Import.Copy : 0,
+            PartsDigest = batch.PartsBefore > 0 ? Last.Import.PartsDigest : Google.Protobuf.ByteString.Empty,
             Classes = { file.Summary.Classes.Select(pair => new ClassAlias { Name = pair.Name, Alias = pair.Alias }) },
         };
         DataRequest request = import.IfUnchanged ? new() { ImportUnchanged = import } : new() { Import = import };

@@ -15,6 +15,7 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
 
     private readonly ConcurrentBag<DecodedEntry> _existing = [];
     private readonly HashSet<DecodedEntry> _same = new(ReferenceEqualityComparer.Instance);
+    private readonly PartsComparison _parts = new(reader, request.PartsDigest);
     private readonly ConcurrentBag<DecodedEntry> _withoutHolders = [];
     private readonly Dictionary<(string Provider, Runtime.GrainType Type, string Name), TokenMerge?> _merges = [];
 
@@ -72,6 +73,9 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
             SkipsRest = _existing.Any(entry => entry.Head is null),
         };
 
+        if (request.IfUnchanged && entries is [.., { Head: null } open])
+            reply.PartsDigest = Google.Protobuf.ByteString.CopyFrom(_parts.DigestOf(open));
+
         // A large entry is counted with its last batch, but only this one has its name.
         if (reply is { SkipsRest: true, Existing: null or { Count: 0 } })
             reply.Existing = new() { First = _existing.First().Id.ToString() };
@@ -120,6 +124,9 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
                 judged[id].Where(entry => !layout.HasParts && head.Value.Span.SequenceEqual(entry.Head!.Value.Span)));
         }
 
+        // A revert has compared its entries already.
+        if (!request.FromBackup)
+            await FindUneditedAsync(entries, cancellationToken).ConfigureAwait(false);
         foreach (var entry in judged.SelectMany(same => same))
         {
             if (!_same.Contains(entry) && versions.GetValueOrDefault(entry.Id) != entry.ETag)
@@ -127,6 +134,22 @@ internal sealed class EntryImport(ImportRequest request, EntryReader reader, Ent
         }
 
         return [.. entries.ExceptBy(Unwritten.Select(entry => entry.Line), entry => entry.Line)];
+    }
+
+    /// <summary>Finds the entries with parts that are stored as their lines have them.</summary>
+    private Task FindUneditedAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)
+    {
+        var limits = new ParallelOptions { MaxDegreeOfParallelism = MaxParallel, CancellationToken = cancellationToken };
+        var ended = entries.Where(entry => entry is { Head: not null, Place.Layout.HasParts: true });
+        return Parallel.ForEachAsync(ended, limits, async (entry, stop) =>
+        {
+            if (!await _parts.IsStoredAsync(entry, stop).ConfigureAwait(false))
+                return;
+            lock (_same)
+                _same.Add(entry);
+            if (entry.PartsBefore > 0 && request is { Writes: true, Copy: not 0 })
+                await writer.AbandonAsync(entry.Place, request.Copy).ConfigureAwait(false);
+        });
     }
 
     private async Task FindExistingAsync(List<DecodedEntry> entries, CancellationToken cancellationToken)

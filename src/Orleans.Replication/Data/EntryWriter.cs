@@ -225,6 +225,9 @@ internal sealed class EntryWriter(EntryReader reader, DataRoutes routes, int max
         return hasSwitched;
     }
 
+    /// <summary>Drops the staged copy of a large entry, in place of <see cref="EndAsync"/>.</summary>
+    public Task AbandonAsync(EntryPlace place, long copy) => CopyOf(place, copy).AbandonAsync();
+
     private static RpcException TooLarge(string entry) => new(
         FailureKind.Rejected,
         $"{entry} is too large to be replaced in one command, and is unchanged. That needs cluster version "
