@@ -24,6 +24,8 @@ internal sealed partial class DataRequests(
         var reply = await answer.WaitAsync(RunAsync(call, request, answer, cancellationToken)).ConfigureAwait(false);
         if (request.Read is not null || reply.DeleteAll is not null)
             call.Summary = Count(reply.DeleteAll?.Providers.Sum(provider => provider.Entries) ?? reply.Entries);
+        else if (request.Revert is { Deletes: true })
+            call.Summary = $"{reply.Verdicts.Count(verdict => verdict == RevertVerdict.Unchanged)} deleted";
         return reply;
     }
 
@@ -117,6 +119,9 @@ internal sealed partial class DataRequests(
         var whole = entries.FindAll(entry => request.Writes && entry.Head is not null);
         await changes.ReplaceAsync(whole.Select(entry => (entry.Id, import.ExpectedOf(entry))), WriteAsync)
             .ConfigureAwait(false);
+        var written = whole.Count - import.Unwritten.Count(entry => entry.Head is not null);
+        if (request.Writes && written < entries.Count)
+            call.Summary = $"{written} written of {call.Summary}";
         (reply.Import.Ambiguous, reply.MayBeActive) = (decoder.Ambiguous, changes.MayBeActive);
         if (request is { Writes: true, HasEtag: true } && entries is [{ Head: not null } put])
         {
@@ -135,8 +140,8 @@ internal sealed partial class DataRequests(
             finally
             {
                 // A file can have an entry twice.
-                var written = whole.ExceptBy(import.Unwritten.Select(entry => entry.Line), entry => entry.Line);
-                foreach (var entry in import.Unwritten.Select(entry => entry.Id).Except(written.Select(entry => entry.Id)))
+                var stored = whole.ExceptBy(import.Unwritten.Select(entry => entry.Line), entry => entry.Line);
+                foreach (var entry in import.Unwritten.Select(entry => entry.Id).Except(stored.Select(entry => entry.Id)))
                     stays(entry);
             }
         }
