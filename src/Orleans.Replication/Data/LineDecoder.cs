@@ -197,7 +197,10 @@ internal sealed class LineDecoder(DataMap map, ImportRequest request, int maxByt
 
         if (line.Bytes is null && entry.Format.KnowsType)
         {
-            var json = await NumbersOf(entry.Format).RewriteAsync(line.Json, cancellationToken).ConfigureAwait(false);
+            var json = request.FromBackup
+                ? line.Json
+                : await entry.Format.OrderAsync(line, cancellationToken).ConfigureAwait(false);
+            json = await NumbersOf(entry.Format).RewriteAsync(json, cancellationToken).ConfigureAwait(false);
             line = line with { Json = json };
         }
 

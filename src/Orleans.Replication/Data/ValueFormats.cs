@@ -90,6 +90,10 @@ internal class ValueFormat(bool? isJson)
     public virtual ValueTask<Misreading?> FindMisreadingAsync(
         RecordLine line, ReadOnlyMemory<byte> stored, CancellationToken cancellationToken) => default;
 
+    /// <summary>Returns the value of a line with its members in an order that the serializer reads.</summary>
+    public virtual ValueTask<ReadOnlyMemory<byte>> OrderAsync(RecordLine line, CancellationToken cancellationToken) =>
+        new(line.Json);
+
     /// <summary>Whether stored bytes have this JSON; null if this silo cannot convert them.</summary>
     public bool? Agrees(ReadOnlyMemory<byte> stored, ReadOnlyMemory<byte> json)
     {
@@ -102,7 +106,7 @@ internal class ValueFormat(bool? isJson)
         }
     }
 
-    private static bool IsValid(ReadOnlySpan<byte> json)
+    protected static bool IsValid(ReadOnlySpan<byte> json)
     {
         try
         {
@@ -180,6 +184,22 @@ internal sealed class ValueFormat<T>(ProviderValues values, bool? isJson, IServi
         IsJson == true ? FindInJsonAsync(stored, cancellationToken)
         : line.Bytes is not null ? default
         : Misreadings.FindAsync(line.Json, line.Original is { } original ? Show(original).Json : default, cancellationToken);
+
+    public override async ValueTask<ReadOnlyMemory<byte>> OrderAsync(RecordLine line, CancellationToken cancellationToken)
+    {
+        var ordered = MemberOrder.Restore(line.Json);
+        if (ordered.IsEmpty)
+            return line.Json;
+        var read = await RewriteAsync(line.Json, withoutDefaults: false, cancellationToken).ConfigureAwait(false);
+        if (read.Span.SequenceEqual(line.Json.Span))
+            return line.Json;
+        if (!IsValid(read.Span) || !MemberOrder.HasLateMetadata(read.Span))
+            return ordered;
+
+        // The name was read as a key of a dictionary, and may be meant as one. It is certainly metadata only if the
+        // serializer adds its own there, and has therefore also written one into the export.
+        return line.Check is not null && MemberOrder.HasRepeatedMetadata(read) ? ordered : line.Json;
+    }
 
     /// <summary>Judges stored JSON in the form in which the grain reads it.</summary>
     private async ValueTask<Misreading?> FindInJsonAsync(ReadOnlyMemory<byte> json, CancellationToken cancellationToken)
