@@ -19,7 +19,7 @@ internal sealed class Report(TextWriter output, bool json, bool escapes)
         Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
     };
 
-    private static readonly JsonSerializerOptions OneLine = new(Indented) { WriteIndented = false };
+    private static readonly JsonSerializerOptions OneLine = new(Indented) { WriteIndented = false, MaxDepth = 1100 };
 
     private readonly IAnsiConsole _console = NewConsole(output);
 

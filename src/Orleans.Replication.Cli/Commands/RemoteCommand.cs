@@ -53,6 +53,9 @@ internal abstract class RemoteCommand : OperatorCommand
             return await AskAsync(client, arguments, report, cancellationToken).ConfigureAwait(false);
     }
 
+    protected bool NamesSilo(ParseResult arguments) =>
+        !string.IsNullOrWhiteSpace(arguments.GetValue(_at) ?? Environment.GetEnvironmentVariable(AtVariable));
+
     /// <param name="patience">The time limit without <c>--timeout</c>.</param>
     /// <exception cref="ArgumentException">No silo is named, or an option is invalid.</exception>
     /// <exception cref="AdminException">The silo cannot be reached.</exception>

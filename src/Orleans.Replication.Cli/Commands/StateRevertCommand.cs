@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text;
 using System.Text.Json.Nodes;
 using Orleans.Replication.Cluster.Messages;
 using Orleans.Replication.Data;
@@ -65,6 +64,7 @@ internal sealed class StateRevertCommand : DataCommand
         var run = new RevertRun(client, new(good, services: null), first.Manifest!.Groups[0].Incarnation, scratch);
         await using var closing = run.ConfigureAwait(false);
         var (options, examples) = (new ImportRequest { Unchecked = arguments.GetValue(_unchecked) }, new List<string>());
+        using var values = new ShownValues(() => Task.FromResult(client), note => Note(arguments, note));
         await CheckAsync(async () =>
         {
             await run.PlanAsync(difference, ListAsync, cancellationToken).ConfigureAwait(false);
@@ -89,8 +89,8 @@ internal sealed class StateRevertCommand : DataCommand
             if (!arguments.GetValue(_dryRun) && step is not (RevertStep.Changed or RevertStep.InDoubt))
                 return;
             var hasValues = arguments.GetValue(_values);
-            var to = hasValues ? await ShowAsync(client, good, entry.Id, cancellationToken).ConfigureAwait(false) : null;
-            var damaged = hasValues ? await ShowAsync(client, bad, entry.Id, cancellationToken).ConfigureAwait(false) : null;
+            var to = hasValues ? await values.ShowAsync(good, entry.Id, cancellationToken).ConfigureAwait(false) : null;
+            var damaged = hasValues ? await values.ShowAsync(bad, entry.Id, cancellationToken).ConfigureAwait(false) : null;
             var (shown, name, provider) = (ListedText.Of(entry.Id.Grain), entry.Id.Name, entry.Id.Provider);
             report.WriteLine(
                 new { Step = step, Grain = shown, Name = name, Provider = provider, To = to, Bad = damaged },
@@ -111,8 +111,7 @@ internal sealed class StateRevertCommand : DataCommand
         _ => "in doubt",
     };
 
-    private static string Format(string label, JsonNode? value) => $"{Environment.NewLine}  {label} "
-        + DataFiles.Printable(value?.ToJsonString(new() { Encoder = LineWriter.Writing.Encoder, MaxDepth = 1100 }) ?? "none");
+    private static string Format(string label, JsonNode? value) => $"{Environment.NewLine}  {label} {ShownValues.Format(value)}";
 
     private static StateFilter FilterOf(DeleteAllRequest selected) => new()
     {
@@ -132,33 +131,6 @@ internal sealed class StateRevertCommand : DataCommand
         return await BackupArchive.OpenAsync(path, cancellationToken).ConfigureAwait(false) is { Manifest: not null } archive
             ? archive
             : throw new ArgumentException($"{option.Name} is a partial backup. A revert needs backups of the whole cluster.");
-    }
-
-    /// <returns>The value of an entry, or an object with the values of its parts; null if it does not exist.</returns>
-    private static async Task<JsonNode?> ShowAsync(
-        AdminClient client, EntryReader backup, EntryId entry, CancellationToken cancellationToken)
-    {
-        using var text = new MemoryStream();
-        using var decoded = new DecodedLines(text, () => Task.FromResult(client));
-        using var lines = new LineWriter(decoded);
-        await new EntryExport(backup, services: null).WriteAsync(entry, etag: null, lines, cancellationToken)
-            .ConfigureAwait(false);
-        await lines.FlushAsync(cancellationToken).ConfigureAwait(false);
-        var records = DataLine.ParseAll(text.ToArray()).Cast<RecordLine>().ToList();
-        return records switch
-        {
-            [] or [{ IsCleared: true }] => null,
-            [{ Parts: null } only] => ValueOf(only),
-            _ => new JsonArray([.. records.SkipLast(1).Select(part => new JsonObject
-            {
-                ["key"] = part.Key.IsEmpty ? part.Part : Encoding.UTF8.GetString(part.Key.Span),
-                ["value"] = ValueOf(part),
-            })]),
-        };
-
-        static JsonNode? ValueOf(RecordLine line) => line.Json.IsEmpty
-            ? new JsonObject { ["base64"] = Convert.ToBase64String(line.Bytes.GetValueOrDefault().Span) }
-            : JsonNode.Parse(line.Json.Span, documentOptions: new() { MaxDepth = DataLine.Reading.MaxDepth });
     }
 
     private static string Describe(RevertRun run, BackupArchive first, BackupArchive second, List<string> examples) =>

@@ -8,12 +8,9 @@ namespace Orleans.Replication.Cli;
 /// <summary>A command that reads entries from a running cluster, or from a backup.</summary>
 internal abstract class ReadingCommand : DataCommand
 {
-    /// <summary>A backup is often read because the cluster is down.</summary>
-    private static readonly TimeSpan DecodePatience = TimeSpan.FromSeconds(3);
-
     private readonly Option<FileInfo?> _from = new("--from")
     {
-        Description = "Reads a backup file, and needs no silo.",
+        Description = "Reads a backup file, and needs no silo. If --at names one, it decodes binary values.",
         HelpName = "BACKUP",
     };
     private readonly Option<string?> _type = DataFiles.VerbatimOption(
@@ -47,26 +44,19 @@ internal abstract class ReadingCommand : DataCommand
         if (!backup.IsWhole)
             Note(arguments, $"This backup has only the group '{archive.Groups[0]}'. Data in other groups and shards is not in it.");
         var export = new EntryExport(await backup.OpenAsync(cancellationToken).ConfigureAwait(false), services: null);
-        Task<AdminClient>? silo = null;
-        try
-        {
-            return await ReadAsync(WriteAsync, arguments, report).ConfigureAwait(false);
-        }
-        finally
-        {
-            if (silo is { IsCompletedSuccessfully: true })
-                await (await silo.ConfigureAwait(false)).DisposeAsync().ConfigureAwait(false);
-        }
+        var silo = new DecodingSilo(patience => ConnectAsync(arguments, patience, cancellationToken));
+        await using var closing = silo.ConfigureAwait(false);
+        return await ReadAsync(WriteAsync, arguments, report).ConfigureAwait(false);
 
         async Task<long> WriteAsync(ReadDataRequest request, Stream destination)
         {
             // The lines may return to the backup's cluster, whose silos may be older than this tool.
             request.KnowsChecks = archive.Manifest?.ClusterVersion >= LineCheck.Since;
-            using var decoded = new DecodedLines(
-                destination, () => silo ??= ConnectAsync(arguments, DecodePatience, cancellationToken));
-            var entries = await export.WriteAsync(
-                request, request.Form == DataForm.Get ? decoded : destination, cancellationToken)
+            using var decoded = new DecodedLines(destination, silo.ConnectAsync, note => Note(arguments, note));
+            var decodes = request.Form is DataForm.Get or DataForm.Export && NamesSilo(arguments);
+            var entries = await export.WriteAsync(request, decodes ? decoded : destination, cancellationToken)
                 .ConfigureAwait(false);
+            await decoded.FlushAsync(cancellationToken).ConfigureAwait(false);
             NoteUncertain(arguments, request, entries, export.UncertainRows);
             return entries;
         }

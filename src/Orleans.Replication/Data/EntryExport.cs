@@ -64,6 +64,13 @@ internal sealed class EntryExport(EntryReader reader, IServiceProvider? services
         return WriteValuesAsync(reader.ReadAsync(entry, cancellationToken), lines, etag, cancellationToken);
     }
 
+    /// <summary>Writes the lines of records that were read with their values.</summary>
+    public Task WriteAsync(IAsyncEnumerable<EntryRecord> records, LineWriter lines, CancellationToken cancellationToken)
+    {
+        _hasChecks = true;
+        return WriteValuesAsync(records, lines, etag: null, cancellationToken);
+    }
+
     /// <summary>Writes the lines of a request again. Adds the JSON of the values that only a silo can read.</summary>
     /// <returns>The number of lines.</returns>
     public async Task<long> DecodeAsync(ReadDataRequest request, Stream destination, CancellationToken cancellationToken)
