@@ -20,6 +20,23 @@ internal sealed class StateRevertCommand : DataCommand
     {
         Description = "Reverts the other entries, although some were written after the second backup.",
     };
+    private readonly Option<List<string>> _types = new("--type")
+    {
+        Description = "Only this grain type, as in a grain id. Can be repeated.",
+        HelpName = "TYPE",
+
+        // A generic type has commas.
+        CustomParser = result => [.. result.Tokens.Select(token => token.Value)],
+    };
+    private readonly Option<bool> _wholeGrains = new("--whole-grains")
+    {
+        Description = "All selected entries of a grain stay if one does. Use it with --skip-changed.",
+    };
+    private readonly Option<bool> _byValue = new("--by-value")
+    {
+        Description = "Counts an entry as unchanged if it has the content of the second backup, apart from expired items. "
+            + "Only with stopped callers: a payment and an equal refund look like no change.",
+    };
     private readonly Option<bool> _dryRun = new("--dry-run") { Description = "Lists the entries, and writes nothing." };
     private readonly Option<bool> _values =
         new("--values") { Description = "With --dry-run: prints both values of each entry." };
@@ -32,12 +49,17 @@ internal sealed class StateRevertCommand : DataCommand
         """
         Undoes all writes between two backups, while the cluster serves. Never overwrites a write from after the second one.
 
+        Only a revert of all types, with stopped callers, keeps each transfer whole.
         Shows the counts, and asks first. Deactivates the grains. After an interruption, repeat the command.
         """)
     {
         (_selection, _grain.Arity) = (new(Provider), ArgumentArity.ZeroOrOne);
         Arguments.Add(_grain);
-        Option[] options = [_to, _bad, .. _selection.Options, _skip, _dryRun, _values, _unchecked, _yes, Scratch];
+        Option[] options =
+        [
+            _to, _bad, _types, .. _selection.WithinType, _skip, _wholeGrains, _byValue, _dryRun, _values, _unchecked, _yes,
+            Scratch,
+        ];
         foreach (var option in options)
             Options.Add(option);
     }
@@ -47,7 +69,8 @@ internal sealed class StateRevertCommand : DataCommand
     {
         if (arguments.GetValue(_values) && !arguments.GetValue(_dryRun))
             throw new ArgumentException("--values needs --dry-run.");
-        var (filter, scratch) = (FilterOf(_selection.Read(arguments)), arguments.GetValue(Scratch)?.FullName);
+        var filters = ReadFilters(arguments);
+        var scratch = arguments.GetValue(Scratch)?.FullName;
         var first = await OpenAsync(_to, arguments, cancellationToken).ConfigureAwait(false);
         var second = await OpenAsync(_bad, arguments, cancellationToken).ConfigureAwait(false);
         BackupDifference.RequireOrder(first.Manifest!, second.Manifest!);
@@ -58,45 +81,61 @@ internal sealed class StateRevertCommand : DataCommand
         var grain = arguments.GetValue(_grain) is { } text
             ? GrainKeys.Of(ListedText.ParseGrain(text)) ?? bad.Map.ParseGrain(ListedText.Parse(text))
             : default(GrainId?);
-        var difference = new BackupDifference(good, bad, filter, grain);
-        difference.RequireComplete([.. before.NeededMoves, .. after.NeededMoves]);
+        var differences = filters.ConvertAll(filter => new BackupDifference(good, bad, filter, grain));
+        differences[0].RequireComplete([.. before.NeededMoves, .. after.NeededMoves]);
 
-        var run = new RevertRun(client, new(good, services: null), first.Manifest!.Groups[0].Incarnation, scratch);
-        await using var closing = run.ConfigureAwait(false);
-        var (options, examples) = (new ImportRequest { Unchecked = arguments.GetValue(_unchecked) }, new List<string>());
+        using var plan = new RevertPlan(scratch);
+        using var import = new RevertImport(client, new(good, services: null), plan, scratch)
+        {
+            Unchecked = arguments.GetValue(_unchecked),
+        };
+        var silo = new RevertRequests(client, first.Manifest!.Groups[0].Incarnation, good, bad)
+        {
+            ByValue = arguments.GetValue(_byValue),
+        };
+        var run = new RevertRun(plan, silo, import, NoteLeft) { WholeGrains = arguments.GetValue(_wholeGrains) };
         using var values = new ShownValues(() => Task.FromResult(client), note => Note(arguments, note));
         await CheckAsync(async () =>
         {
-            await run.PlanAsync(difference, ListAsync, cancellationToken).ConfigureAwait(false);
-            await run.CheckAsync(options, cancellationToken).ConfigureAwait(false);
+            await run.PlanAsync(differences, cancellationToken).ConfigureAwait(false);
+            RequireSelected(differences);
+            foreach (var (entry, step, _) in plan.ReadAll())
+                await ListAsync(entry.Id, step).ConfigureAwait(false);
+            await run.CheckAsync(cancellationToken).ConfigureAwait(false);
         }).ConfigureAwait(false);
-        if (!difference.HasSelected)
-        {
-            throw new ArgumentException(
-                "Neither backup has an entry that fits the selection. 'state list --from BACKUP' shows the names.");
-        }
 
-        Note(arguments, Describe(run, first, second, examples));
-        var writes = await ConfirmAsync(run, arguments, cancellationToken).ConfigureAwait(false);
+        Note(arguments, Describe(plan, first, second));
+        var writes = await ConfirmAsync(plan, arguments, cancellationToken).ConfigureAwait(false);
         if (writes)
-            await WriteAsync(run, options, arguments, cancellationToken).ConfigureAwait(false);
-        return Finish(run, writes, arguments, report);
+            await WriteAsync(run, plan, arguments, cancellationToken).ConfigureAwait(false);
+        return Finish(run, plan, writes, arguments, report);
 
-        async Task ListAsync(ChangedEntry entry, RevertStep step)
+        void NoteLeft(EntryId entry, RevertStep step) =>
+            Note(arguments, step == RevertStep.Kept ? $"Kept with its grain: {entry}" : $"Written meanwhile, and left: {entry}");
+
+        async Task ListAsync(EntryId entry, RevertStep step)
         {
-            if (examples.Count < MaxExamples && step is RevertStep.PutBack or RevertStep.Delete)
-                examples.Add(entry.Id.ToString());
-            if (!arguments.GetValue(_dryRun) && step is not (RevertStep.Changed or RevertStep.InDoubt))
+            if (!arguments.GetValue(_dryRun) && step is not (RevertStep.Changed or RevertStep.InDoubt or RevertStep.Kept))
                 return;
             var hasValues = arguments.GetValue(_values);
-            var to = hasValues ? await values.ShowAsync(good, entry.Id, cancellationToken).ConfigureAwait(false) : null;
-            var damaged = hasValues ? await values.ShowAsync(bad, entry.Id, cancellationToken).ConfigureAwait(false) : null;
-            var (shown, name, provider) = (ListedText.Of(entry.Id.Grain), entry.Id.Name, entry.Id.Provider);
+            var to = hasValues ? await values.ShowAsync(good, entry, cancellationToken).ConfigureAwait(false) : null;
+            var damaged = hasValues ? await values.ShowAsync(bad, entry, cancellationToken).ConfigureAwait(false) : null;
+            var shown = ListedText.Of(entry.Grain);
             report.WriteLine(
-                new { Step = step, Grain = shown, Name = name, Provider = provider, To = to, Bad = damaged },
-                () => $"{NameOf(step)}\t{shown}\t{ListedText.Of(name)}\t{DataFiles.Printable(provider)}"
+                new { Step = step, Grain = shown, entry.Name, entry.Provider, To = to, Bad = damaged },
+                () => $"{NameOf(step)}\t{shown}\t{ListedText.Of(entry.Name)}\t{DataFiles.Printable(entry.Provider)}"
                     + (hasValues ? Format("to: ", to) + Format("bad:", damaged) : ""));
         }
+    }
+
+    /// <summary>A mistyped one of several types would leave one side of each transfer.</summary>
+    private static void RequireSelected(List<BackupDifference> differences)
+    {
+        if (differences.Find(difference => !difference.HasSelected) is not { } empty)
+            return;
+        var type = differences.Count > 1 ? $" with --type {empty.Filter.GrainType}" : "";
+        throw new ArgumentException(
+            $"Neither backup has an entry that fits the selection{type}. 'state list --from BACKUP' shows the names.");
     }
 
     private static Option<FileInfo> BackupOption(string name, string description) =>
@@ -108,14 +147,15 @@ internal sealed class StateRevertCommand : DataCommand
         RevertStep.Delete => "delete",
         RevertStep.Done => "done",
         RevertStep.Changed => "changed",
+        RevertStep.Kept => "kept",
         _ => "in doubt",
     };
 
     private static string Format(string label, JsonNode? value) => $"{Environment.NewLine}  {label} {ShownValues.Format(value)}";
 
-    private static StateFilter FilterOf(DeleteAllRequest selected) => new()
+    private static StateFilter FilterOf(DeleteAllRequest selected, string? type) => new()
     {
-        GrainType = selected.GrainType.Length > 0 ? GrainType.Create(selected.GrainType) : default(GrainType?),
+        GrainType = type is null ? default(GrainType?) : GrainType.Create(ListedText.Parse(type)),
         KeyPrefix = selected.KeyPrefix,
         Provider = selected.Provider.Length > 0 ? selected.Provider : null,
         Name = selected.HasName ? selected.Name : null,
@@ -133,23 +173,25 @@ internal sealed class StateRevertCommand : DataCommand
             : throw new ArgumentException($"{option.Name} is a partial backup. A revert needs backups of the whole cluster.");
     }
 
-    private static string Describe(RevertRun run, BackupArchive first, BackupArchive second, List<string> examples) =>
-        $"Between {first.Manifest!.Created:u} and {second.Manifest!.Created:u}: "
-        + $"{run[RevertStep.PutBack]:N0} entries to put back, and {run[RevertStep.Delete]:N0} to delete."
-        + (run[RevertStep.Done] > 0 ? $" {run[RevertStep.Done]:N0} have their former value already." : "")
-        + (examples.Count > 0 ? $" For example: {string.Join("; ", examples)}." : "");
+    private static string Describe(RevertPlan plan, BackupArchive first, BackupArchive second)
+    {
+        var examples = plan.ReadAll().Where(one => one.Writes).Take(MaxExamples).Select(one => one.Entry.Id).ToList();
+        return $"Between {first.Manifest!.Created:u} and {second.Manifest!.Created:u}: "
+            + $"{plan[RevertStep.PutBack]:N0} entries to put back, and {plan[RevertStep.Delete]:N0} to delete."
+            + (plan[RevertStep.Done] > 0 ? $" {plan[RevertStep.Done]:N0} have their former value already." : "")
+            + (examples.Count > 0 ? $" For example: {string.Join("; ", examples)}." : "");
+    }
 
     private static async Task WriteAsync(
-        RevertRun run, ImportRequest options, ParseResult arguments, CancellationToken cancellationToken)
+        RevertRun run, RevertPlan plan, ParseResult arguments, CancellationToken cancellationToken)
     {
         try
         {
-            var import = await run.WriteAsync(
-                options, entry => Note(arguments, $"Written meanwhile, and left: {entry}"), cancellationToken)
-                .ConfigureAwait(false);
-            if (import.WithoutHolders.Count > 0)
-                Note(arguments,
-                    $"Locks, elections and semaphores that have returned without holders: {import.WithoutHolders.Count:N0}.");
+            await run.WriteAsync(cancellationToken).ConfigureAwait(false);
+            foreach (var grain in plan.FindSplitGrains())
+                Note(arguments, $"A write during the command has split {ListedText.Of(grain)}: only some entries went back.");
+            if (run.WithoutHolders > 0)
+                Note(arguments, $"Locks, elections and semaphores that have returned without holders: {run.WithoutHolders:N0}.");
         }
         catch (Exception error)
             when (error is AdminException or ArgumentException or IOException or OperationCanceledException)
@@ -164,12 +206,22 @@ internal sealed class StateRevertCommand : DataCommand
         }
     }
 
-    private static int Finish(RevertRun run, bool hasWritten, ParseResult arguments, Report report)
+    private int Finish(RevertRun run, RevertPlan plan, bool hasWritten, ParseResult arguments, Report report)
     {
-        var (putBack, deleted) = hasWritten ? (run[RevertStep.PutBack], run[RevertStep.Delete]) : (0, 0);
-        var (done, changed, inDoubt) = (run[RevertStep.Done], run[RevertStep.Changed], run[RevertStep.InDoubt]);
+        var (putBack, deleted) = hasWritten ? (plan[RevertStep.PutBack], plan[RevertStep.Delete]) : (0, 0);
+        var (done, changed, inDoubt) = (plan[RevertStep.Done], plan[RevertStep.Changed], plan[RevertStep.InDoubt]);
         report.WriteLine(
-            new { PutBack = putBack, Deleted = deleted, Done = done, Changed = changed, InDoubt = inDoubt, run.MayBeActive },
+            new
+            {
+                PutBack = putBack,
+                Deleted = deleted,
+                Done = done,
+                Changed = changed,
+                InDoubt = inDoubt,
+                run.MayBeActive,
+                Kept = plan[RevertStep.Kept],
+                plan.SplitGrains,
+            },
             () => !hasWritten ? "Nothing was written." : $"Put back {putBack:N0} entries, and deleted {deleted:N0}."
                 + (run.MayBeActive
                     ? " Some grains did not answer. If they are active, they keep their copies until a write fails."
@@ -180,6 +232,14 @@ internal sealed class StateRevertCommand : DataCommand
                 + "Those that are still wrong need 'export', an edit, and 'import --if-unchanged'.");
         }
 
+        if (changed > 0 && !arguments.GetValue(_byValue))
+        {
+            Note(arguments, "A save of the same value, or an expired item, also counts as a write. Only if all callers have "
+                + "been stopped since the second backup, add --by-value.");
+        }
+
+        if (plan[RevertStep.Kept] > 0)
+            Note(arguments, $"Entries that stay with another entry of their grain: {plan[RevertStep.Kept]:N0}.");
         if (inDoubt > 0)
         {
             Note(arguments,
@@ -190,15 +250,33 @@ internal sealed class StateRevertCommand : DataCommand
         return changed + inDoubt == 0 ? ExitCodes.Done : ExitCodes.NotDone;
     }
 
-    /// <returns>False if nothing is to be written.</returns>
-    private async Task<bool> ConfirmAsync(RevertRun run, ParseResult arguments, CancellationToken cancellationToken)
+    /// <returns>One filter for each type.</returns>
+    private List<StateFilter> ReadFilters(ParseResult arguments)
     {
-        if (run[RevertStep.PutBack] + run[RevertStep.Delete] == 0)
+        var selected = _selection.Read(arguments);
+        var types = arguments.GetValue(_types) ?? [];
+        if (types.Contains(""))
+            throw new ArgumentException("--type is empty.");
+        return [.. types.Distinct().DefaultIfEmpty().Select(type => FilterOf(selected, type))];
+    }
+
+    /// <returns>False if nothing is to be written.</returns>
+    private async Task<bool> ConfirmAsync(RevertPlan plan, ParseResult arguments, CancellationToken cancellationToken)
+    {
+        if (plan[RevertStep.PutBack] + plan[RevertStep.Delete] == 0)
             return false;
-        if (run[RevertStep.Changed] + run[RevertStep.InDoubt] > 0 && !arguments.GetValue(_skip))
+        foreach (var grain in plan.FindSplitGrains())
+            Note(arguments, $"This revert splits {ListedText.Of(grain)}: some of its entries go back, and others stay.");
+        if (plan.SplitGrains > 0)
+        {
+            Note(arguments, "A split grain can keep a balance and lose the id of its transfer, so that a repetition pays twice. "
+                + "To leave these grains as they are, add --whole-grains.");
+        }
+
+        if (plan[RevertStep.Changed] + plan[RevertStep.InDoubt] > 0 && !arguments.GetValue(_skip))
         {
             Note(arguments, "Some entries cannot be reverted, and reverting only the others can undo one side of a transfer. "
-                + "To do that nevertheless, add --skip-changed.");
+                + "To do that nevertheless, add --skip-changed. Use it with --whole-grains.");
             return false;
         }
 
@@ -207,6 +285,8 @@ internal sealed class StateRevertCommand : DataCommand
         Note(arguments,
             "Good writes between the two backups are undone with the bad ones. If the selection has only one side of a "
             + "transfer, or if a grain writes during the command, the other side stays.");
+        if (arguments.GetValue(_byValue))
+            Note(arguments, "--by-value needs stopped callers: a payment and an equal refund look like no change.");
         if (!arguments.GetValue(_yes))
             await Confirmation.RequireAsync("Revert them?", arguments.InvocationConfiguration.Error, cancellationToken)
                 .ConfigureAwait(false);

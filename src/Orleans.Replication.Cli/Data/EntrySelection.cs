@@ -13,7 +13,10 @@ internal sealed class EntrySelection(Option<string?> provider)
 
     public Option<string?> Type { get; } = DataFiles.VerbatimOption("--type", "TYPE", "The grain type, as in a grain id.");
 
-    public Option[] Options => [Type, _prefix, _name, provider];
+    public Option[] Options => [Type, .. WithinType];
+
+    /// <summary>The options for a command with its own <c>--type</c>.</summary>
+    public Option[] WithinType => [_prefix, _name, provider];
 
     /// <exception cref="ArgumentException">An option is empty. An unset variable in a script must not widen a change.</exception>
     public DeleteAllRequest Read(ParseResult arguments)

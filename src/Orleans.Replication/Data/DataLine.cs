@@ -214,8 +214,12 @@ internal sealed class LineWriter(Stream destination) : IDisposable
     private readonly ArrayBufferWriter<byte> _buffer = new(2 * PieceBytes);
     private Utf8JsonWriter? _json;
 
+    /// <summary>The number of lines so far.</summary>
+    public long Count { get; private set; }
+
     public ValueTask WriteAsync(DataLine line, CancellationToken cancellationToken)
     {
+        Count++;
         _json ??= new(_buffer, Writing);
         _json.WriteStartObject();
         line.WriteFields(_json);

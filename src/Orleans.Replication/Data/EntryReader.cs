@@ -45,6 +45,9 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
     /// <summary>The latest time of these states.</summary>
     public DateTimeOffset Time { get; private set; }
 
+    /// <summary>Returns a reader of the same data with its own <see cref="Counter"/> and <see cref="Time"/>.</summary>
+    public EntryReader Fork() => new(map, scanner);
+
     public static RecordScan WithoutValues(string table, IReadOnlyList<RecordRange> ranges) =>
         new(table, ranges) { ValuesAfter = RecordScan.NoValues, SmallBytes = SmallBytes };
 

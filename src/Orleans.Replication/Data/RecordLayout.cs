@@ -116,6 +116,17 @@ internal abstract class RecordLayout(string kind, string table, params Type[] fa
     /// <summary>The size of an entry whose parts were not read with its head.</summary>
     public virtual long SizeOf(in ScannedRecord head) => head.Length;
 
+    /// <summary>The number of items of a collection or a journal; null if the head does not have it.</summary>
+    public virtual long? CountItems(ReadOnlyMemory<byte> head) => null;
+
+    /// <summary>Returns what a grain can read of a record, without the fields that a sweep or an import changes.</summary>
+    /// <param name="head">The head of its entry.</param>
+    /// <param name="found">That head, or a part.</param>
+    /// <param name="now">The group's time in ticks.</param>
+    /// <returns>Null for an expired item, and for a record that follows from the others.</returns>
+    public virtual RecordContent? ContentOf(ReadOnlyMemory<byte> head, in EntryRecord found, long now) =>
+        found.Part is null && CreateHead(0) is not null ? null : new(found.Part, found.Record.Value);
+
     /// <summary>Creates a head that follows from the number of parts; null if the line must have the head.</summary>
     public virtual byte[]? CreateHead(long parts) => null;
 
@@ -198,6 +209,9 @@ internal abstract class RecordLayout(string kind, string table, params Type[] fa
 /// <paramref name="loaded"/> itself, unless that has a token which may have ended.
 /// </param>
 internal delegate ReadOnlyMemory<byte> TokenMerge(ReadOnlyMemory<byte> loaded, ScannedRecord former);
+
+/// <param name="Key">Tells the records of one entry apart.</param>
+internal readonly record struct RecordContent(string? Key, ReadOnlyMemory<byte> Value);
 
 /// <summary>An entry that a grain class declares.</summary>
 /// <param name="Place">The name of its provider in the catalog; null if this silo has none.</param>

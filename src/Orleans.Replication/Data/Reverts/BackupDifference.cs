@@ -16,6 +16,9 @@ internal sealed record ChangedEntry(EntryId Id, long ETag, ByteString Digest)
     /// <summary>True if the entry may have existed although the first backup lacks it. Then it must not be deleted.</summary>
     public bool IsInDoubt { get; init; }
 
+    public static ChangedEntry Of(RevertedEntry message) =>
+        new(new(message.Provider, GrainKeys.Of(message.Grain)!.Value, message.Name), message.Etag, message.Digest);
+
     public RevertedEntry ToMessage() => new()
     {
         Provider = Id.Provider,
@@ -37,6 +40,8 @@ internal sealed class BackupDifference(EntryReader good, EntryReader bad, StateF
 
     /// <summary>True if <see cref="FindAsync"/> has met a selected entry in one of the backups.</summary>
     public bool HasSelected { get; private set; }
+
+    public StateFilter Filter => filter;
 
     /// <summary>Requires two backups of one history, in their order.</summary>
     /// <exception cref="ArgumentException">They are something else.</exception>

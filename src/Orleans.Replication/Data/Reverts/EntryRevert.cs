@@ -12,6 +12,8 @@ namespace Orleans.Replication.Data;
 /// </summary>
 internal sealed class EntryRevert(EntryReader reader, DataRoutes routes, EntryWriter writer, IServiceProvider services)
 {
+    private const int MaxParallel = 16;
+
     /// <exception cref="RpcException">The backups are of another cluster, or an entry is a transactional state.</exception>
     /// <exception cref="ArgumentException">A provider is unknown.</exception>
     public async Task<DataReply> RunAsync(RevertRequest request, CancellationToken cancellationToken)
@@ -44,7 +46,22 @@ internal sealed class EntryRevert(EntryReader reader, DataRoutes routes, EntryWr
         reply.Verdicts.AddRange(entries.Select(one => !changed.Contains(one.Id) ? RevertVerdict.Unchanged
             : digests.GetValueOrDefault(one.Id, Google.Protobuf.ByteString.Empty) == one.Asked.Digest ? RevertVerdict.Done
             : RevertVerdict.Changed));
+        if (!request.WithContents)
+            return reply;
+        var compared = entries.Where((_, index) => reply.Verdicts[index] == RevertVerdict.Changed).Select(one => one.Id);
+        foreach (var some in compared.Chunk(MaxParallel))
+            reply.Contents.AddRange(await Task.WhenAll(some.Select(ReadContentAsync)).ConfigureAwait(false));
         return reply;
+
+        async Task<EntryContent> ReadContentAsync(EntryId entry)
+        {
+            var content = await ContentDigest.ReadAsync(reader, entry, now: null, cancellationToken).ConfigureAwait(false);
+
+            // A journal that is being cleared is not read, but still has a head.
+            if (content.Etag == 0 && heads.TryGetValue(entry, out var head) && head.Layout.IsCleared(head.Record.Value))
+                content.Etag = head.Record.Version;
+            return content;
+        }
     }
 
     /// <summary>

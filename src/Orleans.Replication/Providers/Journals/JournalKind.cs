@@ -36,6 +36,8 @@ internal sealed class JournalKind()
 
     public override byte[] PartKey(ReadOnlySpan<byte> head, string part) => JournalTable.Event(head, PartNumbers.Parse(part));
 
+    public override long? CountItems(ReadOnlyMemory<byte> head) => JournalHeader.Decode(head).Count;
+
     public override bool IsCleared(ReadOnlyMemory<byte> head) => JournalHeader.Decode(head).Clearing;
 
     /// <remarks>

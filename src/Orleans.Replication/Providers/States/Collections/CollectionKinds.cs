@@ -70,6 +70,17 @@ internal sealed class DictionaryKind() : CollectionKind("dictionaries", typeof(I
     public override int ValueStart(string? part, ReadOnlyMemory<byte> record) =>
         part is not null && part.AsSpan(2 * sizeof(long)).StartsWith("00") ? Frame.Length : -1;
 
+    public override long? CountItems(ReadOnlyMemory<byte> head) => DictionaryHead.Of(head).Count;
+
+    /// <remarks>The key leaves out the generation, which is new after the dictionary was empty.</remarks>
+    public override RecordContent? ContentOf(ReadOnlyMemory<byte> head, in EntryRecord found, long now)
+    {
+        if (ValueStart(found.Part, default) < 0)
+            return null;
+        var expiry = StoredItem.Parse([], found.Record.Value, version: 0).Expiry;
+        return expiry != SweepTime.Never && expiry <= now ? null : new(found.Part![(2 * sizeof(long))..], found.Record.Value);
+    }
+
     public override void RequireWhole(byte[] head, RecordLine line, in PartKeys parts)
     {
         var (generation, _, _, count) = DictionaryHead.Of(line.Bytes ?? default);
@@ -106,6 +117,26 @@ internal sealed class LogKind() : CollectionKind("logs", typeof(IReplicatedLog<>
 
     public override int ValueStart(string? part, ReadOnlyMemory<byte> record) =>
         part is null ? -1 : record.Length == FrameBytes - 1 ? record.Length : FrameBytes;
+
+    public override long? CountItems(ReadOnlyMemory<byte> head)
+    {
+        var offsets = LogOffsets.Of(head);
+        return offsets.Tail - offsets.Head;
+    }
+
+    /// <remarks>The tail counts, because it shows an item that was appended and then taken.</remarks>
+    public override RecordContent? ContentOf(ReadOnlyMemory<byte> head, in EntryRecord found, long now)
+    {
+        var (tail, consumed, rules, isDeleted) = StoredLog.Describe(head);
+        if (isDeleted)
+            return null;
+        if (found.Part is null)
+            return new(null, rules.Write(FieldWriter.Record().Int64(tail).Int64(consumed)).ToArray());
+        var mayExpire = rules.MaxAge > TimeSpan.Zero
+            && (rules.Overflow != LogOverflow.DropConsumed || PartNumbers.Of(found.Record.Key.Span) < consumed);
+        var appended = FieldReader.Record(found.Record.Value).Int64();
+        return mayExpire && appended <= now - rules.MaxAge.Ticks ? null : new(found.Part, found.Record.Value);
+    }
 
     public override void RequireWhole(byte[] head, RecordLine line, in PartKeys parts)
     {

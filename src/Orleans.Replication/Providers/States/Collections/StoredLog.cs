@@ -91,6 +91,20 @@ internal sealed class StoredLog
 
     private IStateTransaction Changes => (IStateTransaction)_records;
 
+    /// <summary>Reads the fields of a header that neither an expiry nor a sweep changes.</summary>
+    public static (long Tail, long Consumed, LogRules Rules, bool IsDeleted) Describe(ReadOnlyMemory<byte> header)
+    {
+        var reader = FieldReader.Record(header);
+        var tail = LogOffsets.Read(ref reader).Tail;
+        var consumed = reader.Int64();
+
+        // The bytes before the head and before the tail, and the time of the head.
+        for (var skipped = 0; skipped < 3; skipped++)
+            reader.Int64();
+        var rules = LogRules.Read(ref reader);
+        return (tail, consumed, rules, IsDeleted: reader.Byte() != 0);
+    }
+
     /// <summary>Reads consecutive items. One scan is much cheaper than a search for each item in the files.</summary>
     /// <param name="first">An offset from the head on.</param>
     public IEnumerable<LogRecord> Read(long first, long maxItems) =>
