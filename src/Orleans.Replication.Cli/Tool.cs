@@ -44,7 +44,7 @@ internal sealed class Tool : InvocationConfiguration
         can-stop, stores, streams, raise-version, transfer, snapshot, compact, backup.
         Commands for the data of grains: state list, state get, state put, state delete, state delete-all, state revert,
         usage, export, import.
-        Commands for a folder with recovery points: points, merge.
+        Commands for a folder with recovery points: points, merge, state history.
         Commands for local files, while the silo is stopped: keygen, verify, restore, migrate, log dump, recover, quarantine undo.
 
         Exit codes: 0 done; 1 not done, see the message; 2 wrong arguments; 3 damage found; 4 the silo cannot be reached or is not ready: retry.

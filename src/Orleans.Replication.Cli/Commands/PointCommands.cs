@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Globalization;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Backups;
 
@@ -74,7 +73,7 @@ internal sealed class MergeCommand : PointFolderCommand
     };
     private readonly Option<string?> _until = new("--until")
     {
-        Description = "Takes the newest point that is not later, such as 2030-01-31T14:02Z. Default: the newest point.",
+        Description = $"Takes the newest point that is not later: {PointTime.Forms}. Default: the newest point.",
         HelpName = "TIME",
     };
     private readonly Option<string?> _history = new("--history")
@@ -98,12 +97,13 @@ internal sealed class MergeCommand : PointFolderCommand
 
     protected override async Task<int> RunAsync(ParseResult arguments, Report report, CancellationToken cancellationToken)
     {
-        var (path, until) = (Path.GetFullPath(arguments.GetRequiredValue(_path)), ParseTime(arguments.GetValue(_until)));
+        var path = Path.GetFullPath(arguments.GetRequiredValue(_path));
         if (Path.Exists(path))
             throw new ArgumentException($"'{path}' already exists. Choose another name: a backup never replaces a file.");
         if (Path.GetDirectoryName(path) is not { } beside || !Directory.Exists(beside))
             throw new ArgumentException($"The folder of '{path}' does not exist.");
         var folder = await ReadFolderAsync(arguments, cancellationToken).ConfigureAwait(false);
+        var until = PointTime.Parse(_until.Name, arguments.GetValue(_until), folder);
         var chain = folder.Choose(until, arguments.GetValue(_history));
         var parent = arguments.GetValue(_scratch)?.FullName ?? beside;
         var scratch = Path.Combine(parent, $"merge-{Guid.NewGuid().ToString("N")[^8..]}");
@@ -153,21 +153,5 @@ internal sealed class MergeCommand : PointFolderCommand
             ? verified
             : throw new AdminException(
                 ExitCodes.Damaged, $"The new backup is damaged, and was deleted: {string.Join(' ', verified.Problems)}");
-    }
-
-    /// <summary>The zone is required, because the operator and the silos may be in different ones.</summary>
-    private static DateTimeOffset? ParseTime(string? text)
-    {
-        if (text is null)
-            return null;
-        var culture = CultureInfo.InvariantCulture;
-        var typed = text.ToUpperInvariant().Replace("UTC", "Z", StringComparison.Ordinal);
-        return typed is [_, _, _, _, '-', ..] && typed.Contains(':', StringComparison.Ordinal)
-            && DateTime.TryParse(typed, culture, DateTimeStyles.RoundtripKind, out var local)
-            && local.Kind != DateTimeKind.Unspecified
-            && DateTimeOffset.TryParse(typed, culture, out var time)
-            ? time
-            : throw new ArgumentException(
-                $"--until is '{text}'. Write the date, the time and its zone, such as 2030-01-31T14:02Z or 2030-01-31T15:02+01:00.");
     }
 }

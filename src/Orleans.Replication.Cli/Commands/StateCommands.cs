@@ -16,6 +16,7 @@ internal sealed class StateCommands : Command
     {
         Subcommands.Add(new StateListCommand());
         Subcommands.Add(new StateGetCommand());
+        Subcommands.Add(new StateHistoryCommand());
         Subcommands.Add(new StatePutCommand());
         Subcommands.Add(new StateDeleteCommand());
         Subcommands.Add(new StateDeleteAllCommand());

@@ -38,6 +38,9 @@ internal sealed class LogReplay : IDisposable
             _applier.Apply(index, term, payload);
     }
 
+    /// <summary>Returns the state so far. Dispose it before this object.</summary>
+    public PinnedState Pin() => new(_store.Acquire());
+
     /// <summary>Copies the result to a new folder. Closing the state would not report a full disk.</summary>
     public void Checkpoint(string folder) => _store.Checkpoint(folder);
 

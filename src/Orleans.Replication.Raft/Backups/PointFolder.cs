@@ -107,7 +107,7 @@ internal sealed class PointFolder
     }
 
     /// <summary>The names of a cluster's scheduled backups sort by their time.</summary>
-    private static bool IsBefore(string one, string other) => (PlaceOf(one), PlaceOf(other)) is var (first, second)
+    public static bool IsBefore(string one, string other) => (PlaceOf(one), PlaceOf(other)) is var (first, second)
         && (first.Backup == second.Backup
             ? first.Number < second.Number
             : string.CompareOrdinal(first.Backup, second.Backup) < 0);
@@ -145,7 +145,7 @@ internal sealed class PointFolder
         }
     }
 
-    private string? FindGapBefore(PointFile file) => file.Previous is not var (name, id) ? null
+    public string? FindGapBefore(PointFile file) => file.Previous is not var (name, id) ? null
         : _damaged.TryGetValue(name, out var damage) ? $"{name} cannot be used. {damage}"
         : !_byName.TryGetValue(name, out var previous) ? $"{name} is missing."
         : previous.Id != id ? $"{name} is foreign: {file.Name} follows another file of that name."
@@ -164,7 +164,8 @@ internal sealed class PointFolder
             : null;
     }
 
-    private List<PointFile> SelectHistory(DateTimeOffset? until, string? history)
+    /// <summary>Returns the files of the history from which <see cref="Choose"/> takes its point.</summary>
+    public List<PointFile> SelectHistory(DateTimeOffset? until, string? history)
     {
         var all = Files.GroupBy(file => file.History).Select(same => same.ToList()).ToList();
         var named = all.FindAll(files => history is null || history == files[0].History

@@ -102,7 +102,7 @@ internal sealed class PointMerge(PointFolder folder, List<PointFile> chain, stri
             : throw folder.RefuseDamaged(file, "It was replaced meanwhile.");
 
     /// <param name="start">The place of the file with its checkpoint in the chain.</param>
-    private sealed class Group(string folder, int start) : IDisposable
+    internal sealed class Group(string folder, int start) : IDisposable
     {
         private LogReplay? _replay;
 
@@ -131,6 +131,13 @@ internal sealed class PointMerge(PointFolder folder, List<PointFile> chain, stri
             Info = found.Backup!;
             if (!isStart)
                 LogExcerpt.Apply(folder, _replay ??= new(part.Name, State), Info, cancellationToken);
+        }
+
+        /// <inheritdoc cref="LogReplay.Pin"/>
+        public StateMachine.PinnedState Pin()
+        {
+            _replay ??= new(Info!.Group, State);
+            return _replay.Pin();
         }
 
         /// <summary>Leaves the result in <see cref="Sealed"/>.</summary>

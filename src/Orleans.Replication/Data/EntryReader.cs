@@ -48,6 +48,10 @@ internal sealed class EntryReader(DataMap map, Scanner scanner)
     /// <summary>Returns a reader of the same data with its own <see cref="Counter"/> and <see cref="Time"/>.</summary>
     public EntryReader Fork() => new(map, scanner);
 
+    /// <summary>Returns a reader of only the records of one provider.</summary>
+    public EntryReader Of(DataProvider provider) =>
+        new(new(map.Catalog, map.Service, [.. map.Providers.Where(provider.SharesRecordsWith)]), scanner);
+
     public static RecordScan WithoutValues(string table, IReadOnlyList<RecordRange> ranges) =>
         new(table, ranges) { ValuesAfter = RecordScan.NoValues, SmallBytes = SmallBytes };
 
