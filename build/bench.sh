@@ -55,7 +55,7 @@
 #   build/bench.sh data [COUNT] --replace                 only its last step: replaces a dictionary of COUNT items, and one of a tenth
 #   build/bench.sh against COMMIT data [COUNT]            only its import, with the silos and the tool of this commit and of another one in turn
 #   build/bench.sh against COMMIT indexes                 queries, writes and a build of an index, on silos of both commits in turn
-#   build/bench.sh points [--states N...] [--writes N]    recovery points with 100,000 and a million states: their size, 'merge' and 'state revert'; then
+#   build/bench.sh points [--states N...] [--writes N]    recovery points with 100,000 and a million states: their size, 'merge', 'state history' and 'state revert'; then
 #                                                         writes with and without points, and the holds of one group and of 16 shards. About 12 minutes
 set -euo pipefail
 root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"

@@ -9,7 +9,7 @@ using Orleans.Replication.Raft.Backups;
 
 namespace Orleans.Replication.Benchmarks.Data;
 
-/// <summary><c>points</c>: what recovery points cost, and how long <c>merge</c> and <c>state revert</c> take.</summary>
+/// <summary><c>points</c>: what recovery points cost, and how long the commands of an undo take.</summary>
 internal sealed class PointsCommand : Command
 {
     private const int Callers = 16;
@@ -33,7 +33,7 @@ internal sealed class PointsCommand : Command
         DefaultValueFactory = _ => 300_000,
     };
 
-    public PointsCommand() : base("points", "Measures recovery points, their merge, and a revert, on three silos.")
+    public PointsCommand() : base("points", "Measures recovery points, their merge, a history and a revert, on three silos.")
     {
         foreach (var option in (Option[])[_work, _states, _writes])
             Options.Add(option);
@@ -64,6 +64,17 @@ internal sealed class PointsCommand : Command
         await cluster.MeasureAsync($"merge {Path.GetFileName(path)}", 0, () => cluster.RunToolAsync(
             ["merge", store, path, "--until", PointFolder.Show(point.Time)], null, cancellationToken));
 
+    /// <summary>Follows the first state through the files that a merge of the point reads. Each import changes it.</summary>
+    private static async Task<DataStep> HistoryAsync(
+        DataCluster cluster, string store, PointFile point, CancellationToken cancellationToken)
+    {
+        var values = 0;
+        var step = await cluster.MeasureAsync("history", 0, () => cluster.RunToolAsync(
+            ["state", "history", $"{DataCommand.GrainType}/1", "--from", store, "--until", PointFolder.Show(point.Time)],
+            _ => values++, cancellationToken));
+        return values == 3 ? step : throw new InvalidOperationException($"The history has {values} values of three imports.");
+    }
+
     /// <summary>
     /// Changes 2 % of the states twice: before a restart, and while points are taken. Then reverts both changes.
     /// </summary>
@@ -90,6 +101,7 @@ internal sealed class PointsCommand : Command
 
         await MergeAsync(cluster, store, backup, good, cancellationToken);
         var merge = await MergeAsync(cluster, store, last, bad, cancellationToken);
+        var history = await HistoryAsync(cluster, store, last, cancellationToken);
         var printed = "";
         var revert = await cluster.MeasureAsync("revert", count, () => cluster.RunToolAsync(
             ["state", "revert", "--to", good, "--bad", bad, "--type", DataCommand.GrainType, "--yes"],
@@ -101,6 +113,8 @@ internal sealed class PointsCommand : Command
             PointPercent = Math.Round(100.0 * running / backup.Bytes, 2),
             PointPercentAfterRestart = Math.Round(100.0 * afterRestart / backup.Bytes, 2),
             MergeSeconds = merge.Seconds,
+            HistorySeconds = history.Seconds,
+            HistoryToMerge = Math.Round(history.Seconds / merge.Seconds, 2),
             RevertSeconds = revert.Seconds,
             Reverted = printed,
         };
