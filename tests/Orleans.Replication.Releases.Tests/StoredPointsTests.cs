@@ -53,6 +53,52 @@ public sealed class StoredPointsTests : IDisposable
     }
 
     [Fact]
+    [Trait("Takes", "medium")]
+    public async Task The_history_of_every_kind_of_data_has_its_three_values_without_a_silo()
+    {
+        await UnpackAsync();
+        await Tool.SucceedAsync("merge", Folder, Merged);
+        var entries = (await Tool.SucceedAsync("state", "list", "--from", Merged, "--prefix", Key)).Trim().Split('\n');
+        var scratch = Directory.CreateDirectory(Path.Combine(_root, "scratch")).FullName;
+
+        Assert.Equal(KindSample.All.Count, entries.Length);
+        foreach (var entry in entries.Select(line => line.Split('\t')))
+        {
+            var text = await Tool.SucceedAsync("state", "history", entry[0], "--from", Folder, "--scratch", scratch);
+            var values = text.Split('\n').Select(line => line.Split('\t')).Where(line => line.ElementAtOrDefault(3) == entry[2]);
+            Assert.True(values.Count() == 3 && values.DistinctBy(line => line[4]).Count() == 3, text);
+        }
+
+        Assert.Empty(Directory.GetFileSystemEntries(scratch));
+    }
+
+    [Theory]
+    [InlineData("digits/nobody", 1, "has no such entry")]
+    [InlineData("digits", 2, "not a grain id")]
+    [InlineData("digits/points --provider mistyped", 2, "There is no provider")]
+    [InlineData("digits/points --since 1h --until 2h", 2, "after --until")]
+    [InlineData("digits/points --until 36500d", 1, "The oldest one is")]
+    [InlineData("digits/points --history other", 1, "has no history")]
+    public async Task A_history_that_has_nothing_to_show_gives_the_reason(string arguments, int expected, string message)
+    {
+        await UnpackAsync();
+
+        var (exitCode, text) = await Tool.RunAsync(["state", "history", "--from", Folder, .. arguments.Split(' ')]);
+
+        Assert.True(exitCode == expected && text.Contains(message, StringComparison.Ordinal), text);
+    }
+
+    [Fact]
+    public async Task The_stamp_in_the_name_of_a_backup_means_that_backup()
+    {
+        var name = (await UnpackAsync())[0].Name;
+
+        var text = await Tool.SucceedAsync("merge", Folder, Merged, "--until", name.Split('-')[^2]);
+
+        Assert.Contains($"up to {name}", text, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_time_between_two_points_takes_the_earlier_one_in_any_zone()
     {
         var files = await UnpackAsync();
@@ -86,6 +132,12 @@ public sealed class StoredPointsTests : IDisposable
         Assert.True(exitCode is 1 or 3, text);
         Assert.Contains($"The newest usable point is {usable.Name}.", text, StringComparison.Ordinal);
         Assert.Equal([Folder], Directory.GetFileSystemEntries(_root));
+        var history = await Tool.RunAsync(
+            "state", "history", $"digits/{Key}", "--from", Folder, "--until", PointFolder.Show(files[^1].Time));
+
+        // No file shows that a last point has existed.
+        var (code, note) = harm == Harm.Missing && fromEnd == 1 ? (0, "The points end before") : (3, "GAP: ");
+        Assert.True(history.ExitCode == code && history.Text.Contains(note, StringComparison.Ordinal), history.Text);
         await Tool.SucceedAsync("merge", Folder, Merged, "--until", text.Trim().Split(' ')[^1]);
 
         // Nothing shows that the newest point has existed.
@@ -94,6 +146,12 @@ public sealed class StoredPointsTests : IDisposable
 
     [Theory]
     [InlineData("2030-01-31T14:02", 2, "its zone")]
+    [InlineData("14:02", 2, "its zone")]
+    [InlineData("90", 2, "an age")]
+    [InlineData("infinite", 2, "an age")]
+    [InlineData("9999999d", 2, "an age")]
+    [InlineData("36500d", 1, "The oldest one is")]
+    [InlineData("20200131T140200Z", 1, "The oldest one is")]
     [InlineData("31.01.2030 14:02Z", 2, "its zone")]
     [InlineData("2020-01-31 14:02 UTC", 1, "The oldest one is")]
     [InlineData("2999-01-31T14:02Z", 1, "The points end before that time")]

@@ -40,6 +40,73 @@ public sealed class RevertTests(KindsSilo shared) : IClassFixture<KindsSilo>
             Task.WhenAll(keys.Select(key => sample.AddAsync(_silo, prefix + key, digit)));
     }
 
+    [Theory]
+    [MemberData(nameof(Kinds))]
+    public async Task An_import_leaves_unedited_entries_alone_and_a_revert_by_value_passes_rewritten_ones(string kind)
+    {
+        var sample = KindSample.Of(kind);
+        var prefix = $"value-{kind}-";
+        await AddAsync("ab", "1");
+        var good = await BackUpAsync();
+        await AddAsync("abc", "6");
+        string[] revert =
+            ["state", "revert", "--to", good, "--bad", await BackUpAsync(), "--prefix", prefix, "--skip-changed", "--yes"];
+        var file = await _silo.ExportAsync(prefix);
+        await _silo.FailAsync(0, "Imported 0 of 3 entries. 3 had their value", "import", file, "--if-unchanged");
+        await _silo.SucceedAsync("import", file, "--overwrite");
+        await AddAsync("b", "2");
+
+        await _silo.FailAsync(1, "after the second backup: 3.", revert);
+        await _silo.FailAsync(1, "Put back 1 entries, and deleted 1.", [.. revert, "--by-value"]);
+
+        Assert.Equal(["1", "162", ""], await Task.WhenAll("abc".Select(key => sample.ReadAsync(_silo, prefix + key))));
+
+        Task AddAsync(string keys, string digit) => Task.WhenAll(keys.Select(key => sample.AddAsync(_silo, prefix + key, digit)));
+    }
+
+    [Fact]
+    public async Task Several_types_go_back_in_batches_of_whole_grains()
+    {
+        const string Pair = "pair`2[[int],[string]]";
+        await ImportAsync(1, 300);
+        var good = await BackUpAsync();
+        await ImportAsync(2, 300);
+        string[] revert =
+        [
+            "state", "revert", "--to", good, "--bad", await BackUpAsync(), "--type", "one", "--type", Pair, "--type", "pair`2",
+            "--skip-changed", "--whole-grains", "--yes",
+        ];
+        await ImportAsync(3, 1, names: "z");
+
+        await _silo.FailAsync(2, "with --type mistyped", [.. revert, "--type", "mistyped"]);
+        await _silo.FailAsync(2, "--type is empty", [.. revert, "--type", ""]);
+        await _silo.FailAsync(1, "\"putBack\":1794,\"deleted\":0,\"done\":0,\"changed\":2", [.. revert, "--json"]);
+
+        Assert.All(await _silo.LinesAsync("types-"), line => Assert.Equal(
+            $"{line["grain"]}".Split('/') is [not "other", not "types-0"], (int)line["value"]!["N"]! == 1));
+
+        Task ImportAsync(int value, int grains, string names = "xyz") => _silo.SucceedAsync("import", "--overwrite", _silo.Save(
+            from type in (string[])["one", Pair, "other"]
+            from key in Enumerable.Range(0, grains)
+            from name in names
+            select $$"""{"provider":"storage/plain","grain":"{{type}}/types-{{key}}","name":"{{name}}","value":{"N":{{value}} } }"""));
+    }
+
+    [Fact]
+    public async Task A_value_that_stops_a_revert_is_named_by_its_grain()
+    {
+        await ImportAsync("\"1\"", "[1]", "\"1\"");
+        var good = await BackUpAsync();
+        await ImportAsync("\"2\"", "\"2\"", "\"2\"");
+
+        await _silo.FailAsync(
+            2, "'text' of digits/stops-1 in storage/plain: The grain could not read",
+            "state", "revert", "--to", good, "--bad", await BackUpAsync(), "--prefix", "stops-", "--yes");
+
+        Task ImportAsync(params string[] texts) => _silo.SucceedAsync("import", "--overwrite", "--unchecked", _silo.Save(
+            texts.Select((text, key) => $$"""{"grain":"digits/stops-{{key}}","name":"text","value":{"Text":{{text}} } }""")));
+    }
+
     [Fact]
     public async Task Transactional_states_and_backups_that_prove_nothing_are_refused()
     {
@@ -81,6 +148,7 @@ public sealed class RevertTests(KindsSilo shared) : IClassFixture<KindsSilo>
         var file = _silo.Save(lines.Select(line => line.ToJsonString()));
 
         await _silo.SucceedAsync("import", file, "--if-unchanged");
+        await _silo.FailAsync(0, "1 had their value already", "import", file, "--if-unchanged");
         await items.SetAsync(0, "later");
         await _silo.FailAsync(1, "Changed since the export", "import", file, "--if-unchanged");
 
@@ -122,6 +190,11 @@ public sealed class RevertTests(KindsSilo shared) : IClassFixture<KindsSilo>
             "state", "revert", "page/shown", "--name", "copy", "--to", good, "--bad", await BackUpAsync(), "--dry-run",
             "--values");
 
+        var exported = _silo.NewPath();
+        await _silo.SucceedAsync("export", exported, "--from", good, "--prefix", "shown", "--name", "copy");
+        await _silo.SucceedAsync("import", exported, "--overwrite", "--check");
+
+        Assert.True(JsonNode.DeepEquals(decoded, JsonNode.Parse((await File.ReadAllLinesAsync(exported))[1])));
         Assert.Equal(("good", null), ((string?)decoded["value"]!["Text"], plain["value"]));
         Assert.Equal((string?)plain["base64"], (string?)decoded["base64"]);
         Assert.Matches("put back\tpage/shown\tcopy\t.*\\s+to: .*\"good\".*\\s+bad: .*\"bad\"", listed);

@@ -137,6 +137,42 @@ public sealed class ValueTests(ValuesSilo shared)
     [Theory]
     [InlineData("json")]
     [InlineData("state")]
+    public async Task The_members_of_a_value_can_be_in_any_order(string name)
+    {
+        var key = $"order-{name}";
+        var type = $"{typeof(CardPayment)}, {typeof(CardPayment).Assembly.GetName().Name}";
+        await _silo.SucceedAsync("import", _silo.Save(Line(key, name, $$"""
+            {"Count":5.0,"Sizes":{"$values":[1],"$id":"3"},"Payment":{"Amount":4,"$type":"{{type}}"},
+             "Notes":{"$id":"2","17":"gift"},"$id":"1"}
+            """)));
+        var line = Assert.Single(await _silo.LinesAsync(key));
+        line["value"]!["Points"] = 6;
+
+        await _silo.SucceedAsync("import", Save([Reversed(line)!]), "--if-unchanged");
+
+        var bill = await _silo.Grains.GetGrain<IBillGrain>(key).Read(name);
+        Assert.True(bill is { Count: 5, Points: 6, Sizes: [1], Payment: CardPayment(4) });
+        Assert.Equal(new("17", "gift"), Assert.Single(bill.Notes));
+    }
+
+    [Fact]
+    public async Task A_reference_can_come_before_its_object()
+    {
+        var grain = _silo.Grains.GetGrain<IShapeGrain<Common<Dictionary<string, Note>>>>("early");
+        var note = new Note { Text = "shared" };
+        await grain.Write(new() { Value = new() { ["a"] = note, ["b"] = note } });
+        var lines = await _silo.LinesAsync("early");
+        foreach (var line in lines.Where(line => line["value"] is not null))
+            line["value"]!["Label"] = "edited";
+
+        await _silo.SucceedAsync("import", Save(lines.Select(line => Reversed(line)!)), "--if-unchanged");
+
+        Assert.All(await grain.Read(), read => Assert.Equal(("edited", "shared"), (read.Label, read.Value!["b"].Text)));
+    }
+
+    [Theory]
+    [InlineData("json")]
+    [InlineData("state")]
     public async Task Other_spellings_of_a_value_are_accepted(string name)
     {
         await _silo.SucceedAsync("import", _silo.Save(Line("spelled", name, Good)));
@@ -272,6 +308,10 @@ public sealed class ValueTests(ValuesSilo shared)
     }
 
     private static string Line(string key, string name, string value) => $$"""{"grain":"bill/{{key}}","name":"{{name}}","value":{{value}}}""";
+
+    private static JsonNode? Reversed(JsonNode? node) => node is JsonObject members
+        ? new JsonObject(members.Reverse().Select(member => KeyValuePair.Create(member.Key, Reversed(member.Value))))
+        : node?.DeepClone();
 
     private string Save(IEnumerable<JsonNode> lines) => _silo.Save(lines.Select(line => line.ToJsonString()));
 }

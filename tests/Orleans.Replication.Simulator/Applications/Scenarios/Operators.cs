@@ -29,6 +29,7 @@ internal static class Operators
                 $"export {file} --type visitor", $"backup {terminal.NewFile()}",
             ],
             [
+                $"import {file} --if-unchanged",
                 $"import {file} --overwrite", "settings set --max-command-bytes 5000000", "snapshot",
                 "indexes rebuild replicated-tags", "state delete-all --type visitor --yes", "transfer",
             ],
@@ -51,6 +52,7 @@ internal static class Operators
             "reader (Reader): read all entries of visitor/customer-7: done, 1 entry",
             "reader (Reader): plan delete-all all entries of type visitor: refused",
             "administrator (Administrator): import the lines from 1: done, 'visits' of visitor/customer-7",
+            "administrator (Administrator): import the lines from 1: done, 0 written of 'visits' of visitor/customer-7",
             "administrator (Administrator): delete-all all entries of type visitor: done, 1 entry",
         ];
         var all = string.Join('\n', log);
