@@ -31,6 +31,7 @@ public sealed class UndoTests : IAsyncLifetime
     public ValueTask DisposeAsync() => _cluster.DisposeAsync();
 
     [Fact]
+    [Trait(Procedure.Trait, "repair/undo.md#find-the-minute")]
     [Trait(Procedure.Trait, "repair/undo.md#1-make-two-backups")]
     [Trait(Procedure.Trait, "repair/undo.md#2-look-at-the-damage")]
     [Trait(Procedure.Trait, "repair/undo.md#3-revert")]
@@ -38,15 +39,18 @@ public sealed class UndoTests : IAsyncLifetime
     public async Task One_wallet_gets_its_150_back_and_another_keeps_a_later_payment()
     {
         await AddAsync(150, "ann", "bob");
-        var deployed = await AwaitPointAsync();
+        await AwaitPointAsync();
         await AddAsync(-145, "ann", "bob");
         var rolledBack = await AwaitPointAsync();
         await AddAsync(1000, "bob");
         await AwaitPointAsync();
 
+        var history = await Manual.RunAsync("state history", Folder);
+        var damage = history.Split('\n').Single(line => line.Contains("\"Balance\":5}", StringComparison.Ordinal));
+        var deployed = damage.Split('\t')[1].Split(' ')[^1];
         await Manual.RunAsync("points", Folder);
-        await Manual.RunAsync("merge .* good", Folder, ("2030-01-31T14:02:20Z", deployed));
-        await Manual.RunAsync("merge .* bad", Folder, ("2030-01-31T14:15:20Z", rolledBack));
+        await Manual.RunAsync("merge .* good", Folder, ("2030-01-31T14:02:20.417Z", deployed));
+        await Manual.RunAsync("merge .* bad", Folder, ("2030-01-31T14:15:20.522Z", rolledBack));
         await Manual.RunPartlyAsync("--dry-run");
         await Manual.RunPartlyAsync("--skip-changed");
         Assert.Equal((150, 1005), (await ReadAsync("ann"), await ReadAsync("bob")));
