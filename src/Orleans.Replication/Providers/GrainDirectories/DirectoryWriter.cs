@@ -14,11 +14,17 @@ namespace Orleans.Replication.Providers.GrainDirectories;
 internal sealed class DirectoryWriter(
     ShutdownLimit shutdown, IOptions<RaftReplicationOptions> options, PatientWriter patient, [SiloClock] TimeProvider time)
 {
+    /// <summary>
+    /// Each commit resumes the grains of its commands at once, on the thread pool. With thousands of them, the replica
+    /// and the renewal of the lease would wait there for seconds.
+    /// </summary>
+    private const int MaxAtOnce = 512;
+
     /// <summary>The free places for commands, by the name of the group. A group without a leader delays no other.</summary>
     private readonly ConcurrentDictionary<string, SemaphoreSlim> _places = [];
 
     /// <summary>A quarter of the queue. The rest stays free for the lease, and for the writes of the grains.</summary>
-    private int MaxCommands => Math.Max(1, options.Value.MaxQueuedProposals / 4);
+    private int MaxCommands => Math.Clamp(options.Value.MaxQueuedProposals / 4, 1, MaxAtOnce);
 
     /// <summary>Proposes a command, and waits until it is applied.</summary>
     /// <exception cref="ReplicationBusyException">There was no room in time. Nothing was written.</exception>
