@@ -467,7 +467,17 @@ public sealed partial class RaftGroup
         return read(argument);
     }
 
-    private void OnLeadershipChanged() => LeaderChanged?.Invoke(this);
+    [LoggerMessage(Level = LogLevel.Warning, Message = "Consensus '{Table}' may lose data: {Reason}")]
+    internal partial void LogPossibleLoss(string table, string reason);
+
+    private void OnLeadershipChanged()
+    {
+        // A removed member applies nothing more. Its watchers read again, and so get the error. The watches do not end,
+        // because the member may be added again.
+        if (Started is { Engine.Role: RaftRole.Removed } replica)
+            replica.State.Watches.SignalAll();
+        LeaderChanged?.Invoke(this);
+    }
 
     private byte[] PrefixOf(string table) => _tables.TryGetValue(table, out var prefix)
         ? prefix

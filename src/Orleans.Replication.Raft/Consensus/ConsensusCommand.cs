@@ -1,10 +1,9 @@
-using System.Buffers;
 using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Raft.Consensus;
 
 /// <summary>
-/// A change of an agreed state, in the format of the log.
+/// A change of an agreed state, as it is sent to the leader. The log holds the records that it changes.
 /// <code>version u8, kind u8, ticket 16 bytes, kept revisions varint, revision varint, body to the end</code>
 /// </summary>
 /// <param name="Kind">The kind of change.</param>
@@ -112,32 +111,4 @@ internal enum ConsensusReplyKind : byte
 
     /// <summary>The revision for the rollback is not kept any more, and nothing was changed. The revision is the oldest one that is kept.</summary>
     NotKept = 4,
-}
-
-/// <summary>Encodes values into new buffers.</summary>
-internal static class CodecExtensions
-{
-    public static ReadOnlyMemory<byte> Encode<T>(this IConsensusCodec<T> codec, T value)
-    {
-        var bytes = new ArrayBufferWriter<byte>();
-        codec.Encode(value, bytes);
-        return bytes.WrittenMemory;
-    }
-
-    /// <summary>Encodes a value for the log, and checks that it can be decoded again. If the members could not decode an entry, all of them would go out of service.</summary>
-    /// <exception cref="ArgumentException">The codec cannot encode the value, or cannot decode the result.</exception>
-    public static ReadOnlyMemory<byte> EncodeChecked<T>(this IConsensusCodec<T> codec, T value)
-    {
-        ArgumentNullException.ThrowIfNull(value);
-        try
-        {
-            var bytes = codec.Encode(value);
-            _ = codec.Decode(bytes);
-            return bytes;
-        }
-        catch (Exception error) when (!LocalFailure.Is(error))
-        {
-            throw new ArgumentException($"{codec.GetType()} cannot encode {value.GetType()} and decode it again. Nothing was proposed. {error.Message}", nameof(value), error);
-        }
-    }
 }

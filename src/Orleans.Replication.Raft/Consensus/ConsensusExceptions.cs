@@ -1,3 +1,5 @@
+using System.Text.Json;
+
 namespace Orleans.Replication.Raft;
 
 /// <summary>There is no state to read, because no change was committed yet.</summary>
@@ -21,4 +23,16 @@ public sealed class RevisionNotKeptException(string message, Exception? innerExc
 
     /// <summary>The oldest revision that is kept; 0 if there is none.</summary>
     public required long OldestRevision { get; init; }
+}
+
+/// <summary>
+/// An agreed state does not fit the classes of this member. If a commit throws this, <b>its change was made</b>: do not
+/// repeat it.
+/// </summary>
+public sealed class UnreadableRevisionException(string message, Exception? innerException = null) : JsonException(
+    message, (innerException as JsonException)?.Path, (innerException as JsonException)?.LineNumber,
+    (innerException as JsonException)?.BytePositionInLine, innerException)
+{
+    /// <summary>The revision that cannot be read. A subscription can resume after it.</summary>
+    public required long Revision { get; init; }
 }

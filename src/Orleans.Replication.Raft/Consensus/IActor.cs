@@ -22,6 +22,7 @@ public partial interface IActor<TState>
     /// </exception>
     /// <exception cref="GroupUnavailableException">Nothing was written, so it is safe to retry.</exception>
     /// <exception cref="OutcomeUnknownException">The time limit passed, and the change may have been written.</exception>
+    /// <exception cref="UnreadableRevisionException">The change was made, but this member cannot read the new state.</exception>
     /// <exception cref="ArgumentException">The change cannot be encoded and decoded again, or it is too large. Nothing was proposed.</exception>
     ValueTask<AgreedState<TState>> SetStateAsync(TState state, CancellationToken cancellationToken = default) =>
         SubmitAsync(new ConsensusChange<TState>.NewState(state), cancellationToken);

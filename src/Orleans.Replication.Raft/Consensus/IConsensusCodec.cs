@@ -8,12 +8,12 @@ namespace Orleans.Replication.Raft;
 /// <typeparam name="T">The type to encode.</typeparam>
 public interface IConsensusCodec<T>
 {
-    /// <summary>Encodes a value. Every member must get the same bytes for the same value. So data without a fixed order, for example a hash table, must be sorted first.</summary>
+    /// <summary>Encodes a value. Equal values need not give equal bytes, because all members store the same encoding.</summary>
     void Encode(T value, IBufferWriter<byte> destination);
 
     /// <summary>
-    /// Decodes a value that <see cref="Encode"/> has written. Must throw if the bytes contain unknown data. If it ignored such data, this member's state would differ from the
-    /// others. After an exception, the member goes out of service until its software is updated.
+    /// Decodes a value that <see cref="Encode"/> has written. It should throw if the bytes contain unknown data, which
+    /// this member's next change would drop. An exception fails only the call that needs the value.
     /// </summary>
     /// <param name="source">The encoded value. Valid only during the call.</param>
     T Decode(ReadOnlyMemory<byte> source);
@@ -26,20 +26,32 @@ public sealed class JsonConsensusCodec<T> : IConsensusCodec<T>
     private readonly JsonTypeInfo<T> _type;
 
     /// <summary>Creates a codec.</summary>
-    /// <param name="options">The options for JSON. Default: <see cref="JsonSerializerOptions.Strict"/>, which treats unknown, missing and repeated members as errors.</param>
+    /// <param name="options">
+    /// The options for JSON. Default: <see cref="JsonSerializerOptions.Strict"/>, which refuses unknown and repeated
+    /// properties. A missing one is an error only if it is required, or a constructor's parameter without a default value.
+    /// </param>
     public JsonConsensusCodec(JsonSerializerOptions? options = null)
     {
+        HasDefaultOptions = options is null;
         options ??= JsonSerializerOptions.Strict;
+        if (options.TypeInfoResolver is null)
+        {
+            options = new(options);
+            options.MakeReadOnly(populateMissingResolver: true);
+        }
+
         _type = (JsonTypeInfo<T>)options.GetTypeInfo(typeof(T));
     }
 
-    /// <summary>Creates a codec that needs no reflection, for trimmed and ahead-of-time compiled programs.</summary>
+    /// <summary>Creates a codec from a generated contract.</summary>
     /// <param name="type">The type's contract, from a <see cref="System.Text.Json.Serialization.JsonSerializerContext"/>.</param>
     public JsonConsensusCodec(JsonTypeInfo<T> type)
     {
         ArgumentNullException.ThrowIfNull(type);
         _type = type;
     }
+
+    internal bool HasDefaultOptions { get; }
 
     /// <inheritdoc/>
     public void Encode(T value, IBufferWriter<byte> destination)

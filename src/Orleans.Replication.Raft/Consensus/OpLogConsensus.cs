@@ -14,6 +14,7 @@ public sealed class OpLogConsensus<TState, TOperation> : StateConsensus<TState>,
 {
     private readonly TState _initial;
     private readonly Lazy<ReadOnlyMemory<byte>> _encodedInitial;
+    private readonly Lazy<CheckedCodec<TOperation>> _operations;
 
     /// <summary>Creates the consensus. Call <see cref="StateConsensus{TState}.Attach"/> before using it.</summary>
     /// <param name="name">The name of its table: 1 to 64 bytes, unique in its group. It is stored in the log and in the state.</param>
@@ -23,7 +24,8 @@ public sealed class OpLogConsensus<TState, TOperation> : StateConsensus<TState>,
     {
         ArgumentNullException.ThrowIfNull(initial);
         _initial = initial;
-        _encodedInitial = new(() => StateCodec.EncodeChecked(_initial));
+        _encodedInitial = new(() => States.Encode(_initial));
+        _operations = new(() => Check(OperationCodec));
     }
 
     /// <summary>Encodes operations. Must be the same on every member. Default: JSON.</summary>
@@ -45,7 +47,7 @@ public sealed class OpLogConsensus<TState, TOperation> : StateConsensus<TState>,
     public ValueTask<AgreedState<TState>> GetLogHeadAsync(CancellationToken cancellationToken = default) => GetCurrentStateAsync(cancellationToken);
 
     private protected override ReadOnlyMemory<byte> EncodeOperation(IConsensusOperation<TState> operation) => operation is TOperation typed
-        ? OperationCodec.EncodeChecked(typed)
+        ? _operations.Value.Encode(typed)
         : throw new ArgumentException($"{operation?.GetType().ToString() ?? "null"} is not a {typeof(TOperation)}. This consensus supports only operations of that type.", nameof(operation));
 
     /// <summary>Runs an operation. If the operation cannot be decoded, the exception rejects the command, and the state stays consistent.</summary>
@@ -53,15 +55,18 @@ public sealed class OpLogConsensus<TState, TOperation> : StateConsensus<TState>,
     {
         var before = StateCodec.Decode(state ?? _encodedInitial.Value);
         var decoded = OperationCodec.Decode(operation);
+        TState after;
         try
         {
-            var after = decoded.ApplyTo(before, context) ?? throw new InvalidOperationException($"{decoded.GetType()} returned no state.");
-            return new(StateCodec.Encode(after), null);
+            after = decoded.ApplyTo(before, context) ?? throw new InvalidOperationException($"{decoded.GetType()} returned no state.");
         }
         catch (Exception error) when (!LocalFailure.Is(error))
         {
             return new(default, error);
         }
+
+        // A result that cannot be stored rejects the command too, so this is outside the try.
+        return new(States.Encode(after), null);
     }
 }
 

@@ -2,7 +2,7 @@ namespace Orleans.Replication.Raft.Consensus;
 
 /// <summary>Proposes changes to the group. Works on every member.</summary>
 internal sealed class RaftActor<TState>(
-    ConsensusLog log, IConsensusCodec<TState> states, Func<IConsensusOperation<TState>, ReadOnlyMemory<byte>> encodeOperation, int keptRevisions)
+    ConsensusLog log, CheckedCodec<TState> states, Func<IConsensusOperation<TState>, ReadOnlyMemory<byte>> encodeOperation, int keptRevisions)
     : IActor<TState>
 {
     public bool IsLeader => log.Group.GetStatus().Role == RaftRole.Leader;
@@ -10,7 +10,7 @@ internal sealed class RaftActor<TState>(
     public string? Leader => log.Group.GetStatus().Leader;
 
     public ValueTask<AgreedState<TState>> SetStateAsync(TState state, CancellationToken cancellationToken) =>
-        ProposeAsync(ConsensusCommandKind.SetState, states.EncodeChecked(state), revision: 0, cancellationToken);
+        ProposeAsync(ConsensusCommandKind.SetState, states.Encode(state), revision: 0, cancellationToken);
 
     public ValueTask<AgreedState<TState>> CommitOpAsync(IConsensusOperation<TState> operation, CancellationToken cancellationToken) =>
         ProposeAsync(ConsensusCommandKind.Operation, encodeOperation(operation), revision: 0, cancellationToken);
@@ -22,11 +22,11 @@ internal sealed class RaftActor<TState>(
     }
 
     public ValueTask<AgreedState<TState>> RollbackToAsync(TState state, CancellationToken cancellationToken) =>
-        ProposeAsync(ConsensusCommandKind.RollbackTo, states.EncodeChecked(state), revision: 0, cancellationToken);
+        ProposeAsync(ConsensusCommandKind.RollbackTo, states.Encode(state), revision: 0, cancellationToken);
 
     private async ValueTask<AgreedState<TState>> ProposeAsync(ConsensusCommandKind kind, ReadOnlyMemory<byte> body, long revision, CancellationToken cancellationToken)
     {
         var (made, record) = await log.ProposeAsync(new(kind, default, keptRevisions, revision, body), cancellationToken).ConfigureAwait(false);
-        return new(made, states.Decode(record.State), record.Timestamp, record.Kind);
+        return states.Decode(made, record);
     }
 }

@@ -12,6 +12,7 @@ namespace Orleans.Replication.Raft;
 public class StateConsensus<TState> : IConsensus<TState>
 {
     private readonly ConsensusTable _table;
+    private readonly Lazy<CheckedCodec<TState>> _states;
     private volatile ConsensusLog? _log;
     private volatile IActor<TState>? _actor;
 
@@ -21,6 +22,7 @@ public class StateConsensus<TState> : IConsensus<TState>
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
         _table = new ConsensusTable(name, RunOperation);
+        _states = new(() => Check(StateCodec));
     }
 
     /// <summary>Encodes states. Must be the same on every member. Default: JSON.</summary>
@@ -29,6 +31,13 @@ public class StateConsensus<TState> : IConsensus<TState>
         get => field ??= new JsonConsensusCodec<TState>();
         init;
     }
+
+    /// <summary>
+    /// True to refuse a state or an operation of which the default JSON would certainly lose a part, such as a get-only
+    /// list. Otherwise, such a loss logs one warning. Set it on every member, because the leader checks the results of
+    /// operations. It has no effect on your own codec, or on one with your own options. Default: false.
+    /// </summary>
+    public bool StrictValues { get; init; }
 
     /// <summary>
     /// The number of states that are kept, for rollbacks and subscriptions: 1 to 10,000. Default: 32. Each kept state uses disk space on every member. For each change, the setting
@@ -47,6 +56,8 @@ public class StateConsensus<TState> : IConsensus<TState>
 
     private ConsensusLog Log => _log ?? throw new InvalidOperationException($"'{_table.Name}' is not attached to a group: call {nameof(Attach)} first.");
 
+    private protected CheckedCodec<TState> States => _states.Value;
+
     private protected IActor<TState> Actor => _actor
         ?? throw new InvalidOperationException($"'{_table.Name}' has no actor to submit changes: call {nameof(Attach)} or {nameof(SetActor)} first.");
 
@@ -59,7 +70,7 @@ public class StateConsensus<TState> : IConsensus<TState>
         if (!group.Tables.Contains(_table))
             throw new ArgumentException($"Group '{group.Name}' does not have the table of '{_table.Name}'. Add {nameof(Table)} to its {nameof(RaftGroupOptions)}.{nameof(RaftGroupOptions.Tables)}.", nameof(group));
         var log = new ConsensusLog(group, _table);
-        var actor = new RaftActor<TState>(log, StateCodec, EncodeOperation, KeptRevisions);
+        var actor = new RaftActor<TState>(log, States, EncodeOperation, KeptRevisions);
         _log = log;
         _actor = actor;
         return actor;
@@ -69,6 +80,7 @@ public class StateConsensus<TState> : IConsensus<TState>
     public void SetActor(IActor<TState>? actor) => _actor = actor;
 
     /// <summary>Returns the newest state. It includes every change that was acknowledged before the call, on any member.</summary>
+    /// <exception cref="UnreadableRevisionException">The state does not fit the classes of this member.</exception>
     /// <exception cref="NoStateException">There is no state yet.</exception>
     /// <exception cref="InconsistentConsensusException">An operation failed, and there was no rollback since then.</exception>
     /// <exception cref="GroupUnavailableException">No leader was confirmed by a majority in time.</exception>
@@ -76,7 +88,7 @@ public class StateConsensus<TState> : IConsensus<TState>
     public async ValueTask<AgreedState<TState>> GetCurrentStateAsync(CancellationToken cancellationToken = default)
     {
         var (revision, record) = await Log.ReadHeadAsync(cancellationToken).ConfigureAwait(false);
-        return ToAgreed(revision, record);
+        return States.Decode(revision, record);
     }
 
     /// <summary>Replaces the state. Waits until the new state is committed, and applied on this member.</summary>
@@ -104,7 +116,7 @@ public class StateConsensus<TState> : IConsensus<TState>
     /// <param name="afterRevision">The last revision to skip. 0 starts with the oldest state that is kept. Null starts with the first state that this member applies after the call.</param>
     /// <param name="cancellationToken">Ends the subscription.</param>
     /// <exception cref="InvalidOperationException"><see cref="Attach"/> was not called.</exception>
-    /// <exception cref="GroupUnavailableException">The member is not started, is stopping, or went out of service. Resume the subscription on another member.</exception>
+    /// <exception cref="GroupUnavailableException">The member is not started, is stopping, was removed, or went out of service. Resume the subscription on another member.</exception>
     /// <exception cref="ArgumentOutOfRangeException"><paramref name="afterRevision"/> is negative.</exception>
     public IAsyncEnumerable<AgreedState<TState>> Subscribe(long? afterRevision = null, CancellationToken cancellationToken = default)
     {
@@ -119,11 +131,13 @@ public class StateConsensus<TState> : IConsensus<TState>
     /// <exception cref="GroupUnavailableException">The member is not started, or out of service.</exception>
     public ConsensusStatus GetStatus() => Log.GetStatus();
 
+    private protected CheckedCodec<T> Check<T>(IConsensusCodec<T> codec) => new(codec, StrictValues, TryWarn);
+
     private protected virtual ReadOnlyMemory<byte> EncodeOperation(IConsensusOperation<TState> operation) =>
         throw new ArgumentException($"'{_table.Name}' supports no operations. To use operations, create it as an {nameof(OpLogConsensus<,>)}.", nameof(operation));
 
     private protected virtual OperationOutcome RunOperation(ReadOnlyMemory<byte>? state, ReadOnlyMemory<byte> operation, in ApplyContext context) =>
-        throw new InvalidOperationException($"The log contains an operation for '{_table.Name}', but this member has created it without support for operations. Create it in the same way on every member.");
+        throw new InvalidOperationException($"A member has sent an operation for '{_table.Name}', but the leader has created it without support for operations. Create it in the same way on every member.");
 
     private async IAsyncEnumerable<AgreedState<TState>> FollowAsync(ConsensusLog log, long after, [EnumeratorCancellation] CancellationToken cancellationToken)
     {
@@ -135,7 +149,7 @@ public class StateConsensus<TState> : IConsensus<TState>
             foreach (var (revision, record) in found)
             {
                 cancellationToken.ThrowIfCancellationRequested();
-                yield return ToAgreed(revision, record) with { Missed = revision - after - 1 };
+                yield return States.Decode(revision, record) with { Missed = revision - after - 1 };
                 after = revision;
             }
 
@@ -144,7 +158,12 @@ public class StateConsensus<TState> : IConsensus<TState>
         }
     }
 
-    private AgreedState<TState> ToAgreed(long revision, in RevisionRecord record) => new(revision, StateCodec.Decode(record.State), record.Timestamp, record.Kind);
+    private bool TryWarn(string reason)
+    {
+        var log = _log;
+        log?.Group.LogPossibleLoss(_table.Name, reason);
+        return log is not null;
+    }
 }
 
 /// <summary>A state on which the group has agreed.</summary>

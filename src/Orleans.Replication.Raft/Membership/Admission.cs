@@ -186,7 +186,7 @@ internal sealed partial class Admission(
     {
         if (reason.Length == 0)
             return;
-        var sentence = $"{reason} If the group runs without this member, add it there: orleans-replication members add {node.FormatEndPoint(node.Local.EndPoint)}";
+        var sentence = $"{reason} If the group runs without this member, add it there: {node.HowToAdd} {node.FormatEndPoint(node.Local.EndPoint)}";
         _sinceChange = sentence == _waitsFor ? _sinceChange + 1 : 0;
         _waitsFor = sentence;
         var level = WaitLevel.After(time.GetElapsedTime(_waitsSince ??= time.GetTimestamp()));

@@ -37,6 +37,9 @@ public sealed class RaftNodeOptions
     /// </summary>
     internal Func<string, bool>? IsTrusted { get; init; }
 
+    /// <summary>How an operator adds a member, for messages. The member's address follows.</summary>
+    internal string HowToAdd { get; init; } = "call AddVoterAsync for";
+
     /// <summary>
     /// Converts a member's address to the text that the group's log stores. The default supports <see cref="IPEndPoint"/> and <see cref="DnsEndPoint"/>. Must be the same on all
     /// members.

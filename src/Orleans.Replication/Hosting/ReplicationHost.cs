@@ -251,6 +251,7 @@ internal sealed partial class ReplicationHost(
             GroupListener = endpoints.GroupListener,
             IdentifyPeer = StreamListener.IdentifyPeer,
             IsTrusted = endpoints.IsTrusted,
+            HowToAdd = "orleans-replication members add",
             FormatEndPoint = endPoint => ((SiloEndPoint)endPoint).ToString(),
             ParseEndPoint = SiloEndPoint.Parse,
         };
