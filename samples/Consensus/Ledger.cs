@@ -5,7 +5,7 @@ namespace Consensus;
 /// <summary>The state that the peers agree on. The digest depends on the order of the updates: equal digests are equal histories.</summary>
 internal sealed record Ledger(long Updates, long Sum, ulong Digest);
 
-/// <summary>The operation: every peer runs it, in the same order.</summary>
+/// <summary>The operation. The leader runs it, and every peer stores the new state.</summary>
 internal sealed record Enter(long Amount) : IConsensusOperation<Ledger>
 {
     public Ledger ApplyTo(Ledger state, in ApplyContext context) =>

@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using Consensus;
 using Orleans.Replication.Raft;
 
@@ -5,19 +7,35 @@ const int Updates = 1_000;
 const int MoreUpdates = 100;
 
 using var limit = new CancellationTokenSource(TimeSpan.FromMinutes(2));
-var folder = Directory.CreateTempSubdirectory("consensus-sample-");
-Peer[] peers = [.. Transports.Create().Select(transport => new Peer(transport))];
+var root = Directory.CreateTempSubdirectory("consensus-sample-");
+Dictionary<Libp2pRaftPeer, OpLogConsensus<Ledger, Enter>> peers = [];
+
+// Each process of a real group does this once.
+async Task StartAsync(string folder, string listen, string[] voters)
+{
+    var ledger = new OpLogConsensus<Ledger, Enter>("ledger", initial: new(0, 0, 1)) { StrictValues = true };
+    var peer = await Libp2pRaftPeer.StartAsync(folder, listen, voters, [ledger.Table]);
+    ledger.Attach(peer.Group);
+    peers.Add(peer, ledger);
+}
+
 try
 {
-    await Task.WhenAll(peers.Select((peer, i) => peer.ListenAsync([.. peers.Select(p => p.Id)], Path.Combine(folder.FullName, $"peer{i}"), limit.Token)));
-    await Task.WhenAll(peers.Select(peer => peer.JoinAsync(peers, limit.Token)));
-    var agreed = await AgreeAsync(peers, first: 1, last: Updates);
+    var founders = FindFreePorts(3)
+        .Select(port => (Folder: Path.Combine(root.FullName, $"{port}"), Listen: $"/ip4/127.0.0.1/tcp/{port}")).ToList();
+    string[] addresses = [.. founders.Select(founder => $"{founder.Listen}/p2p/{Libp2pRaftPeer.IdOf(founder.Folder)}")];
+    foreach (var founder in founders)
+        await StartAsync(founder.Folder, founder.Listen, addresses);
+    await Task.WhenAll(peers.Keys.Select(peer => peer.Group.WaitForLeaderAsync(limit.Token)));
+    var agreed = await AgreeAsync(first: 1, last: Updates);
 
-    // Two of three are a majority: they elect another leader, and continue.
-    var leader = peers.First(peer => peer.IsLeader);
-    await leader.KillAsync();
-    Console.WriteLine($"{leader}: killed while it was the leader");
-    agreed &= await AgreeAsync([.. peers.Where(peer => peer != leader)], first: Updates + 1, last: Updates + MoreUpdates);
+    // The leader's connections end first, as in a crash. Two of three are a majority: they elect another one.
+    var leader = peers.Keys.First(peer => peer.Group.GetStatus().Role == RaftRole.Leader);
+    await leader.Host.StopAsync();
+    await leader.DisposeAsync();
+    peers.Remove(leader);
+    Console.WriteLine($"{leader.Group.LocalId}: killed while it was the leader");
+    agreed &= await AgreeAsync(first: Updates + 1, last: Updates + MoreUpdates);
     return agreed ? 0 : 1;
 }
 catch (Exception error) when (error is RaftException or IOException or OperationCanceledException)
@@ -27,27 +45,43 @@ catch (Exception error) when (error is RaftException or IOException or Operation
 }
 finally
 {
-    foreach (var peer in peers)
+    foreach (var peer in peers.Keys)
         await peer.DisposeAsync();
-    folder.Delete(recursive: true);
+    root.Delete(recursive: true);
 }
 
 // The peers enter the numbers from first to last, and compare their states.
-async Task<bool> AgreeAsync(Peer[] peers, long first, long last)
+async Task<bool> AgreeAsync(long first, long last)
 {
-    // All submit at the same time, whichever leads: the log is what puts their updates in order.
-    await Task.WhenAll(peers.Select(async (peer, i) =>
+    // All submit at the same time, whichever leads. The log puts their updates in order.
+    await Task.WhenAll(peers.Values.Select(async (ledger, i) =>
     {
-        for (var amount = first + i; amount <= last; amount += peers.Length)
-            await peer.Ledger.CommitOpAsync(new Enter(amount), limit.Token);
+        for (var amount = first + i; amount <= last; amount += peers.Count)
+            await ledger.CommitOpAsync(new Enter(amount), limit.Token);
     }));
 
-    var heads = await Task.WhenAll(peers.Select(async peer => (Peer: peer, Head: await peer.Ledger.GetLogHeadAsync(limit.Token))));
-    foreach (var (peer, head) in heads)
-        Console.WriteLine($"{peer}: revision {head.Revision}, {head.State.Updates} updates, sum {head.State.Sum}, digest {head.State.Digest:x16}");
+    HashSet<Ledger> states = [];
+    foreach (var (peer, ledger) in peers)
+    {
+        var head = await ledger.GetLogHeadAsync(limit.Token);
+        var (updates, sum, digest) = head.State;
+        Console.WriteLine($"{peer.Group.LocalId}: revision {head.Revision}, {updates} updates, sum {sum}, digest {digest:x16}");
+        states.Add(head.State);
+    }
 
     var expectedSum = last * (last + 1) / 2;
-    var agreed = heads.Select(head => head.Head.State).Distinct().ToArray() is [var state] && state.Updates == last && state.Sum == expectedSum;
-    Console.WriteLine(agreed ? $"{peers.Length} equal states after {last} updates." : $"The states differ, or are not those of {last} updates with the sum {expectedSum}.");
+    var agreed = states.Count == 1 && states.All(state => state.Updates == last && state.Sum == expectedSum);
+    Console.WriteLine(agreed
+        ? $"{peers.Count} equal states after {last} updates."
+        : $"The states differ, or are not those of {last} updates with the sum {expectedSum}.");
     return agreed;
+}
+
+static int[] FindFreePorts(int count)
+{
+    var listeners = Enumerable.Range(0, count).Select(_ => new TcpListener(IPAddress.Loopback, 0)).ToList();
+    listeners.ForEach(listener => listener.Start());
+    int[] ports = [.. listeners.Select(listener => ((IPEndPoint)listener.LocalEndpoint).Port)];
+    listeners.ForEach(listener => listener.Dispose());
+    return ports;
 }

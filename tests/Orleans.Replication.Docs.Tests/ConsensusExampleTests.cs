@@ -8,7 +8,7 @@ public sealed class ConsensusExampleTests
     public async Task The_example_prints_the_output_on_its_page()
     {
         const string Consensus = "docs/libraries/consensus.md";
-        using var program = new ExampleProcess(new(Consensus, "new RaftNode("));
+        using var program = new ExampleProcess(new(Consensus, "RollbackAsync("));
 
         Assert.Equal(Page.Read(Consensus).CodeBlocks("text").Single().Code.Split('\n'), await program.RunToEndAsync());
     }

@@ -39,8 +39,16 @@ public sealed class StorageExampleTests
     [Fact]
     public async Task The_group_without_Orleans_prints_its_record()
     {
-        using var program = new ExampleProcess(new("docs/libraries/without-orleans.md", "new RaftNode("));
+        using var program = new ExampleProcess(new("docs/libraries/without-orleans.md", "new Words()"));
 
         Assert.Matches("^hello, version [1-9][0-9]*$", Assert.Single(await program.RunToEndAsync()));
+    }
+
+    [Fact]
+    public async Task The_group_that_is_wired_by_hand_prints_its_state()
+    {
+        using var program = new ExampleProcess(new("docs/libraries/without-orleans.md", "new RaftNode("));
+
+        Assert.Equal("hello", Assert.Single(await program.RunToEndAsync()));
     }
 }

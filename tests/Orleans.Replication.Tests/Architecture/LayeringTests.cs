@@ -17,6 +17,7 @@ public sealed class LayeringTests
     [InlineData("Orleans.Replication.Libp2p", "")]
     [InlineData("Orleans.Replication.Raft", "")]
     [InlineData("Orleans.Replication", "Orleans.Replication.Abstractions,Orleans.Replication.Libp2p,Orleans.Replication.Raft")]
+    [InlineData("Orleans.Replication.Raft.Libp2p", "Orleans.Replication.Libp2p,Orleans.Replication.Raft")]
     [InlineData("Orleans.Replication.AdoNet", "Orleans.Replication")]
     [InlineData("Orleans.Replication.AzureStorage", "Orleans.Replication")]
     [InlineData("Orleans.Replication.Redis", "Orleans.Replication")]
@@ -36,6 +37,7 @@ public sealed class LayeringTests
     [InlineData("Orleans.Replication.Abstractions", "Microsoft.Orleans.Core.Abstractions,Microsoft.Orleans.Sdk")]
     [InlineData("Orleans.Replication.Libp2p", "")]
     [InlineData("Orleans.Replication.Raft", "")]
+    [InlineData("Orleans.Replication.Raft.Libp2p", "")]
     public void Only_the_upper_layers_reference_Orleans(string project, string allowed)
     {
         var references = References(project, "PackageReference").Where(id => id.StartsWith("Microsoft.Orleans", StringComparison.Ordinal));
