@@ -74,6 +74,8 @@ public sealed partial class RaftGroup
     /// <summary>The tables of the state, as they were registered.</summary>
     public IReadOnlyList<IReplicatedTable> Tables => _options.Tables;
 
+    internal TimeSpan ProposalTimeout => _options.ProposalTimeout;
+
     internal GroupReplica? Replica => _replica;
 
     /// <summary>The replica, if it has started and can answer; otherwise null.</summary>

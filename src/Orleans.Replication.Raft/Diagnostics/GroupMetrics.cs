@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Diagnostics.Metrics;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Raft.Diagnostics;
 
@@ -8,6 +9,7 @@ internal sealed class GroupMetrics(RaftGroupOptions options, string member)
 {
     private readonly KeyValuePair<string, object?> _group = options.Set is { } set ? new("set", set) : new("group", options.Name);
     private readonly KeyValuePair<string, object?> _member = new("member", member);
+    private readonly IBatchingTable? _batching = options.Tables.OfType<IBatchingTable>().FirstOrDefault();
 
     public WriteStages Stages { get; } = new();
 
@@ -25,6 +27,23 @@ internal sealed class GroupMetrics(RaftGroupOptions options, string member)
             Instruments.Proposals.Add(1, _group, _member, new("outcome", outcome));
         if (Instruments.ProposalDuration.Enabled)
             Instruments.ProposalDuration.Record(elapsed.TotalSeconds, _group, _member, new("outcome", outcome));
+    }
+
+    /// <summary>Counts a proposal that has ended. A batch counts once for each call that has ended with it.</summary>
+    public void Proposed(in Command command, CommandResult? answer, string outcome, TimeSpan elapsed)
+    {
+        if (!Instruments.Proposals.Enabled && !Instruments.ProposalDuration.Enabled)
+            return;
+        var parts = command.Table == _batching?.Name ? _batching.Split(command.Payload) : 0;
+        if (parts > 0 && answer is { Status: CommandStatus.Ok } batch)
+        {
+            foreach (var result in BatchRun.ResultsIn(batch))
+                Proposed(ProposalOutcome.Of(result.Status), elapsed);
+            return;
+        }
+
+        for (var left = Math.Max(parts, 1); left > 0; left--)
+            Proposed(outcome, elapsed);
     }
 
     public void BatchAppended(int commands, int bytes)

@@ -69,6 +69,8 @@ internal static class Tracing
 {
     private static readonly ActivitySource Source = new(Instruments.Name);
 
+    public static bool IsOn => Source.HasListeners();
+
     /// <summary>Returns null if nobody listens. This check is very cheap.</summary>
     public static Activity? StartProposal(string group, in Command command)
     {

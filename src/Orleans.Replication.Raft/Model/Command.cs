@@ -18,6 +18,9 @@ public readonly record struct Command(string Table, ReadOnlyMemory<byte> Key, Re
     /// </summary>
     internal ReadOnlyMemory<byte> Ticket { get; init; }
 
+    /// <summary>How long its caller has waited already. That counts for the time limit.</summary>
+    internal TimeSpan Waited { get; init; }
+
     /// <summary>The command is not sent or run after this token is cancelled. A job on a leader sets it (SAFETY 27).</summary>
     internal CancellationToken LeadershipEnded { get; init; }
 }

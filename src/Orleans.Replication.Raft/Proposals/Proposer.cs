@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
-using System.Text;
 using Microsoft.Extensions.Logging;
 using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Replication.Raft.Model;
@@ -139,7 +138,8 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
     {
         using var activity = Tracing.StartProposal(_options.Name, command);
         var began = _time.GetTimestamp();
-        var deadline = NewDeadline();
+        var deadline = NewDeadline() - (long)(command.Waited.TotalSeconds * _time.TimestampFrequency);
+        CommandResult? answer = null;
         var outcome = ProposalOutcome.Unknown;
         var share = _shares.Enter(command.Key.Span);
         try
@@ -151,6 +151,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
                 {
                     if (await pending.Task.ConfigureAwait(false) is { } result)
                     {
+                        answer = result;
                         outcome = ProposalOutcome.Of(result.Status);
                         pending.TraceAppended();
                         Tracing.Applied(activity, result);
@@ -180,7 +181,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
         finally
         {
             _shares.Leave(share);
-            _metrics?.Proposed(outcome, _time.GetElapsedTime(began));
+            _metrics?.Proposed(command, answer, outcome, _time.GetElapsedTime(began) + command.Waited);
         }
     }
 
@@ -215,11 +216,7 @@ internal sealed partial class Proposer : IAppliedCommands, IAsyncDisposable
             return;
         _pace.OnApplied(pending.Place, _router.AppliedIndex);
         if (result.Status == CommandStatus.Failed)
-            pending.TrySetException(new CommandFailedException(
-                $"The leader of group '{_options.Name}' could not run the command. {Encoding.UTF8.GetString(result.Payload.Span)} Nothing was written.")
-            {
-                Code = (int)result.Version,
-            });
+            pending.TrySetException(CommandFailedException.Of(_options.Name, result.Payload, (int)result.Version));
         else
             pending.TrySetResult(result);
     }

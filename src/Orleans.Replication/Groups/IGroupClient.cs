@@ -1,6 +1,7 @@
 using Orleans.Replication.Groups.ReadLeases;
 using Orleans.Replication.Groups.States;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Diagnostics;
 
 namespace Orleans.Replication.Groups;
 
@@ -25,6 +26,15 @@ internal interface IGroupClient
 
     /// <summary>How many commands a caller that collects its writes should have under way.</summary>
     int Depth => 1;
+
+    /// <summary>True if the cluster version is known to have batches of operations. Never throws.</summary>
+    bool TakesBatches => false;
+
+    /// <summary>The time limit of <see cref="ProposeAsync"/>. Never throws.</summary>
+    TimeSpan WriteTimeout => TimeSpan.MaxValue;
+
+    /// <summary>Counts the writes that end before they are proposed; null without a replica. Never throws.</summary>
+    GroupMetrics? Metrics => null;
 
     /// <summary>False when this process already knows that the group is unavailable. Does not send a request.</summary>
     bool HasLeader { get; }

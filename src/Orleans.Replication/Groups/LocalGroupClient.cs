@@ -4,6 +4,8 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Diagnostics;
+using Orleans.Replication.Raft.Model;
 
 namespace Orleans.Replication.Groups;
 
@@ -26,6 +28,15 @@ internal sealed class LocalGroupClient(RaftGroup group) : IGroupClient
 
     /// <inheritdoc/>
     public int Depth => group.Started?.Reads.Overlap.Depth ?? 1;
+
+    /// <inheritdoc/>
+    public bool TakesBatches => group.ClusterVersion >= IBatchingTable.SinceVersion;
+
+    /// <inheritdoc/>
+    public TimeSpan WriteTimeout => group.ProposalTimeout;
+
+    /// <inheritdoc/>
+    public GroupMetrics? Metrics => group.Started?.Metrics;
 
     /// <inheritdoc/>
     public bool HasLeader => group.GetStatus().Leader is not null;

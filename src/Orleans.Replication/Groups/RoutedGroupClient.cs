@@ -6,6 +6,7 @@ using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Diagnostics;
 using Orleans.Runtime;
 
 namespace Orleans.Replication.Groups;
@@ -38,6 +39,12 @@ internal sealed class RoutedGroupClient : IGroupClient
     public bool HasReplica => Current.HasReplica;
 
     public int Depth => Current.Depth;
+
+    public bool TakesBatches => _target.Client.TakesBatches;
+
+    public TimeSpan WriteTimeout => _target.Client.WriteTimeout;
+
+    public GroupMetrics? Metrics => _target.Client.Metrics;
 
     public bool WasLocal => _route.WasLocal;
 

@@ -59,5 +59,6 @@ internal static class BuiltInTables
         IncarnationTable.Register(services);
         GroupTables.RegisterAll(
             services, (provider, _) => [ActivatorUtilities.CreateInstance<IndexTable>(provider), new ExpiryTable()]);
+        services.AddSingleton<IExpiringStates, ExpiryTable>();
     }
 }

@@ -16,6 +16,7 @@ using Orleans.Replication.Providers.Placement;
 using Orleans.Replication.Providers.StateRules;
 using Orleans.Replication.Providers.StateRules.Indexes;
 using Orleans.Replication.Providers.States;
+using Orleans.Replication.Providers.States.Batches;
 using Orleans.Replication.Providers.States.Checks;
 using Orleans.Replication.Providers.States.Leased;
 using Orleans.Runtime.Hosting;
@@ -31,6 +32,7 @@ internal static class StatesServiceCollectionExtensions
     {
         SiloTime.AddTo(services);
         services.TryAddSingleton<OperationRunner>();
+        services.TryAddSingleton<BatchRoom>();
         services.TryAddSingleton<ClusterDeclarations>();
         services.TryAddSingleton<LeasedStates>();
         services.TryAddSingleton(provider => new Strictness(

@@ -8,6 +8,7 @@ using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Lifecycle;
 using Orleans.Replication.Model;
 using Orleans.Replication.Raft;
+using Orleans.Replication.Raft.Diagnostics;
 
 namespace Orleans.Replication.Cluster.Shards;
 
@@ -45,6 +46,15 @@ internal sealed class ShardGroupClient(
 
     /// <inheritdoc/>
     public int Depth => FindLocal()?.Depth ?? 1;
+
+    /// <inheritdoc/>
+    public bool TakesBatches => Current.TakesBatches;
+
+    /// <inheritdoc/>
+    public TimeSpan WriteTimeout => Current.WriteTimeout;
+
+    /// <inheritdoc/>
+    public GroupMetrics? Metrics => FindLocal()?.Metrics;
 
     /// <inheritdoc/>
     public bool HasLeader => Current.HasLeader;

@@ -113,6 +113,11 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <summary>True once a silo has reported cluster version 3 or later.</summary>
     public bool HasVersion3 => Watches.IsWide;
 
+    /// <summary>True once a silo has reported cluster version 7 or later.</summary>
+    public bool TakesBatches { get; private set; }
+
+    public TimeSpan RequestTimeout => _options.RequestTimeout;
+
     /// <summary>True if this process has as many open requests as it may.</summary>
     public bool IsBusy => _requests.CurrentCount == 0;
 
@@ -159,12 +164,13 @@ internal sealed partial class AccessClient : IAsyncDisposable
     /// <param name="cancellationToken">Cancels the waiting. The write may have been made.</param>
     /// <exception cref="ReplicationException">The request failed. Each derived type defines whether something was written.</exception>
     /// <exception cref="ArgumentException">The request is invalid. Nothing was written.</exception>
-    public async ValueTask<AccessResponse> ProposeAsync(string group, ProposeRequest write, CancellationToken cancellationToken)
+    public async ValueTask<AccessResponse> ProposeAsync(
+        string group, ProposeRequest write, CancellationToken cancellationToken, TimeSpan waited = default)
     {
         var session = _sessions.GetOrAdd(group, static _ => new());
         var writes = _writes.GetOrAdd(group, static _ => new());
         using var waiting = writes.Enter();
-        using var call = Begin(group, cancellationToken);
+        using var call = Begin(group, cancellationToken, waited);
         using var slot = await EnterAsync(call).ConfigureAwait(false);
         while (true)
         {
@@ -318,6 +324,8 @@ internal sealed partial class AccessClient : IAsyncDisposable
     {
         if (response.OperationsVersion > _operationsVersion)
             _operationsVersion = response.OperationsVersion;
+        if (response.TakesBatches)
+            TakesBatches = true;
         if (response.HasIncarnation)
             _incarnations.TryAdd(group, response.Incarnation);
         if (response.OffersSessions)
@@ -350,11 +358,15 @@ internal sealed partial class AccessClient : IAsyncDisposable
         }
     }
 
-    private AccessCall Begin(string group, CancellationToken cancellationToken) =>
-        new(group, MembersOf(group), new WaitLimit(_options.RequestTimeout, _time, _stopping.Token, cancellationToken), cancellationToken)
+    /// <param name="waited">The part of the time limit that the caller has used already.</param>
+    private AccessCall Begin(string group, CancellationToken cancellationToken, TimeSpan waited = default)
+    {
+        var left = TimeSpan.FromTicks(Math.Max((_options.RequestTimeout - waited).Ticks, TimeSpan.TicksPerMillisecond));
+        return new(group, MembersOf(group), new WaitLimit(left, _time, _stopping.Token, cancellationToken), cancellationToken)
         {
             MaxSilence = _options.SilenceTimeout,
         };
+    }
 
     /// <summary>Another transport reports no silence. With it, only the time limits end an attempt.</summary>
     private TimeSpan SilenceOf(string peer) => (Transport as IClientTransport)?.SilenceOf(peer) ?? TimeSpan.Zero;

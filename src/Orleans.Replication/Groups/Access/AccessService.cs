@@ -125,6 +125,7 @@ internal sealed class AccessService(
             if (status.Incarnation is { } incarnation)
                 response.Incarnation = incarnation;
             response.OffersSessions = status.ClusterVersion >= SessionsVersion;
+            response.TakesBatches = status.ClusterVersion >= IBatchingTable.SinceVersion;
             if (options.Value.OperationsVersion > 1)
                 response.OperationsVersion = options.Value.OperationsVersion;
             if (request.TellMembers)

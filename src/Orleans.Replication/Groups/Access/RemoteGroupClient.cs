@@ -43,6 +43,12 @@ internal sealed class RemoteGroupClient(
     public bool HasReplica => false;
 
     /// <inheritdoc/>
+    public bool TakesBatches => access.TakesBatches;
+
+    /// <inheritdoc/>
+    public TimeSpan WriteTimeout => access.RequestTimeout;
+
+    /// <inheritdoc/>
     /// <remarks>False when the last completed call got no answer.</remarks>
     public bool HasLeader => !_isUnanswered;
 
@@ -90,7 +96,8 @@ internal sealed class RemoteGroupClient(
         if (command.ExpectedVersion is { } expected)
             request.ExpectedVersion = expected;
         await Own.WatchesStarted.WaitAsync(cancellationToken).ConfigureAwait(false);
-        var response = await NoteAsync(access.ProposeAsync(group, request, cancellationToken)).ConfigureAwait(false);
+        var response = await NoteAsync(access.ProposeAsync(group, request, cancellationToken, command.Waited))
+            .ConfigureAwait(false);
         if (response.Propose is not
             { Status: (>= (int)CommandStatus.Ok and <= (int)CommandStatus.Rejected) or (int)Postponed.Status } reply)
             throw new ReplicationOutcomeUnknownException(

@@ -42,6 +42,18 @@ public sealed class DecodedStatesTests
         Assert.Equal(1, logger.Count);
     }
 
+    [Theory]
+    [InlineData(0.1, 0)]
+    [InlineData(7, 1)]
+    public void A_smaller_state_is_logged_by_the_time_of_its_operations(double milliseconds, int warnings)
+    {
+        var logger = new CountingLogger();
+        var advice = new LargeStateAdvice(logger);
+        for (var i = 0; i < 5_000; i++)
+            advice.Count(Key, 57_000, DateTimeOffset.UnixEpoch.AddMilliseconds(10 * i), TimeSpan.FromMilliseconds(milliseconds));
+        Assert.Equal(warnings, logger.Count);
+    }
+
     private static T Read<T>(StateSerializer<T> states, long version, T value)
     {
         using var record = new FieldWriter();

@@ -1,5 +1,6 @@
 using Orleans.Replication.Data;
 using Orleans.Replication.Groups;
+using Orleans.Replication.Groups.States;
 using Orleans.Replication.Groups.Tables;
 using Orleans.Replication.Raft;
 using Orleans.Replication.Raft.Model;
@@ -10,7 +11,7 @@ namespace Orleans.Replication.Providers.StateRules.Expiry;
 /// The <see cref="ExpiryClock"/> of each rule, by the <see cref="StateSource.Key"/>. A command is the new record, or only
 /// the format for a deletion. Each expects the version of the record that it replaces.
 /// </summary>
-internal sealed class ExpiryTable() : ProviderTable<bool>(TableName), IVersionedTable, IPipelinedTable
+internal sealed class ExpiryTable() : ProviderTable<bool>(TableName), IVersionedTable, IPipelinedTable, IExpiringStates
 {
     public const string TableName = "expiry";
 
@@ -37,6 +38,19 @@ internal sealed class ExpiryTable() : ProviderTable<bool>(TableName), IVersioned
             cancellationToken)
             .ConfigureAwait(false);
         return page.Records is [var record] ? ExpiryClock.Decode(new(record.Value, record.Version)) : null;
+    }
+
+    /// <remarks>The clock of a rule decides, because the leader's own build may not declare the rule.</remarks>
+    public bool Expires(ReadOnlySpan<byte> state, IOtherTables tables)
+    {
+        foreach (var (key, _) in tables.Open(TableName).Scan(ReadOnlyMemory<byte>.Empty))
+        {
+            var source = SourceOf(key.Span);
+            if (source.Layout.Table == IStatesTable.TableName && source.IsState(state))
+                return true;
+        }
+
+        return false;
     }
 
     /// <returns>True for a deletion.</returns>

@@ -1,0 +1,121 @@
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.Runtime;
+
+namespace Orleans.Replication.Raft.StateMachine;
+
+/// <summary>
+/// Runs the waiting batches of one record, once. Parts run together as long as nothing unusual happens. Any other part
+/// runs alone, on the path of ordinary commands. So only that path refuses a part.
+/// </summary>
+internal sealed class JoinedBatches
+{
+    /// <summary>The headers of their answers must fit into the overhead that a message has beside one command.</summary>
+    private const int MaxBatches = 128;
+    private const int MaxParts = 16 << 10;
+
+    private readonly List<(CommandFormat Command, int First, int End)> _batches = [];
+    private readonly CommandEvaluator _evaluator;
+    private readonly IBatchingTable _table;
+    private readonly BatchRun _run;
+    private int _running;
+
+    /// <param name="evaluator">Has the entry.</param>
+    /// <param name="table">The table of the batches.</param>
+    /// <param name="onBegin">Called before each run of a part.</param>
+    /// <param name="isLate">True when the entry should get no more parts.</param>
+    public JoinedBatches(CommandEvaluator evaluator, IBatchingTable table, Action onBegin, Func<bool> isLate)
+    {
+        _evaluator = evaluator;
+        _table = table;
+
+        // A refused part must get its answer now. If its caller sent it again, it would block another thread.
+        _run = new(Begin, () => !(Refused?.Part >= _run!.Next) && isLate());
+
+        void Begin(int part)
+        {
+            onBegin();
+            Volatile.Write(ref _running, part);
+        }
+    }
+
+    /// <summary>A part of the first batch that must not run, and the reason.</summary>
+    public (int Part, string Reason)? Refused { get; init; }
+
+    /// <summary>The position of the batch, and of the part in it, that has begun last. The watchdog reads it.</summary>
+    public (int Batch, int Part) Running
+    {
+        get
+        {
+            var part = Volatile.Read(ref _running);
+            var batch = OwnerOf(part);
+            return (batch, part - _batches[batch].First);
+        }
+    }
+
+    /// <summary>True if the next command of the record is a batch that can join the others.</summary>
+    /// <remarks>The sessions learn of these batches only at the end, so a repetition among them is found here.</remarks>
+    public bool Accepts(CommandFormat command) =>
+        _batches.Count < MaxBatches && _run.Parts.Count < MaxParts
+        && _evaluator.TableOfBatch(command) == _table && _evaluator.MayRunBatch(command, _table)
+        && !_batches.Exists(earlier => earlier.Command.Session == command.Session
+            && (earlier.Command.Sequence == command.Sequence || earlier.Command.Floor > command.Sequence));
+
+    public void Add(in CommandFormat batch)
+    {
+        var first = _run.Parts.Count;
+        var count = _table.Split(batch.Payload, _run.Parts);
+        Invariant.Holds(count > 0, "Only a valid batch is added.");
+        _batches.Add((batch, first, first + count));
+    }
+
+    /// <summary>Adds the effects of the parts to the entry, and then one answer for each batch.</summary>
+    public void Run()
+    {
+        RunParts();
+        foreach (var (batch, first, end) in _batches)
+            _evaluator.AnswerBatch(batch, _run.AnswersOf(first, end));
+    }
+
+    private int OwnerOf(int part) => _batches.FindIndex(batch => part < batch.End);
+
+    private bool HasRoom() => _evaluator.HasRoomBeside(_run.AnswerBytes) && (_run.Next == 0 || !_run.IsOver);
+
+    private void RunParts()
+    {
+        var unusual = -1;
+        var aloneUntil = 0;
+        while (_run.Next < _run.Parts.Count && HasRoom())
+        {
+            var next = _run.Next;
+            var batch = _batches[OwnerOf(next)].Command;
+            _run.End = Refused?.Part >= next ? Refused.Value.Part : _run.Parts.Count;
+            if (unusual >= next)
+                _run.End = unusual;
+
+            if (next < aloneUntil || _run.End - next < 2)
+            {
+                // Refusals often come in a row, as when the stock is gone.
+                if (RunAlone(batch) != CommandStatus.Ok)
+                    aloneUntil = Math.Max(aloneUntil, next + 2);
+            }
+            else if (!_evaluator.TryRunTogether(batch, _run))
+            {
+                // Either one part has spoiled the run, or the state after all of them could not be stored.
+                if (_run.IsInPart)
+                    unusual = _run.Next;
+                else
+                    aloneUntil = _run.End;
+                _run.Rewind(next);
+            }
+        }
+    }
+
+    private CommandStatus RunAlone(in CommandFormat batch)
+    {
+        var refusal = Refused?.Part == _run.Next ? Refused.Value.Reason : null;
+        var command = batch with { Payload = _table.Unpack(batch.Payload, _run.BeginPart()) };
+        var result = _evaluator.RunPart(command, refusal);
+        _run.Answer(result.Status, result.Payload.Span);
+        return result.Status;
+    }
+}

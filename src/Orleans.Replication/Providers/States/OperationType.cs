@@ -1,0 +1,139 @@
+using System.Buffers;
+using System.Reflection;
+using Orleans.Replication.Groups.States;
+using Orleans.Replication.Groups.Tables;
+using Orleans.Replication.Methods;
+using Orleans.Replication.Providers.States.Builds;
+using Orleans.Replication.Providers.States.Checks;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Tables;
+using Orleans.Serialization;
+using Orleans.Serialization.Session;
+
+namespace Orleans.Replication.Providers.States;
+
+/// <summary>A state on the leader, between its record before and after one operation or a batch.</summary>
+/// <param name="Value">The object.</param>
+/// <param name="Unchanged">The record that it would have without any change.</param>
+/// <param name="MayBeSame">False if an operation's class has returned a new object. That counts as a write.</param>
+internal record struct OpenState(object? Value, ReadOnlySequence<byte> Unchanged, bool MayBeSame);
+
+/// <summary>Runs the operations of one type.</summary>
+internal abstract class OperationType
+{
+    public abstract OperationTypes Types { get; }
+
+    public abstract bool IsBatched { get; }
+
+    /// <summary>Returns the state for the first operation.</summary>
+    /// <param name="key">The key of the state (<see cref="StateKey"/>).</param>
+    /// <param name="before">The record of the state (<see cref="StateFormat"/>); empty when the state does not exist.</param>
+    /// <param name="kept">The state, if it is in the cache.</param>
+    /// <param name="losses">Null if the caller's build has nothing that this one lacks.</param>
+    public abstract OpenState Open(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, object? kept, LossCheck? losses);
+
+    /// <summary>
+    /// Runs an operation. Its result is serialized at once, because it may be a part of the state. An exception rejects
+    /// the operation, and spoils the state.
+    /// </summary>
+    public abstract void Apply(
+        object operation, ref OpenState state, in OperationContext context, ReadOnlySpan<byte> key, FieldWriter answer);
+
+    /// <summary>Encodes the state, and checks that it can be read again.</summary>
+    /// <returns>Empty if the state has not changed. Valid until the next operation on this thread.</returns>
+    public abstract ReadOnlyMemory<byte> Encode(
+        in OpenState state, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, LossCheck? losses);
+}
+
+/// <inheritdoc/>
+internal sealed class OperationType<TState, TResult>(
+    StateSerializer<TState> states, Serializer<TResult> results, SerializerSessionPool sessions) : OperationType
+{
+    [ThreadStatic]
+    private static FieldWriter? _scratch;
+
+    private readonly AddedMembers _added = new(sessions);
+    private bool? _allowsNull;
+
+    public override OperationTypes Types { get; } = new(typeof(TState), typeof(TResult));
+
+    public override bool IsBatched { get; } = typeof(TState).IsDefined(typeof(BatchedOperationsAttribute), inherit: false);
+
+    /// <inheritdoc/>
+    public override OpenState Open(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, object? kept, LossCheck? losses)
+    {
+        var state = kept is TState known ? known : Read(key, before);
+        if (!before.IsEmpty)
+            losses?.Read(before);
+        var unchanged = before.IsEmpty ? new(Write(state, key).ToArray()) : before;
+        return new(state, unchanged, MayBeSame: true);
+    }
+
+    /// <inheritdoc/>
+    public override void Apply(
+        object operation, ref OpenState state, in OperationContext context, ReadOnlySpan<byte> key, FieldWriter answer)
+    {
+        var before = (TState)state.Value!;
+        var (after, result) = ((IReplicatedOperation<TState, TResult>)operation).Apply(before, context);
+        if (after is null && before is not null && context.Scope is not { DeletesState: true }
+            && EqualityComparer<TResult>.Default.Equals(result, default) && !AllowsNull(operation.GetType()))
+            throw new DefaultResultException(operation.GetType());
+
+        Nesting.Serialize(results, result, answer, "The result of an operation on", key);
+        state.MayBeSame &= ReferenceEquals(before, after) || operation is IMethodCall;
+        state.Value = after;
+    }
+
+    /// <inheritdoc/>
+    public override ReadOnlyMemory<byte> Encode(
+        in OpenState state, ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before, LossCheck? losses)
+    {
+        var record = Write((TState)state.Value!, key);
+
+        // The state may have changed even if the object is the same: an operation may change the object that it receives, and return it.
+        // A record of an earlier release lacks the types of the members at its end.
+        var isSame = state.MayBeSame && CommonBytes.AtStart(state.Unchanged, new(record)) == state.Unchanged.Length;
+
+        // Another build has written the record. An operation that only looks must not drop the members that this build lacks.
+        if (!isSame && (state.MayBeSame || typeof(TState).IsValueType) && !before.IsEmpty
+            && !RecordedTypes.AreSame(before, record.Span))
+        {
+            record = record.ToArray();
+            isSame = record.Span.SequenceEqual(Write(Read(key, before), key).Span)
+                && (losses?.WouldDrop == true || !_added.Exist(typeof(TState), before.Whole().Span[1..], record.Span[1..]));
+        }
+
+        if (!isSame)
+            states.RequireReadable(record, key);
+        return isSame ? default : record;
+    }
+
+    /// <summary>
+    /// False if the operation's <c>Apply</c> declares the state that it returns as a reference that is not nullable.
+    /// </summary>
+    private bool AllowsNull(Type operation) => _allowsNull ??=
+        new NullabilityInfoContext().Create(
+            operation.GetInterfaceMap(typeof(IReplicatedOperation<TState, TResult>)).TargetMethods[0].ReturnParameter)
+            .GenericTypeArguments[0].ReadState != NullabilityState.NotNull;
+
+    private TState Read(ReadOnlySpan<byte> key, in ReadOnlySequence<byte> before)
+    {
+        try
+        {
+            return before.IsEmpty ? states.CreateInitial() : states.Deserialize(before, key);
+        }
+        catch (UnreadableStateException error)
+        {
+            throw new UnreadableStateException(
+                $"The leader's silo cannot read {StateKey.Describe(key)} for the operation. {error.Message} Nothing was written. If an upgrade is in progress, complete it. To change the type of the state, clear the state first.", error);
+        }
+    }
+
+    private ReadOnlyMemory<byte> Write(TState state, ReadOnlySpan<byte> key)
+    {
+        var scratch = _scratch ??= new();
+        scratch.Clear();
+        states.SerializeUnchecked(state, scratch, key);
+        return scratch.WrittenMemory;
+    }
+}
