@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text;
+using Orleans.Replication.Cluster.BackupSchedule;
 using Orleans.Replication.Cluster.Identity;
 using Orleans.Replication.Cluster.Shards;
 using Orleans.Replication.Cluster.Sites;
@@ -23,8 +24,12 @@ internal sealed class RecoverCommand : OperatorCommand
         "Then start this silo: with Discovery as it is, and otherwise with itself as the only peer. If the lost silos could start "
         + "again, give all remaining and new silos another ClusterSecret first. Otherwise, the lost ones would stop this cluster.";
 
-    /// <summary>With these records, Orleans would first wait for the lost silos.</summary>
-    private static readonly string[] OfLostSilos = [MembershipStateTable.TableName, DirectoryStateTable.TableName, SiteTable.TableName];
+    /// <summary>
+    /// With the first three, Orleans would wait for the lost silos. The survivor's ledger of backups may lack the last
+    /// files in the store, and only these have the lost writes.
+    /// </summary>
+    public static readonly IReadOnlyList<string> DroppedTables =
+        [MembershipStateTable.TableName, DirectoryStateTable.TableName, SiteTable.TableName, BackupLedgerTable.TableName];
 
     private readonly Option<DirectoryInfo> _data = new("--data") { Description = "The data folder of the survivor. The silo must be stopped.", HelpName = "DIR", Required = true };
     private readonly Option<string> _group = new("--group")
@@ -81,7 +86,8 @@ internal sealed class RecoverCommand : OperatorCommand
         return Task.FromResult(ExitCodes.Done);
     }
 
-    private static GroupRecovery RecoveryOf(HeldFolder folder) => new(folder, folder.Group == ReplicationGroups.Default ? OfLostSilos : []);
+    private static GroupRecovery RecoveryOf(HeldFolder folder) =>
+        new(folder, folder.Group == ReplicationGroups.Default ? DroppedTables : []);
 
     private static IEnumerable<string> OtherGroupsIn(string data) => new DirectoryInfo(GroupFolder.GroupsIn(data)).GetDirectories()
         .Select(folder => folder.Name).Where(name => PathNames.IsGroup(name) && name != ReplicationGroups.Default).Order(StringComparer.Ordinal);
