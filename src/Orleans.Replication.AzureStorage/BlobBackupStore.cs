@@ -68,14 +68,10 @@ internal sealed class BlobBackupStore : IBackupStore
         var found = await SendAsync((_, token) => blob.GetPropertiesAsync(cancellationToken: token), cancellationToken)
             .ConfigureAwait(false);
         var size = found.Value.ContentLength;
-        var buffer = new byte[Math.Min(size, _blockBytes)];
-        for (var position = 0L; position < size; position += buffer.Length)
-        {
-            var part = buffer.AsMemory(0, (int)Math.Min(buffer.Length, size - position));
-            await SendAsync((traffic, token) => ReadPartAsync(blob, position, part, traffic, token), cancellationToken)
-                .ConfigureAwait(false);
-            await destination.WriteAsync(part, cancellationToken).ConfigureAwait(false);
-        }
+        await StoreRanges.CopyAsync(size, _blockBytes, FetchAsync, destination, cancellationToken).ConfigureAwait(false);
+
+        Task FetchAsync(long position, Memory<byte> part) =>
+            SendAsync((traffic, token) => ReadPartAsync(blob, position, part, traffic, token), cancellationToken);
     }
 
     /// <remarks>The request also deletes the blocks of an unfinished write.</remarks>

@@ -80,15 +80,11 @@ internal sealed class S3BackupStore : IBackupStore, IDisposable
     {
         var key = _prefix + name;
         var size = await SizeOfAsync(key, cancellationToken).ConfigureAwait(false);
-        var buffer = new byte[Math.Min(size, _options.PartBytes)];
-        for (var position = 0L; position < size; position += buffer.Length)
-        {
-            var part = buffer.AsMemory(0, (int)Math.Min(buffer.Length, size - position));
-            await Requests.TransferAsync(
-                (traffic, token) => ReadPartAsync(key, position, part, traffic, token), 1, cancellationToken)
-                .ConfigureAwait(false);
-            await destination.WriteAsync(part, cancellationToken).ConfigureAwait(false);
-        }
+        await StoreRanges.CopyAsync(size, _options.PartBytes, FetchAsync, destination, cancellationToken)
+            .ConfigureAwait(false);
+
+        Task FetchAsync(long position, Memory<byte> part) => Requests.TransferAsync(
+            (traffic, token) => ReadPartAsync(key, position, part, traffic, token), 1, cancellationToken);
     }
 
     public async Task DeleteAsync(string name, CancellationToken cancellationToken)

@@ -43,8 +43,10 @@ internal sealed class FolderBackupStore(string folder, Func<string, long, bool> 
     public async Task ReadAsync(string name, Stream destination, CancellationToken cancellationToken)
     {
         var file = File.OpenRead(PathOf(name));
-        await using (file.ConfigureAwait(false))
-            await file.CopyToAsync(destination, BufferBytes, cancellationToken).ConfigureAwait(false);
+        await using var closing = file.ConfigureAwait(false);
+        await StoreRanges.CopyAsync(
+            file.Length, BufferBytes, (_, range) => file.ReadExactlyAsync(range, cancellationToken).AsTask(), destination,
+            cancellationToken).ConfigureAwait(false);
     }
 
     public Task DeleteAsync(string name, CancellationToken cancellationToken)
