@@ -57,6 +57,8 @@ internal sealed class PointsCommand() : PointFolderCommand(
             yield return history.LastOrDefault(file => file.Gap is null) is { } usable
                 ? $"The newest usable point is of {PointFolder.Show(usable.Time)}."
                 : "No point is usable.";
+            foreach (var last in PointOrder.FindAbandoned([.. history]))
+                yield return OtherPoints.DescribeAbandoned(last);
         }
 
         foreach (var (name, problem) in folder.Damaged)
@@ -120,6 +122,7 @@ internal sealed class MergeCommand : PointFolderCommand
                 people.Line($"  It is made of {chain.Count:N0} file(s), up to {DataFiles.Printable(chain[^1].Name)}.");
                 BackupNeeds.Describe(people, needs.Moves, indent: "  ");
             });
+        OtherPoints.Warn(arguments.InvocationConfiguration.Error, folder, chain[^1], arguments.GetValue(_history));
         return ExitCodes.Done;
     }
 

@@ -39,6 +39,9 @@ internal sealed class BackupArchive
     /// <summary>Null unless the file is a recovery point.</summary>
     public PointLink? Point { get; private init; }
 
+    /// <inheritdoc cref="BackupReader.Origin"/>
+    public BackupOrigin? Origin { get; private init; }
+
     /// <summary>The length that the file has according to its <see cref="Manifest"/>.</summary>
     public long End { get; }
 
@@ -62,16 +65,18 @@ internal sealed class BackupArchive
             ? new(path, manifest, manifest.Groups.Select(group => (group.Name, group.Bytes)), reader.Bytes)
             {
                 Point = reader.Point,
+                Origin = reader.Origin,
             }
             : throw new RaftStorageException($"'{path}' cannot be read: {string.Join(' ', reader.Problems)}");
     }
 
     /// <summary>Writes the header of a cluster's backup. The caller then writes the backup of each group.</summary>
     public static async Task WriteHeaderAsync(
-        Stream destination, ClusterBackupInfo manifest, CancellationToken cancellationToken, PointLink? point = null)
+        Stream destination, ClusterBackupInfo manifest, CancellationToken cancellationToken, PointLink? point = null,
+        BackupOrigin? origin = null)
     {
         var json = JsonSerializer.SerializeToUtf8Bytes(
-            new ArchiveHeader(manifest, point), BackupHeaderJson.Default.ArchiveHeader);
+            new ArchiveHeader(manifest, point, origin), BackupHeaderJson.Default.ArchiveHeader);
         using var writer = new BackupWriter(destination);
         await writer.WriteHeaderAsync(manifest.ClusterVersion, json, cancellationToken).ConfigureAwait(false);
     }
@@ -233,7 +238,13 @@ internal sealed class BackupArchive
 /// <summary>The JSON in the header of a cluster's backup. The header of a single group has no such property.</summary>
 internal sealed record ArchiveHeader(
     ClusterBackupInfo? WholeCluster,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] PointLink? Point);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] PointLink? Point,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] BackupOrigin? Origin = null);
+
+/// <summary>Places a scheduled backup among the other files, without a clock. A restore does not need it.</summary>
+/// <param name="After">The name of the last good file before it; null for the first backup.</param>
+/// <param name="UnknownPoint">A point whose writes the cluster lacks, if one was found since the last backup.</param>
+internal sealed record BackupOrigin(string? After, string? UnknownPoint);
 
 /// <summary>Makes a file a recovery point: it continues a backup, or another point.</summary>
 /// <param name="Previous">The name of that file.</param>

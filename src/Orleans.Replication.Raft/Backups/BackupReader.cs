@@ -39,6 +39,9 @@ internal sealed class BackupReader(Stream source) : IDisposable
     /// <summary>Set beside the <see cref="Manifest"/>, if this is a recovery point.</summary>
     public PointLink? Point { get; private set; }
 
+    /// <summary>Null unless this is a backup for recovery points. Release 0.5.0 neither writes nor reads it.</summary>
+    public BackupOrigin? Origin { get; private set; }
+
     /// <summary>False refuses a recovery point, so that nothing takes one for a backup.</summary>
     public bool TakesPoint { get; init; }
 
@@ -86,6 +89,7 @@ internal sealed class BackupReader(Stream source) : IDisposable
                 if ((BackupArchive.FindProblem(manifest) ?? archive.Point?.FindProblem()) is { } problem)
                     return Unreadable($"The header is invalid: {problem}. Other software has created or changed this backup. Do not use it.");
                 (Manifest, Point) = (manifest, archive.Point);
+                Origin = archive.Origin;
                 return null;
             }
 

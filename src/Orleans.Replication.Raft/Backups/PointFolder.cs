@@ -11,6 +11,12 @@ internal sealed record PointFile(
     /// <summary>False if the file has a checkpoint of each group.</summary>
     public bool NeedsPrevious { get; init; }
 
+    /// <summary>The log index of the group <c>default</c>.</summary>
+    public long Index { get; init; }
+
+    /// <inheritdoc cref="BackupReader.Origin"/>
+    public BackupOrigin? Origin { get; init; }
+
     /// <summary>Why the file cannot be merged, as far as the headers show; null if it can.</summary>
     public string? Gap { get; set; }
 }
@@ -35,7 +41,8 @@ internal sealed class PointFolder
     public string Path { get; }
 
     /// <summary>
-    /// The files with an intact header, oldest first. Leaves out points whose attempt the cluster has given up.
+    /// The files with an intact header, oldest first (<see cref="PointOrder"/>). After a wrong clock, their times may fall.
+    /// Leaves out points whose attempt the cluster has given up.
     /// </summary>
     public IReadOnlyList<PointFile> Files { get; private set; } = [];
 
@@ -44,6 +51,13 @@ internal sealed class PointFolder
 
     public static string NameOf(string backup, int number) =>
         string.Create(CultureInfo.InvariantCulture, $"{PlaceOf(backup).Backup}.{number:D6}{PointEnding}");
+
+    /// <summary>Returns the name of the backup with which the chain of a file begins.</summary>
+    public static string BackupOf(string name) => PlaceOf(name).Backup + BackupEnding;
+
+    /// <summary>True if a text is a <see cref="PointFile.History"/>, or one of its two parts. Null names all.</summary>
+    public static bool Names(string? text, string history) => text is null || text == history
+        || history.StartsWith($"{text}/", StringComparison.Ordinal) || history.EndsWith($"/{text}", StringComparison.Ordinal);
 
     /// <summary>Returns a time as <c>--until</c> takes it. It is rounded up, so that it still selects its point.</summary>
     public static string Show(DateTimeOffset time) => time.UtcDateTime.AddTicks(TimeSpan.TicksPerMillisecond - 1)
@@ -64,11 +78,8 @@ internal sealed class PointFolder
             file.Gap = folder.FindGapBefore(file) ?? folder._byName[file.Previous!.Value.Name].Gap;
 
         // A schedule may have deleted expired points meanwhile. It begins with the newest one.
-        folder.Files =
-        [
-            .. folder._byName.Values.Where(file => file.Gap is null || File.Exists(System.IO.Path.Combine(path, file.Name)))
-                .OrderBy(file => file.Time).ThenBy(file => file.Name, StringComparer.Ordinal),
-        ];
+        folder.Files = PointOrder.Sort(
+            folder._byName.Values.Where(file => file.Gap is null || File.Exists(System.IO.Path.Combine(path, file.Name))));
         return folder.Files.Count + folder.Damaged.Count > 0
             ? folder
             : throw new RaftStorageException($"'{path}' has no backup of a cluster, and no recovery point.");
@@ -81,8 +92,15 @@ internal sealed class PointFolder
     public List<PointFile> Choose(DateTimeOffset? until, string? history)
     {
         var files = SelectHistory(until, history);
-        var chosen = files.LastOrDefault(file => !(file.Time > until)) ?? throw new RaftStorageException(
-            $"'{Path}' has no point of that time. The oldest one is {files[0].Name}, of {Show(files[0].Time)}.");
+        var chosen = PointOrder.FindAt(files, until) switch
+        {
+            [var only] => only,
+            [] => throw new RaftStorageException(
+                $"'{Path}' has no point of that time. The oldest one is {files[0].Name}, of {Show(files[0].Time)}."),
+            var several => throw new RaftStorageException(
+                "That time fits several points, because a clock was wrong. Nothing was written. Choose one, oldest first: "
+                + string.Join("; ", several.Select(file => $"--until {Show(file.Time)} takes {file.Name}")) + "."),
+        };
         if ((chosen.Gap ?? (until - chosen.Time < Precision ? null : FindHiddenAfter(chosen, files, until))) is { } problem)
             throw Refuse(problem, chosen);
         List<PointFile> chain = [chosen];
@@ -97,7 +115,7 @@ internal sealed class PointFolder
         $"{file.Name} is damaged. {problem} {Advise(file, one => one != file)}");
 
     /// <summary>Returns the name of a file's backup without its ending, and the number of a point; 0 for a backup.</summary>
-    private static (string Backup, int Number) PlaceOf(string name)
+    public static (string Backup, int Number) PlaceOf(string name)
     {
         var stem = System.IO.Path.GetFileNameWithoutExtension(name);
         return name.EndsWith(PointEnding, StringComparison.Ordinal) && stem.LastIndexOf('.') is > 0 and var dot
@@ -133,6 +151,8 @@ internal sealed class PointFolder
             _byName[name] = new(name, cut.Id, cut.Created, bytes, $"{cut.Cluster}/{cut.Groups[0].Incarnation}", previous)
             {
                 NeedsPrevious = link is { Continued.Count: > 0 },
+                Index = cut.Groups[0].Index,
+                Origin = archive.Origin,
             };
             return Enumerable.Range(number - skipped, Math.Min(skipped, ushort.MaxValue)).Select(one => NameOf(name, one));
         }
@@ -154,7 +174,7 @@ internal sealed class PointFolder
     /// <summary>Finds a sign of a newer point that may still be before the time, and that the folder cannot offer.</summary>
     private string? FindHiddenAfter(PointFile chosen, List<PointFile> files, DateTimeOffset? until)
     {
-        var later = files.FindAll(file => file.Time > chosen.Time);
+        var later = files[(files.IndexOf(chosen) + 1)..];
         var next = later.Find(file => PlaceOf(file.Name).Backup == PlaceOf(chosen.Name).Backup) ?? later.FirstOrDefault();
         var damaged = _damaged.Keys.FirstOrDefault(
             name => IsBefore(chosen.Name, name) && (next is null || IsBefore(name, next.Name)));
@@ -168,9 +188,7 @@ internal sealed class PointFolder
     public List<PointFile> SelectHistory(DateTimeOffset? until, string? history)
     {
         var all = Files.GroupBy(file => file.History).Select(same => same.ToList()).ToList();
-        var named = all.FindAll(files => history is null || history == files[0].History
-            || files[0].History.StartsWith($"{history}/", StringComparison.Ordinal)
-            || files[0].History.EndsWith($"/{history}", StringComparison.Ordinal));
+        var named = all.FindAll(files => Names(history, files[0].History));
         if (named.MaxBy(files => files.LastOrDefault(file => !(file.Time > until))?.Time) is not { } best)
         {
             throw new RaftStorageException(all.Count == 0
@@ -192,7 +210,7 @@ internal sealed class PointFolder
     private RaftStorageException Refuse(string problem, PointFile chosen) => new($"{problem} {Advise(chosen, _ => true)}");
 
     private string Advise(PointFile limit, Func<PointFile, bool> isIntact) =>
-        Files.Where(file => file.History == limit.History && file.Time <= limit.Time && file.Gap is null)
+        Files.TakeWhile(file => file != limit).Append(limit).Where(file => file.History == limit.History && file.Gap is null)
             .LastOrDefault(isIntact) is { } usable
             ? $"Nothing was written. The newest usable point is {usable.Name}. To take it, use --until {Show(usable.Time)}"
             : "Nothing was written. The folder has no usable point before it.";

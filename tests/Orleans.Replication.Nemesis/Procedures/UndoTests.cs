@@ -84,7 +84,9 @@ public sealed class UndoTests : IAsyncLifetime
         foreach (var silo in _cluster.Silos)
             Directory.Delete(_cluster[silo.Name], recursive: true);
 
-        await Manual.RunAsync("merge", Folder);
+        var listed = await Manual.RunAsync("points", Folder);
+        var history = listed.Split('\n')[0].Trim()["History ".Length..^1];
+        await Manual.RunAsync("merge", Folder, ("HISTORY", history));
         _cluster.Settings["RestoreFrom"] = _cluster["monday.backup"];
         await _cluster.HealAsync(Cancelled);
 
