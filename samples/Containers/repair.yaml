@@ -1,5 +1,5 @@
-# A pod with the tool and the volume of a stopped silo, for commands such as 'recover' and 'restore'.
-# Write your image, and the claim of that silo.
+# A pod with the tool, the volume of a stopped silo and the backups, for commands such as 'recover', 'merge' and 'restore'.
+# Write your image, and the claim of that silo. With S3 or Azure, remove the lines marked "backups".
 apiVersion: v1
 kind: Pod
 metadata:
@@ -19,6 +19,8 @@ spec:
         capabilities: { drop: [ALL] }
       volumeMounts:
         - { name: data, mountPath: /data }
+        - { name: backups, mountPath: /backups } # backups
   volumes:
     - name: data
       persistentVolumeClaim: { claimName: data-shop-0 }
+    - { name: backups, persistentVolumeClaim: { claimName: shop-backups } } # backups
