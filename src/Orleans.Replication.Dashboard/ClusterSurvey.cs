@@ -103,7 +103,7 @@ internal sealed class ClusterSurvey(
     private BackupView? ReadBackup() => backups.Read() is not { } status ? null : new(
         status.Last?.Name, status.Last?.Location, TimeSpan.FromTicks(status.AgeTicks).TotalSeconds, status.Last?.Bytes ?? 0, status.Kept,
         status.Running is not null, status.NextTicks == 0 ? null : new DateTimeOffset(status.NextTicks, TimeSpan.Zero),
-        status.HasPointAgeTicks ? TimeSpan.FromTicks(status.PointAgeTicks).TotalSeconds : null);
+        status.Point is "" ? null : TimeSpan.FromTicks(status.PointAgeTicks).TotalSeconds, status.HasPointAgeTicks);
 
     private async Task<(IReadOnlyList<ShardStatus> Shards, string? Problem)> DescribeShardsAsync(CancellationToken limit)
     {

@@ -58,7 +58,8 @@ internal sealed record UsageView(DateTimeOffset? Time, string? Problem, IReadOnl
 
 internal sealed record UsageLine(string GrainType, string Provider, long Entries, long Bytes);
 
-/// <param name="PointAgeSeconds">What a recovery would lose now; null without recovery points.</param>
+/// <param name="PointAgeSeconds">What a recovery would lose now; null without a usable recovery point.</param>
+/// <param name="TakesPoints">True if recovery points are set.</param>
 internal sealed record BackupView(
     string? Name, string? Location, double AgeSeconds, long Bytes, int Kept, bool IsRunning, DateTimeOffset? Next,
-    double? PointAgeSeconds = null);
+    double? PointAgeSeconds = null, bool TakesPoints = false);

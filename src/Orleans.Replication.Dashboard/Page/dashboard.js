@@ -140,7 +140,8 @@ const sections = {
     !backup ? quiet("No backups are scheduled. See docs/operate/backups.md.")
       : !backup.name ? quiet("No scheduled backup has succeeded yet.")
       : [el("p", "", el("b", "", age(backup.ageSeconds)), `, ${bytes(backup.bytes)}, ${backup.kept} kept`), quiet(`${backup.name} in ${backup.location}`),
-        backup.pointAgeSeconds == null ? quiet("No recovery points are set, so a recovery would lose all since then.")
+        backup.pointAgeSeconds == null && backup.takesPoints ? el("p", "", "The chain of recovery points has ended, and needs a full backup.")
+          : backup.pointAgeSeconds == null ? quiet("No recovery points are set, so a recovery would lose all since then.")
           : el("p", "", "Last recovery point: ", el("b", "", age(backup.pointAgeSeconds)), ". A recovery would lose all since then.")]],
 };
 

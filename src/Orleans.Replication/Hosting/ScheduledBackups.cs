@@ -25,6 +25,7 @@ internal sealed partial class ScheduledBackups(IServiceProvider services) : ILif
         services.AddSingleton<DiscardedFiles>();
         services.AddSingleton<BackupTaker>();
         services.AddSingleton<ChainCheck>();
+        services.AddSingleton<ForeignFiles>();
         services.AddSingleton<BackupScheduler>();
         services.AddSingleton<ILifecycleParticipant<ISiloLifecycle>, ScheduledBackups>();
     }

@@ -22,6 +22,7 @@ public interface IBackupStore
     Task WriteAsync(string name, Stream source, CancellationToken cancellationToken);
 
     /// <summary>Copies a stored backup into a stream. The call is cancelled early if only the start is needed.</summary>
+    /// <remarks>Throws any exception if there is no such file. That is usual: a silo reads a name before it uses it.</remarks>
     Task ReadAsync(string name, Stream destination, CancellationToken cancellationToken);
 
     /// <summary>Deletes a backup, and all that an unfinished write with its name has left. Does nothing if there is neither.</summary>

@@ -49,6 +49,21 @@ internal static class PointBreaks
             Of(nameof(RecoveryPoints.A_store_that_is_down_raises_the_alarm_and_a_rollout_meanwhile_needs_no_checkpoint))),
         new("points: the log is kept on a full disk", typeof(LogRetention), nameof(LogRetention.Decide), nameof(KeepAll),
             Of(nameof(RecoveryPoints.Nearly_full_disks_keep_no_log_for_a_store_that_is_down))),
+        new("points: a name is claimed unread", typeof(ForeignFiles), nameof(ForeignFiles.CheckNextAsync), nameof(IsFree),
+            "points")
+        {
+            Rule = PointStore.Kept,
+        },
+        new("points: one in doubt is deleted", typeof(ForeignFiles), nameof(ForeignFiles.MayDeleteAsync), nameof(IsOwn),
+            $"{nameof(WorstDays)}.{nameof(WorstDays.A_disk_from_the_middle_of_a_point_keeps_that_point)}")
+        {
+            Rule = PointStore.Kept,
+        },
+        new("points: a backup in doubt is deleted", typeof(ForeignFiles), nameof(ForeignFiles.FindFollowerAsync), nameof(IsThere),
+            $"{nameof(WorstDays)}.{nameof(WorstDays.A_disk_from_the_middle_of_a_backup_keeps_that_backup)}")
+        {
+            Rule = PointStore.Kept,
+        },
         new("points: a revert writes without an etag",
             typeof(EntryImport), nameof(EntryImport.ExpectedOf), nameof(Nothing),
             Of(nameof(RecoveryPoints.A_revert_spares_a_write_that_is_not_committed_when_it_compares_the_etags)))
@@ -80,6 +95,10 @@ internal static class PointBreaks
     private static void WithoutPoints(ScheduledBackup backup) => backup.Points = 0;
 
     private static bool IsThere(out Task<string?> __result) => Return(Task.FromResult<string?>(null), out __result);
+
+    private static bool IsFree(out Task<NextName> __result) => Return(Task.FromResult(new NextName(IsFree: true)), out __result);
+
+    private static bool IsOwn(out Task<bool> __result) => Return(Task.FromResult(true), out __result);
 
     private static void Restart(ref string? ____point) => ____point = null;
 

@@ -11,6 +11,9 @@ internal sealed class Votes(Simulation sim)
 {
     private readonly Dictionary<(long Log, long Term), ClusterMemberId> _candidates = [];
 
+    /// <summary>For a cluster whose disks are all put back in time.</summary>
+    public void Forget() => _candidates.Clear();
+
     public void Add(Machine machine, Vote vote)
     {
         if (_candidates.TryAdd((vote.Log, vote.Term), vote.Candidate))

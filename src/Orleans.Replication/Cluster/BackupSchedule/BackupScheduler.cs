@@ -24,6 +24,7 @@ internal sealed partial class BackupScheduler(
     ClusterBackup backups,
     BackupTaker taker,
     ChainCheck chains,
+    ForeignFiles foreign,
     DiscardedFiles discarded,
     IOptions<RaftReplicationOptions> options,
     IOptions<ClusterOptions> cluster,
@@ -40,7 +41,7 @@ internal sealed partial class BackupScheduler(
     /// <summary>Null while this silo does not lead. Without a leader, the silo of a backup cannot write.</summary>
     private ClaimWatch? _claim;
 
-    /// <summary>The next attempt after backups have expired to make room. It skips a long retry delay.</summary>
+    /// <summary>The next attempt after the store has got room, or works again. It skips a long retry delay.</summary>
     private DateTimeOffset? _earlyRetry;
 
     private IBackupStore Store => settings.Store!;
@@ -81,9 +82,10 @@ internal sealed partial class BackupScheduler(
         await running.WaitAsync(StopTimeout, time, CancellationToken.None).ConfigureAwait(false);
     }
 
+    /// <summary>The age is infinite without a usable point. A missing value would end the alerts on it.</summary>
     private IEnumerable<Measurement<double>> MeasurePointAge() =>
         reader.Read() is { HasPointAgeTicks: true } status
-            ? [new(TimeSpan.FromTicks(status.PointAgeTicks).TotalSeconds)]
+            ? [new(status.Point is "" ? double.PositiveInfinity : TimeSpan.FromTicks(status.PointAgeTicks).TotalSeconds)]
             : [];
 
     private async Task LoopAsync(Counters attempts, CancellationToken stopping)
@@ -125,7 +127,7 @@ internal sealed partial class BackupScheduler(
 
         // A lower retention is the remedy for a full store, so it cannot wait for the next good backup. The ledger of
         // discarded backups is limited, so a much lower retention takes several steps.
-        if (idle is { Failures: > 0, Discarded.Count: < ScheduleRules.MaxDiscarded / 2 }
+        if (idle is { Failures: > 0 } or { Chain.Failures: > 1 } && idle.Discarded.Count < ScheduleRules.MaxDiscarded / 2
             && idle.Clone() is var smaller && settings.Rules.Expire(smaller, now))
         {
             // Each silo deletes its own files first.
@@ -135,34 +137,68 @@ internal sealed partial class BackupScheduler(
         }
 
         var points = group.ClusterVersion >= PointLink.SinceVersion ? settings.Points : null;
-        if (Claim(idle, points) is not { } claimed
-            || !await ledgers.TryWriteAsync(claimed, current, stopping).ConfigureAwait(false))
+        if (await TryClaimAsync(idle, points, stopping).ConfigureAwait(false) is not { } claimed)
             return;
         var attempt = new Attempt(
-            claimed.Running.Clone(), claimed.Running.IsPoint ? claimed.Chain : null, points is not null);
+            claimed.Running.Clone(), claimed.Running.IsPoint ? claimed.Chain : null, points is not null)
+        {
+            Origin = points is null ? null : PointRules.OriginOf(claimed),
+        };
         var isGood = await AttemptAsync(attempt, stopping).ConfigureAwait(false);
         (attempt.After is null ? attempts.Backups : attempts.Points)
             .Add(1, new KeyValuePair<string, object?>("result", isGood ? "good" : "failed"));
     }
 
-    /// <summary>Returns the ledger with the file that is due now as its running one; null if none is due.</summary>
-    private BackupLedger? Claim(BackupLedger idle, PointRules? points)
+    /// <summary>Records the file that is due now as the running one, and returns that ledger; null if there is none.</summary>
+    private async Task<BackupLedger?> TryClaimAsync(BackupLedger idle, PointRules? points, CancellationToken stopping)
     {
-        var (now, continues) = (time.GetUtcNow(), PointRules.CanContinue(idle, Store.Location));
+        var now = time.GetUtcNow();
+        var continues = points is not null && PointRules.CanContinue(idle, Store.Location);
         var needsBackup = reader.Due(idle, now) <= now
             || (idle.Failures > 0 ? _earlyRetry <= now : points is not null && !continues);
-        if (!needsBackup && !(continues && points?.Due(idle.Chain, now) <= now))
+        var needsPoint = continues && (points!.Due(idle.Chain, now) <= now || _earlyRetry <= now);
+        if (!needsBackup && !needsPoint)
             return null;
+
+        // Also before a backup, because one is due at once if the disk is from yesterday.
+        var next = continues ? await foreign.CheckNextAsync(idle, stopping).ConfigureAwait(false) : null;
+
+        // Other silos record their deletions meanwhile. With a slow store, the former version would never be current.
+        if (reader.ReadLedger() is not (var version, { Running: null } ledger) || ledger.Failures != idle.Failures
+            || !Equals(ledger.Chain, idle.Chain) || !ledger.Good.Equals(idle.Good))
+            return null;
+        if (next?.Unknown is { } unknown)
+        {
+            var ended = ledger.Clone();
+            PointRules.Abandon(ended, unknown, time.GetUtcNow());
+            if (await ledgers.TryWriteAsync(ended, version, stopping).ConfigureAwait(false))
+                LogUnknown(PointRules.DescribeUnknown(ended));
+            return null;
+        }
+
+        var claimed = Claim(ledger, points, needsBackup ? null : next);
+        if (!await ledgers.TryWriteAsync(claimed, version, stopping).ConfigureAwait(false))
+            return null;
+        if (needsBackup || _earlyRetry <= now)
+            _earlyRetry = null;
+        return claimed;
+    }
+
+    /// <summary>Returns the ledger with a new running file.</summary>
+    /// <param name="point">Null for a backup.</param>
+    private BackupLedger Claim(BackupLedger idle, PointRules? points, NextName? point)
+    {
+        var now = time.GetUtcNow();
         var file = new ScheduledBackup { Location = Store.Location, Silo = host.PeerId, StartedTicks = now.UtcTicks };
         var since = idle.SinceTicks > 0 ? idle.SinceTicks : now.UtcTicks;
         var claimed = new BackupLedger(idle) { Running = file, SinceTicks = since };
-        if (!needsBackup)
+        if (point is not null)
         {
-            (file.Name, file.IsPoint) = (PointRules.Claim(claimed), true);
+            file.Name = point.IsFree ? PointRules.Claim(claimed) : PointRules.CreateProbeName(idle.Good[^1].Name);
+            file.IsPoint = true;
             return claimed;
         }
 
-        _earlyRetry = null;
         file.Name = ScheduleRules.CreateName(options.Value.ClusterId ?? cluster.Value.ClusterId, now);
         file.MovesIn = reader.MovesIn;
         file.RestartsChain = points is not null && reader.Due(new(idle) { Failures = 0 }, now) > now;
@@ -184,9 +220,7 @@ internal sealed partial class BackupScheduler(
             else
                 LogFailed(error, file.Name, file.Location);
             var reason = $"Silo {file.Silo}, {file.Location}: {error.Message}";
-            await RecordAsync(
-                file.Name, ledger => ScheduleRules.Fail(ledger, reason, time.GetUtcNow(), attempt.BreaksChain), stopping)
-                .ConfigureAwait(false);
+            await RecordAsync(file.Name, ledger => Fail(ledger, reason), stopping).ConfigureAwait(false);
             return false;
         }
 
@@ -202,6 +236,12 @@ internal sealed partial class BackupScheduler(
         if (isGood)
             LogTaken(file.IsPoint ? LogLevel.Debug : LogLevel.Information, file.Name, file.Location, file.Bytes, duration);
         return isGood;
+
+        void Fail(BackupLedger ledger, string reason)
+        {
+            ledger.Running.Id = attempt.Chain?.Id ?? "";
+            ScheduleRules.Fail(ledger, reason, time.GetUtcNow(), attempt.BreaksChain);
+        }
     }
 
     private async Task TakeWhileClaimedAsync(Attempt attempt, CancellationToken stopping)
@@ -244,10 +284,16 @@ internal sealed partial class BackupScheduler(
                 $"An earlier file, {missing}, is not there, so a full backup follows. All silos should share one store.");
         }
 
+        if (PointRules.IsProbe(file.Name))
+        {
+            _earlyRetry = time.GetUtcNow() + (TakeoverTimeout / 6);
+            throw new IOException($"The previous file, {attempt.After!.File}, could not be read. The store works again.");
+        }
+
         async Task<ClusterBackupInfo> WriteAsync(Stream destination, CancellationToken token)
         {
             ClusterBackupInfo? written = null;
-            await backups.WriteAsync(destination, attempt.After, NoteCutAsync, token).ConfigureAwait(false);
+            await backups.WriteAsync(destination, attempt.After, attempt.Origin, NoteCutAsync, token).ConfigureAwait(false);
             return written!;
 
             // A checkpoint can take hours, and the replicas would drop the entries that the next point needs.
@@ -308,12 +354,17 @@ internal sealed partial class BackupScheduler(
     [LoggerMessage(Level = LogLevel.Debug, Message = "The record of the scheduled backups cannot be read or written now.")]
     private partial void LogUnavailable(Exception exception);
 
+    [LoggerMessage(Level = LogLevel.Error, Message = "{Problem}")]
+    private partial void LogUnknown(string problem);
+
     private sealed record Counters(Counter<long> Backups, Counter<long> Points);
 
     /// <param name="After">The chain that a recovery point continues; null for a backup.</param>
     /// <param name="HasPoints">True if points will follow the file.</param>
     private sealed record Attempt(ScheduledBackup File, PointChain? After, bool HasPoints)
     {
+        public BackupOrigin? Origin { get; init; }
+
         /// <summary>The chain with the file at its end, once the cut is made.</summary>
         public PointChain? Chain { get; set; }
 

@@ -15,6 +15,9 @@ internal sealed class BackupStatusReader(
 {
     private static readonly TimeSpan MaxDeletionTime = TimeSpan.FromDays(2);
 
+    /// <summary>The alarm of an unknown point lasts this long. It has no other end, and would hide later alarms.</summary>
+    private static readonly TimeSpan UnknownPointAlarm = TimeSpan.FromDays(1);
+
     private readonly DateTimeOffset _started = time.GetUtcNow();
     private volatile Tuple<long, BackupLedger> _last = new(0, new());
 
@@ -98,15 +101,23 @@ internal sealed class BackupStatusReader(
         var age = now - ScheduleRules.Believe(chain?.CutTicks ?? 0, now) ?? TimeSpan.FromTicks(status.AgeTicks);
         (status.PointAgeTicks, status.Point) = (Math.Max(0, age.Ticks), chain?.File ?? status.Last?.Name ?? "");
         var isOverdue = points.IsOverdue(ledger, age);
-        if (isOverdue)
+        status.IsOverdue |= isOverdue;
+        if (chain is { IsBroken: true })
         {
-            status.IsOverdue = true;
+            // As before the first backup, so that a script which compares only the age sees no recent point.
+            status.Point = "";
+            status.PointAgeTicks = Math.Max(status.PointAgeTicks, now.UtcTicks - ledger.SinceTicks);
+            status.Problems.Add("The chain of recovery points has ended, and needs a full backup. "
+                + "'orleans-replication points' shows what can be recovered.");
+        }
+        else if (isOverdue)
+        {
             status.Problems.Add(
                 $"The last recovery point is too old: a recovery would lose all since {Show((now - age).UtcTicks)}.");
         }
 
         // A single failure is usual when another silo takes the lead.
-        if (chain is { Failures: > 1 } or { IsBroken: true } || (isOverdue && chain is { Failures: 1 }))
+        if (chain is { Failures: > 1 } or { IsBroken: true, Failures: 1 } || (isOverdue && chain is { Failures: 1 }))
             status.Problems.Add($"The last recovery point has failed at {Show(chain!.FailedTicks)} "
                 + $"(attempt {chain.Failures}). {chain.Failure}");
     }
@@ -131,6 +142,8 @@ internal sealed class BackupStatusReader(
 
     private static IEnumerable<string> ProblemsOf(BackupLedger ledger, DateTimeOffset now)
     {
+        if (now - ScheduleRules.Believe(ledger.Unknown?.FoundTicks ?? 0, now) < UnknownPointAlarm)
+            yield return PointRules.DescribeUnknown(ledger);
         if (ledger.Failures > 0)
             yield return $"The last backup has failed at {Show(ledger.FailedTicks)} (attempt {ledger.Failures}). {ledger.Failure}";
         if (ledger.Good is [.., { OnlyCompared: true } last])

@@ -6,6 +6,10 @@ using Orleans.Replication.Raft.Storage;
 
 namespace Orleans.Replication.Cluster.BackupSchedule;
 
+/// <summary>The start of a file in the store.</summary>
+/// <param name="Id">Null if the file exists, but its header is damaged, newer, or has arrived only in part.</param>
+internal sealed record StoredHeader(string? Id, PointLink? Link);
+
 /// <summary>
 /// Takes one file into the store, reads it back from there, and verifies it. The memory does not grow with its size.
 /// </summary>
@@ -14,29 +18,30 @@ internal sealed class BackupTaker(BackupSettings settings, IReplicationHost host
     private static readonly PipeOptions Buffering = new(
         pauseWriterThreshold: 4 << 20, resumeWriterThreshold: 2 << 20, minimumSegmentSize: 64 << 10, useSynchronizationContext: false);
 
+    /// <summary>A write ends only when all its bytes are read. So a store fetches no range that is not needed.</summary>
+    private static readonly PipeOptions Unbuffered = new(
+        pauseWriterThreshold: 1, resumeWriterThreshold: 1, useSynchronizationContext: false);
+
     /// <summary>Silos may share the <see cref="BackupSettings.ScratchFolder"/>. Windows needs a short path.</summary>
     private string Scratch => Path.Combine(settings.ScratchFolder, $"verify-{string.Concat(host.PeerId.TakeLast(12))}");
 
-    /// <summary>Reads the header of a stored file. Returns null if the store fails twice.</summary>
-    public static async Task<(string Id, PointLink? Link)?> ReadHeaderAsync(
+    /// <summary>Reads the header of a stored file. Returns null if the file is absent, or if the store fails.</summary>
+    public static async Task<StoredHeader?> ReadHeaderAsync(
         IBackupStore store, string name, CancellationToken cancellationToken)
     {
-        (string, PointLink?)? found = null;
-        for (var attempt = 0; attempt < 2 && found is null; attempt++)
-        {
-            Task reading = TransferAsync(
-                (stream, token) => store.ReadAsync(name, stream, token), ReadAsync, cancellationToken);
-            await reading.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            cancellationToken.ThrowIfCancellationRequested();
-        }
-
+        StoredHeader? found = null;
+        Task reading = TransferAsync(
+            (stream, token) => store.ReadAsync(name, stream, token), ReadAsync, cancellationToken, Unbuffered);
+        await reading.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        cancellationToken.ThrowIfCancellationRequested();
         return found;
 
         async Task ReadAsync(Stream stream, CancellationToken token)
         {
             using var reader = new BackupReader(stream) { TakesPoint = true };
-            await reader.ReadHeaderAsync(token).ConfigureAwait(false);
-            found = reader.Manifest is { } manifest ? (manifest.Id, reader.Point) : null;
+            Task parsing = reader.ReadHeaderAsync(token);
+            await parsing.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            found = reader.Bytes > 0 ? new(reader.Manifest?.Id, reader.Point) : null;
 
             // Only a failure keeps the store from sending the rest.
             throw new OperationCanceledException();
@@ -86,9 +91,10 @@ internal sealed class BackupTaker(BackupSettings settings, IReplicationHost host
     /// <summary>Runs a producer and a consumer of bytes at the same time. The first failure cancels the other one, and is thrown.</summary>
     /// <returns>The hash of the bytes.</returns>
     private static async Task<byte[]> TransferAsync(
-        Func<Stream, CancellationToken, Task> produce, Func<Stream, CancellationToken, Task> consume, CancellationToken cancellationToken)
+        Func<Stream, CancellationToken, Task> produce, Func<Stream, CancellationToken, Task> consume,
+        CancellationToken cancellationToken, PipeOptions? buffering = null)
     {
-        var pipe = new Pipe(Buffering);
+        var pipe = new Pipe(buffering ?? Buffering);
         using var failed = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken);
         using var hash = SHA256.Create();
         Exception? first = null;

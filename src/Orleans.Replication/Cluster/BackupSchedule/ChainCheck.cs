@@ -25,22 +25,31 @@ internal sealed class ChainCheck(BackupSettings settings)
     /// <returns>The name of a missing file, or null.</returns>
     public async Task<string?> FindMissingAsync(string point, PointChain after, CancellationToken cancellationToken)
     {
-        var previous = await BackupTaker.ReadHeaderAsync(settings.Store!, after.File, cancellationToken).ConfigureAwait(false);
+        var previous = await ReadAsync(after.File, cancellationToken).ConfigureAwait(false);
         if (previous?.Id != after.Id)
             return after.File;
         if (_point != after.File || _next is null)
-            (_next, _suspect) = (previous.Value.Link, null);
+            (_next, _suspect) = (previous.Link, null);
         _point = point;
         for (var step = 0; step < OlderFiles && _next is { Continued.Count: > 0, Previous: var name }; step++)
         {
-            var older = await BackupTaker.ReadHeaderAsync(settings.Store!, name, cancellationToken).ConfigureAwait(false);
+            var older = await ReadAsync(name, cancellationToken).ConfigureAwait(false);
             if (older?.Id != _next.PreviousId)
                 return Interlocked.Exchange(ref _suspect, name) == name ? name : null;
-            _next = older.Value.Link;
+            _next = older.Link;
         }
 
         // A point with only checkpoints needs no earlier file.
         _next = _next is { Continued.Count: > 0 } ? _next : null;
         return null;
+    }
+
+    /// <summary>Tries twice, because a file that seems to be missing costs a full backup.</summary>
+    private async Task<StoredHeader?> ReadAsync(string name, CancellationToken cancellationToken)
+    {
+        var header = await BackupTaker.ReadHeaderAsync(settings.Store!, name, cancellationToken).ConfigureAwait(false);
+        return header?.Id is null
+            ? await BackupTaker.ReadHeaderAsync(settings.Store!, name, cancellationToken).ConfigureAwait(false)
+            : header;
     }
 }

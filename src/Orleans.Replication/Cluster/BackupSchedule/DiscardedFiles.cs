@@ -11,8 +11,8 @@ namespace Orleans.Replication.Cluster.BackupSchedule;
 /// points of a backup go newest first, and before it. So the files that are left can always be merged.
 /// </summary>
 internal sealed partial class DiscardedFiles(
-    IReplicationHost host, LedgerClient ledgers, BackupSettings settings, [SiloClock] TimeProvider time,
-    ILoggerFactory loggers)
+    IReplicationHost host, LedgerClient ledgers, BackupSettings settings, ForeignFiles foreign,
+    [SiloClock] TimeProvider time, ILoggerFactory loggers)
 {
     /// <summary>
     /// A silo deletes its own files, because the folder may be local, and only it knows that it has stopped writing. After this time,
@@ -38,12 +38,13 @@ internal sealed partial class DiscardedFiles(
         var old = (time.GetUtcNow() - OwnDeletionTime).UtcTicks;
         var began = time.GetTimestamp();
         var changed = new Dictionary<string, (ScheduledBackup Left, bool IsDone)>();
+        var unknown = new List<string>();
         foreach (var backup in ledger.Discarded.Where(backup =>
             backup.Silo == host.PeerId || (leads && (backup.DiscardedTicks < old || !group.IsMember(backup.Silo)))))
         {
             // One file that is locked must not keep the others. A store that is down must not delay the next backup for long.
             var left = backup.Clone();
-            var isDone = await TryDeleteAsync(left, began, stopping).ConfigureAwait(false);
+            var isDone = await TryDeleteAsync(left, began, unknown, stopping).ConfigureAwait(false);
             if (isDone || left.Points < backup.Points)
                 changed[backup.Name] = (left, isDone);
             if (time.GetElapsedTime(began) > TakeoverTimeout)
@@ -62,11 +63,16 @@ internal sealed partial class DiscardedFiles(
                 current.Discarded.Remove(backup);
         }
 
-        await ledgers.TryWriteAsync(current, version, stopping).ConfigureAwait(false);
+        if (unknown.Count > 0)
+            PointRules.Abandon(current, unknown[0], time.GetUtcNow());
+        if (await ledgers.TryWriteAsync(current, version, stopping).ConfigureAwait(false) && unknown.Count > 0)
+            LogUnknown(PointRules.DescribeUnknown(current));
     }
 
     /// <param name="backup">Its number of points falls with each one that is deleted.</param>
-    private async Task<bool> TryDeleteAsync(ScheduledBackup backup, long began, CancellationToken stopping)
+    /// <param name="unknown">Receives a point that needs the backup, although the ledger has not claimed it.</param>
+    private async Task<bool> TryDeleteAsync(
+        ScheduledBackup backup, long began, List<string> unknown, CancellationToken stopping)
     {
         if (backup.Location != Store.Location)
         {
@@ -76,6 +82,15 @@ internal sealed partial class DiscardedFiles(
 
         try
         {
+            // Retention deletes such a point with its backup.
+            if (backup.IsPoint && !await foreign.MayDeleteAsync(backup, stopping).ConfigureAwait(false))
+                return true;
+            if (await foreign.FindFollowerAsync(backup, stopping).ConfigureAwait(false) is { } follower)
+            {
+                unknown.Add(follower);
+                return true;
+            }
+
             for (; backup.Points > 0; backup.Points--)
             {
                 if (time.GetElapsedTime(began) > TimeForPoints)
@@ -108,4 +123,7 @@ internal sealed partial class DiscardedFiles(
     [LoggerMessage(Level = LogLevel.Information,
         Message = "The expired backup {Name} stays in {Location}: backups go to another place now.")]
     private partial void LogLeft(string name, string location);
+
+    [LoggerMessage(Level = LogLevel.Error, Message = "{Problem}")]
+    private partial void LogUnknown(string problem);
 }

@@ -11,6 +11,8 @@ namespace Orleans.Replication.Cluster.BackupSchedule;
 /// </summary>
 internal sealed class PointRules(TimeSpan every, RaftBackupOptions options)
 {
+    private const string ProbeEnding = ".probe";
+
     private static readonly TimeSpan MinInterval = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan MaxInterval = TimeSpan.FromDays(1);
 
@@ -27,6 +29,51 @@ internal sealed class PointRules(TimeSpan every, RaftBackupOptions options)
     /// <summary>Takes the next number. A failed attempt keeps its number, because its file may still appear.</summary>
     /// <returns>The name of the point.</returns>
     public static string Claim(BackupLedger ledger) => PointFolder.NameOf(ledger.Good[^1].Name, ++ledger.Good[^1].Points);
+
+    /// <summary>Returns the name that <see cref="Claim"/> would take.</summary>
+    public static string NextName(BackupLedger ledger) => PointFolder.NameOf(ledger.Good[^1].Name, ledger.Good[^1].Points + 1);
+
+    /// <summary>
+    /// Creates a unique name, for an attempt while the previous file cannot be read. Such a probe is never good. It shows
+    /// whether the store is down or the file is missing, and cannot replace a point.
+    /// </summary>
+    public static string CreateProbeName(string backup) =>
+        $"{Path.GetFileNameWithoutExtension(backup)}.{Guid.NewGuid().ToString("N")[..8]}{ProbeEnding}";
+
+    public static bool IsProbe(string name) => name.EndsWith(ProbeEnding, StringComparison.Ordinal);
+
+    /// <summary>Ends the chain, because the store has a point that the ledger has not claimed.</summary>
+    public static void Abandon(BackupLedger ledger, string point, DateTimeOffset now)
+    {
+        ledger.Unknown = new()
+        {
+            Name = point,
+            FoundTicks = now.UtcTicks,
+            Backup = PointFolder.BackupOf(point),
+            LastBackup = ledger.Good.LastOrDefault()?.Name ?? "",
+        };
+        if (ledger.Chain is { } chain)
+            chain.IsBroken = true;
+    }
+
+    /// <summary>Returns the text of the alarm for <see cref="BackupLedger.Unknown"/>.</summary>
+    public static string DescribeUnknown(BackupLedger ledger)
+    {
+        var point = ledger.Unknown;
+        var text = $"The store has recovery points that this cluster does not know, such as {point.Name}. It has probably "
+            + "started from an older disk, and lacks their writes. 'orleans-replication merge' names the last of them.";
+        return ledger.Good.Any(good => good.Name == point.Backup)
+            ? $"{text} Merge that point now: retention will delete its backup, {point.Backup}."
+            : text;
+    }
+
+    /// <summary>Returns the origin of the next backup.</summary>
+    public static BackupOrigin OriginOf(BackupLedger ledger)
+    {
+        var last = ledger.Good.LastOrDefault()?.Name;
+        var unknown = ledger.Unknown is { } point && point.LastBackup == (last ?? "") ? point.Name : null;
+        return new(ledger.Chain?.File ?? last, unknown);
+    }
 
     /// <summary>Returns the chain that ends with a file.</summary>
     /// <param name="before">The chain that the file continues; null for a backup.</param>

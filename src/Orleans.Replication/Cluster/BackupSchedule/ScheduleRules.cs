@@ -143,7 +143,7 @@ internal sealed class ScheduleRules
         reason = string.Concat(reason.Take(MaxReasonChars).Select(character => char.IsControl(character) ? ' ' : character));
         if (ledger is { Running.IsPoint: true, Chain: { } chain })
             (chain.Failures, chain.FailedTicks, chain.Failure, chain.IsBroken) =
-                (chain.Failures + 1, now.UtcTicks, reason, breaksChain);
+                (chain.Failures + 1, now.UtcTicks, reason, chain.IsBroken || breaksChain);
         else
             (ledger.Failures, ledger.FailedTicks, ledger.Failure) = (ledger.Failures + 1, now.UtcTicks, reason);
         Discard(ledger, ledger.Running, now);

@@ -83,13 +83,14 @@ internal sealed partial class ClusterBackup(
 
     /// <summary>Writes a file of the schedule.</summary>
     /// <param name="after">The chain that a recovery point continues; null for a backup.</param>
+    /// <param name="origin">For the header of a backup.</param>
     /// <param name="made">Receives the cut and the groups that have only log entries, before anything is written.</param>
     public async Task WriteAsync(
-        Stream destination, PointChain? after, Func<ClusterBackupInfo, HashSet<string>, Task> made,
+        Stream destination, PointChain? after, BackupOrigin? origin, Func<ClusterBackupInfo, HashSet<string>, Task> made,
         CancellationToken cancellationToken)
     {
         var attempts = after is null
-            ? new Attempts { Made = made }
+            ? new Attempts { Made = made, Origin = origin }
             : new Attempts { Made = made, After = after, Failures = Math.Min(after.Failures, 2), FailedSilos = _failedInPoints };
         await WriteAsync(destination, attempts, cancellationToken).ConfigureAwait(false);
         _failedInPoints.Clear();
@@ -117,7 +118,8 @@ internal sealed partial class ClusterBackup(
             if (attempts.Made is { } made)
                 await made(info, cut.Continued).ConfigureAwait(false);
             var link = attempts.After is { } chain ? new PointLink(chain.File, chain.Id, cut.Continued) : null;
-            await BackupArchive.WriteHeaderAsync(destination, info, cancellationToken, link).ConfigureAwait(false);
+            await BackupArchive.WriteHeaderAsync(destination, info, cancellationToken, link, attempts.Origin)
+                .ConfigureAwait(false);
             await cut.CopyAsync(destination, cancellationToken).ConfigureAwait(false);
             await destination.FlushAsync(cancellationToken).ConfigureAwait(false);
             if (link is null)
@@ -246,6 +248,8 @@ internal sealed partial class ClusterBackup(
     {
         /// <summary>The chain that a recovery point continues; null for a backup.</summary>
         public PointChain? After { get; init; }
+
+        public BackupOrigin? Origin { get; init; }
 
         /// <summary>Is called regularly until the cut is made.</summary>
         public Func<ValueTask>? ShowLife { get; init; }

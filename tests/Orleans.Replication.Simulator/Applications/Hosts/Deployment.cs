@@ -23,8 +23,8 @@ internal sealed class Deployment
     /// <summary>The settings of the processes that start from now on.</summary>
     public Settings Settings { get; set; }
 
-    /// <summary>How often all disks were emptied.</summary>
-    public int Clusters { get; private set; }
+    /// <summary>How often all disks were emptied, or replaced by older ones.</summary>
+    public int Clusters { get; set; }
 
     public IReadOnlyList<Node> Nodes { get; }
 

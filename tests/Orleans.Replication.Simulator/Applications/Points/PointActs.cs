@@ -19,6 +19,8 @@ internal sealed class PointActs(ApplicationWorld world, DataActs data, PointStor
         new("outage of the store", 8, OutlastOutageAsync),
         new("restore a point", 5, async () => await data.RestoreAsync(await MergeNextAsync())),
         new("revert", world.Settings.Store == StorePhase.Here ? 12 : 0, RevertAsync),
+        new("older disks", world.Settings.Store == StorePhase.Here ? 6 : 0, () => GoBackAsync(recovers: false)),
+        new("survivor behind", world.Settings is { Store: StorePhase.Here, Silos: 3 } ? 6 : 0, () => GoBackAsync(recovers: true)),
     ];
 
     /// <summary>Waits for a point or a backup that begins after now, and merges it.</summary>
@@ -54,6 +56,7 @@ internal sealed class PointActs(ApplicationWorld world, DataActs data, PointStor
             name = asking.IsCompletedSuccessfully ? await asking : name;
         }
 
+        store.Usable.Add(name);
         return name;
     }
 
@@ -73,6 +76,24 @@ internal sealed class PointActs(ApplicationWorld world, DataActs data, PointStor
         await Task.WhenAny(reading);
         if (reading.IsCompletedSuccessfully && !(await reading).Contains(number))
             row.Report(row.Found(Reverts, $"{number} is lost. {revert}"));
+    }
+
+    /// <summary>
+    /// The cluster loses its last writes, and goes on with the same store. Later, the operator restores the lost point.
+    /// </summary>
+    /// <param name="recovers">True if only one silo is left.</param>
+    private async Task GoBackAsync(bool recovers)
+    {
+        await world.Healed;
+        await world.Deployment.WaitForAsync(world.Deployment.Silos, "ready", "shards");
+        var disks = new DiskCopies(world, store);
+        await disks.TakeAsync(during: _sim.Pick(null, null, PointFolder.PointEnding));
+        var lost = await MergeNextAsync();
+        await world.Users.PauseAsync();
+        await disks.PutBackAsync(recovers ? _sim.Pick(world.Deployment.Silos) : null);
+        var before = store.Files.Keys.ToHashSet();
+        await AwaitRecordedAsync(name => !before.Contains(name) && store.Files[name].Link is not null);
+        await data.RestoreAsync(lost);
     }
 
     private async Task OutlastOutageAsync()
