@@ -87,6 +87,7 @@ internal sealed class StateHistoryCommand : DataCommand
         foreach (var gap in period.FindOtherGaps())
             NoteGap(gap);
         Finish(history, period, arguments);
+        OtherPoints.Warn(arguments.InvocationConfiguration.Error, folder, period.Files[^1], arguments.GetValue(_history));
         return gaps.Count > 0 ? ExitCodes.Damaged : history.HasEntries ? ExitCodes.Done : ExitCodes.NotDone;
 
         void NoteGap(string? gap)
