@@ -82,7 +82,7 @@ internal sealed class PointActs(ApplicationWorld world, DataActs data, PointStor
     /// The cluster loses its last writes, and goes on with the same store. Later, the operator restores the lost point.
     /// </summary>
     /// <param name="recovers">True if only one silo is left.</param>
-    private async Task GoBackAsync(bool recovers)
+    public async Task GoBackAsync(bool recovers)
     {
         await world.Healed;
         await world.Deployment.WaitForAsync(world.Deployment.Silos, "ready", "shards");

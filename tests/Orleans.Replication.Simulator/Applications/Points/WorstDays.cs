@@ -26,6 +26,24 @@ internal static class WorstDays
     }
 
     [Scenario]
+    public static async Task The_writes_that_a_survivor_lacks_return_with_the_last_point(Simulation sim)
+    {
+        var settings = Settings.Default(sim) with
+        {
+            Points = new(sim),
+            HasShards = true,
+            Place = Settings.Set,
+            HasClient = true,
+            HasRaftAsDefaultDirectory = true,
+        };
+        var world = new ApplicationWorld(sim, settings, [Kind.Named("stored"), Kind.Named("replicated")]);
+        await world.StartAsync();
+        world.Users.Start();
+        await world.Points!.GoBackAsync(recovers: true);
+        await world.Users.CheckAsync(wakesAll: true);
+    }
+
+    [Scenario]
     public static async Task Each_table_about_the_cluster_is_kept_or_dropped_by_a_recovery_on_purpose(Simulation sim)
     {
         string[] expected =
