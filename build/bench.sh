@@ -13,6 +13,11 @@
 #     ... --hot-grain                                     storage or against: all callers change one replicated grain, beside an ordinary
 #                                                         and a batching grain on Redis, and one key of etcd
 #     ... --states 300000 [--read-ms 5]                   storage or against: writes of more states than the caches hold, also with slow disk reads
+#   build/bench.sh hot [--round-trip-ms 1 --flush-ms 1.5] callers in three silos change one state, with and without [BatchedOperations], beside a grain that
+#                                                         batches its writes to one Redis, and to Redis with two replicas; then a small grain beside each
+#     ... --sides batched single redis redis3             only these sides. The first is compared with the others
+#     ... --states seats bytes [--seats N]                only these states: 2,000 seats in a dictionary, and 256 bytes
+#     ... [--callers N...] [--rounds N] [--seconds N] [--warm-up-seconds N]
 #   build/bench.sh shards [--quick] [--json FILE]         the same grain storage write on a set of 16 shards beside one group, on the same three silos
 #   build/bench.sh kommander [--quick] [--json FILE]      16 Raft groups without Orleans beside 16 partitions of Kommander (NuGet): proposals of 256 bytes, and the start
 #   build/bench.sh clustering [--rounds N] [--json FILE]  three silos with the membership table in their Raft group beside the same in PostgreSQL: cold start, rolling
@@ -49,6 +54,7 @@
 #   build/bench.sh dashboard [--rounds N]                 the processor time that open pages of the dashboard cost three silos
 #   build/bench.sh write-cost [--callers N...]            what a write of a grain's state costs three silos: thread-pool items, allocations, processor time, log entries
 #   build/bench.sh overload [--impatient] [--one-process] 30,000 callers on silos with the heap of a small container, beside their peak rate
+#     ... --batched                                       all of them book seats of one batched state
 #   build/bench.sh groups [--shards N...]                 what idle shards cost three silos: start, processor time, memory
 #   build/bench.sh data [COUNT]                           a million states of 1 KiB on three silos, with the tool: import, list, export, backup, the move to 16 shards
 #                                                         under load, a restore, and the deletion by type; each with its time and the peak memory of tool and silos
@@ -62,13 +68,13 @@ root="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)"
 project="$root/tests/Orleans.Replication.Benchmarks"
 command=storage
 case "${1:-}" in
-  storage | against | shards | kommander | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points | transports | frames | json) command="$1"; shift ;;
+  storage | hot | against | shards | kommander | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points | transports | frames | json) command="$1"; shift ;;
 esac
 
 arguments=()
 case "$command" in
   # The data lies beside the code and not in /tmp, which may be a memory disk: a write has to pay for its flush.
-  storage | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points) arguments=(--work "$root/artifacts/$command") ;;
+  storage | hot | clustering | recovery | restart | start | state-sizes | growth | indexes | churn | reads | calls | leases | directory | streams | dashboard | write-cost | overload | groups | data | points) arguments=(--work "$root/artifacts/$command") ;;
   shards) arguments=(--work "$root/artifacts/shards" --callers 16 64 256 --shards 16) command=storage ;;
   against)
     commit="$(git -C "$root" rev-parse --verify --short "${1:?usage: build/bench.sh against COMMIT}^{commit}")"

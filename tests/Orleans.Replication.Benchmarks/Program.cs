@@ -7,6 +7,7 @@ using Orleans.Replication.Benchmarks.Data;
 using Orleans.Replication.Benchmarks.Frames;
 using Orleans.Replication.Benchmarks.Groups;
 using Orleans.Replication.Benchmarks.Growth;
+using Orleans.Replication.Benchmarks.Hot;
 using Orleans.Replication.Benchmarks.Indexes;
 using Orleans.Replication.Benchmarks.Leases;
 using Orleans.Replication.Benchmarks.Partitions;
@@ -22,6 +23,7 @@ using Orleans.Replication.Benchmarks.Writes;
 return await new RootCommand("Measures Orleans.Replication.")
 {
     new StorageCommand(),
+    new HotCommand(),
     new ClusteringCommand(),
     new ServeClusteringCommand(),
     new TransportsCommand(),

@@ -71,7 +71,7 @@ internal sealed class ClosedLoop(ILoadTarget target, LoadSettings settings) : IL
         }
     }
 
-    private static LoadRound Summarize(CallerResult[] results, TimeSpan time, ProcessorTime used, TimeSpan busiest, RuntimeCounters? counters)
+    public static LoadRound Summarize(CallerResult[] results, TimeSpan time, ProcessorTime used, TimeSpan busiest, RuntimeCounters? counters)
     {
         var latencies = new LatencyHistogram();
         foreach (var result in results)
@@ -104,9 +104,9 @@ internal sealed class ClosedLoop(ILoadTarget target, LoadSettings settings) : IL
         return values;
     }
 
-    private sealed class CallerResult
+    internal sealed class CallerResult
     {
-        public LatencyHistogram Latencies { get; } = new();
+        public LatencyHistogram Latencies { get; init; } = new();
 
         public long Errors { get; set; }
 

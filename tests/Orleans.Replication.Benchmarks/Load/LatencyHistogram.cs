@@ -19,6 +19,17 @@ internal sealed class LatencyHistogram
     /// <summary>The longest one, exactly, in microseconds.</summary>
     public long MaxMicroseconds { get; private set; }
 
+    /// <summary>Reads the result of <see cref="ToArray"/>.</summary>
+    public static LatencyHistogram FromArray(long[] numbers)
+    {
+        var histogram = new LatencyHistogram { Count = numbers[0], MaxMicroseconds = numbers[1] };
+        numbers.AsSpan(2).CopyTo(histogram._counts);
+        return histogram;
+    }
+
+    /// <summary>Returns the content, for another process.</summary>
+    public long[] ToArray() => [Count, MaxMicroseconds, .. _counts];
+
     public void Record(TimeSpan latency)
     {
         var microseconds = Math.Max(0, (long)latency.TotalMicroseconds);

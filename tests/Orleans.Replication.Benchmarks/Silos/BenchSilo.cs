@@ -169,6 +169,7 @@ internal sealed record BenchSilo(string Folder, int SiloPort, int GatewayPort, S
                 });
                 silo.AddRaftGrainStorage(BinaryStorage, builder => builder.Configure<Serializer>(
                     (options, serializer) => options.GrainStorageSerializer = new OrleansGrainStorageSerializer(serializer)));
+                Hot.RivalStores.AddTo(silo);
                 if (HasRaftDirectory)
                     silo.UseRaftGrainDirectoryAsDefault();
                 if (Environment.GetEnvironmentVariable(Indexes.Profile.IndexVariable) is not null)

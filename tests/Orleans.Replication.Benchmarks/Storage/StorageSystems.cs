@@ -1,6 +1,7 @@
 using Orleans.Replication.Benchmarks.Databases;
 using Orleans.Replication.Benchmarks.Etcd;
 using Orleans.Replication.Benchmarks.Growth;
+using Orleans.Replication.Benchmarks.Hot;
 using Orleans.Replication.Benchmarks.Load;
 using Orleans.Replication.Benchmarks.Silos;
 using Orleans.Replication.Nemesis.Processes;
@@ -95,6 +96,26 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
         StorageComparison Beside(int bytes) => new(
             $"one grain, {bytes} bytes",
             [.. sides.Select(side => new ClosedLoop(side(bytes), load with { Keys = 1, ValueBytes = bytes }))]);
+    }
+
+    /// <summary>Starts silos that also have some of the <see cref="RivalStores"/>. Orleans' own links are delayed too.</summary>
+    public async Task<SiloCluster> StartWithRivalsAsync(IEnumerable<string> stores, CancellationToken stop)
+    {
+        Dictionary<string, string> environment = [];
+        List<int> processes = [];
+        foreach (var store in stores)
+        {
+            var program = await FindAsync("Redis", "redis-server", "redis-server")
+                ?? throw new InvalidOperationException($"The side '{store}' needs Redis. Choose others with --sides.");
+            var servers = await StartRedisServersAsync(program, store == RivalStores.Replicated ? 2 : 0, stop);
+            environment[RivalStores.VariableOf(store)] = servers[0].ConnectionString;
+            processes.AddRange(servers.Select(server => server.ProcessId));
+        }
+
+        var plan = BenchSilo.Plan(Path.Combine(folder, ThisLibrary), 3);
+        foreach (var silo in plan)
+            delays.SlowLinksTo(silo.SiloPort);
+        return await StartSilosAsync(plan, environment, () => processes, stop);
     }
 
     /// <summary>This library with default settings beside the same with one environment variable each.</summary>
@@ -251,7 +272,8 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
         return Keep(new EtcdTarget(Keep(cluster)));
     }
 
-    private async Task<SiloCluster> StartRedisAsync(string program, int replicas, CancellationToken cancellationToken)
+    /// <returns>The primary, and then its replicas.</returns>
+    private async Task<List<RedisServer>> StartRedisServersAsync(string program, int replicas, CancellationToken cancellationToken)
     {
         var name = $"redis{replicas + 1}";
         List<RedisServer> servers = [];
@@ -262,8 +284,14 @@ internal sealed class StorageSystems(string folder, LoadSettings load, Delays de
             delays.SlowLinksTo(servers[^1].Port);
         }
 
+        return servers;
+    }
+
+    private async Task<SiloCluster> StartRedisAsync(string program, int replicas, CancellationToken cancellationToken)
+    {
+        var servers = await StartRedisServersAsync(program, replicas, cancellationToken);
         return await StartSilosAsync(
-            $"{name}-silos", SiloStore.Redis, servers[0].ConnectionString, Defaults,
+            $"redis{servers.Count}-silos", SiloStore.Redis, servers[0].ConnectionString, Defaults,
             () => servers.Select(server => server.ProcessId), cancellationToken);
     }
 

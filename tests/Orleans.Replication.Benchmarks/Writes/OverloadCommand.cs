@@ -4,6 +4,7 @@ using System.Security.Cryptography;
 using System.Text.Json;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
+using Orleans.Replication.Benchmarks.Hot;
 using Orleans.Replication.Benchmarks.Load;
 using Orleans.Replication.Benchmarks.Silos;
 using Orleans.Runtime;
@@ -15,6 +16,7 @@ namespace Orleans.Replication.Benchmarks.Writes;
 internal sealed class OverloadCommand : Command
 {
     private const int StateBytes = 1 << 10;
+    private const int Seats = 2000;
     private const int PeakCallers = 512;
 
     /// <summary>The heap that .NET gets in a container of 512 MiB.</summary>
@@ -26,10 +28,11 @@ internal sealed class OverloadCommand : Command
     private readonly Option<int> _callers = new("--callers") { Description = "Callers under overload.", DefaultValueFactory = _ => 30_000 };
     private readonly Option<bool> _impatient = new("--impatient") { Description = "Callers retry at once, not after a growing pause." };
     private readonly Option<bool> _oneProcess = new("--one-process") { Description = "All silos share this process and its heap." };
+    private readonly Option<bool> _batched = new("--batched") { Description = "All callers book seats of one batched state." };
 
     public OverloadCommand() : base("overload", "Measures the rate of writes with far too many callers, beside the peak rate.")
     {
-        foreach (var option in (Option[])[_work, _rounds, _seconds, _callers, _impatient, _oneProcess])
+        foreach (var option in (Option[])[_work, _rounds, _seconds, _callers, _impatient, _oneProcess, _batched])
             Options.Add(option);
         SetAction(RunAsync);
     }
@@ -46,19 +49,55 @@ internal sealed class OverloadCommand : Command
         {
             await Task.WhenAll(hosts.Select(host => host.StartAsync(cancellationToken)));
             var callers = arguments.GetValue(_callers);
-            var load = new Writers(hosts[0], callers, TimeSpan.FromSeconds(arguments.GetValue(_seconds)), arguments.GetValue(_impatient));
+            var group = hosts[0].Services.GetRequiredService<IReplicationGroup>();
+            var concert = arguments.GetValue(_batched) ? await OpenConcertAsync(group) : null;
+            var write = concert is null ? WritesOfManyStates(group, callers) : number => BookAsync(concert, number);
+            var load = new Writers(hosts[0], write, TimeSpan.FromSeconds(arguments.GetValue(_seconds)), arguments.GetValue(_impatient));
             await load.RunAsync(PeakCallers);
             var rounds = new List<(Round Peak, Round Over)>();
             for (var round = 0; round < arguments.GetValue(_rounds); round++)
                 rounds.Add((await load.RunAsync(PeakCallers), await load.RunAsync(callers)));
+            var isRight = concert is null || await CheckBookingsAsync(concert, load);
             Report(rounds);
-            return 0;
+            return isRight ? 0 : 1;
         }
         finally
         {
             foreach (var other in others)
                 await other.DisposeAsync();
         }
+    }
+
+    /// <summary>Any number of callers writes to the same set of states.</summary>
+    private static Func<long, ValueTask<long>> WritesOfManyStates(IReplicationGroup group, int count)
+    {
+        var states = Enumerable.Range(0, count)
+            .Select(i => group.GetState(new StateReference<byte[]>(GrainId.Create("overload", $"{i}"), "state")))
+            .ToArray();
+        var values = Enumerable.Range(0, 101).Select(_ => RandomNumberGenerator.GetBytes(StateBytes)).ToArray();
+        return number => states[number % states.Length].WriteAsync(values[number % values.Length]);
+    }
+
+    private static async Task<IReplicatedState<BatchedConcert>> OpenConcertAsync(IReplicationGroup group)
+    {
+        var concert = group.GetState(new StateReference<BatchedConcert>(GrainId.Create("overload", "concert"), "state"));
+        await concert.ApplyAsync(s => s.Open(Seats));
+        return concert;
+    }
+
+    private static ValueTask<long> BookAsync(IReplicatedState<BatchedConcert> concert, long number)
+    {
+        var seat = Seat.NameOf((int)(number % Seats));
+        var customer = Seat.DrawCustomer();
+        return concert.ApplyAsync(s => s.Book(seat, customer));
+    }
+
+    /// <summary>Returns true if each call was stored once, or was refused as busy.</summary>
+    private static async Task<bool> CheckBookingsAsync(IReplicatedState<BatchedConcert> concert, Writers load)
+    {
+        var stored = await concert.ReadAsync(s => s.Bookings);
+        await Console.Out.WriteLineAsync($"{load.Acknowledged} bookings acknowledged, {load.Failed} failed, {stored} stored");
+        return stored == load.Acknowledged && load.Failed == 0;
     }
 
     private static void Report(List<(Round Peak, Round Over)> rounds)
@@ -87,20 +126,22 @@ internal sealed class OverloadCommand : Command
     /// <param name="Paused">The part of the time in which the garbage collector paused the callers' process.</param>
     private sealed record Round(int Callers, double Writes, double Refusals, long Failures, long Elections, double Paused, long HeapBytes);
 
-    /// <summary>Callers on one silo. Each has one write outstanding. Any number of callers writes to the same set of states.</summary>
-    private sealed class Writers(IHost silo, int states, TimeSpan length, bool isImpatient)
+    /// <summary>Callers on one silo. Each has one write outstanding.</summary>
+    private sealed class Writers(IHost silo, Func<long, ValueTask<long>> write, TimeSpan length, bool isImpatient)
     {
         private const int FirstPauseMs = 100;
         private const int MaxPauseMs = 6400;
 
-        private readonly IReplicatedState<byte[]>[] _states = [.. Enumerable.Range(0, states).Select(i => silo.Services
-            .GetRequiredService<IReplicationGroup>().GetState(new StateReference<byte[]>(GrainId.Create("overload", $"{i}"), "state")))];
-
-        private readonly byte[][] _values = [.. Enumerable.Range(0, 101).Select(_ => RandomNumberGenerator.GetBytes(StateBytes))];
         private long _next;
         private long _writes;
         private long _refusals;
         private long _failures;
+
+        /// <summary>The successful writes of all rounds.</summary>
+        public long Acknowledged { get; private set; }
+
+        /// <summary>The failures of all rounds, without the refusals as busy.</summary>
+        public long Failed { get; private set; }
 
         private long Term => silo.Services.GetRequiredService<IReplicationHost>().GetGroup(ReplicationGroups.Default).GetStatus().Term;
 
@@ -116,6 +157,8 @@ internal sealed class OverloadCommand : Command
                 callers, _writes / elapsed.TotalSeconds, _refusals / elapsed.TotalSeconds, 0, 0,
                 (GC.GetTotalPauseDuration() - paused) / elapsed, GC.GetTotalMemory(forceFullCollection: false));
             await running;
+            Acknowledged += _writes;
+            Failed += _failures;
             return round with { Failures = _failures, Elections = Term - term };
         }
 
@@ -127,7 +170,7 @@ internal sealed class OverloadCommand : Command
                 try
                 {
                     var next = Interlocked.Increment(ref _next);
-                    await _states[next % _states.Length].WriteAsync(_values[next % _values.Length], cancellationToken: CancellationToken.None);
+                    await write(next);
                     Interlocked.Increment(ref _writes);
                     pauseMs = FirstPauseMs;
                     continue;

@@ -1,0 +1,41 @@
+using Microsoft.Extensions.DependencyInjection;
+using Orleans.Hosting;
+using Orleans.Serialization;
+using Orleans.Storage;
+using StackExchange.Redis;
+
+namespace Orleans.Replication.Benchmarks.Hot;
+
+/// <summary>Grain storage on Redis for silos that also have a Raft group. So all sides share one warm-up.</summary>
+internal static class RivalStores
+{
+    public const string Alone = "redis";
+    public const string Replicated = "redis3";
+
+    public static readonly string[] Names = [Alone, Replicated];
+
+    /// <summary>Returns the name of the environment variable with a store's connection string.</summary>
+    public static string VariableOf(string store) => $"BENCH_STORE_{store}";
+
+    /// <summary>Adds each store whose variable is set.</summary>
+    public static void AddTo(ISiloBuilder silo)
+    {
+        foreach (var store in Names)
+        {
+            if (Environment.GetEnvironmentVariable(VariableOf(store)) is { } server)
+                Add(silo, store, ConfigurationOptions.Parse(server));
+        }
+    }
+
+    private static void Add(ISiloBuilder silo, string store, ConfigurationOptions redis)
+    {
+        IConnectionMultiplexer connection = ConnectionMultiplexer.Connect(redis);
+        silo.Services.AddKeyedSingleton(store, connection);
+        silo.AddRedisGrainStorage(store, builder => builder.Configure<Serializer>((options, serializer) =>
+        {
+            options.ConfigurationOptions = redis;
+            options.CreateMultiplexer = _ => Task.FromResult((connection, true));
+            options.GrainStorageSerializer = new OrleansGrainStorageSerializer(serializer);
+        }));
+    }
+}
