@@ -34,6 +34,23 @@ internal static class RecoveryPoints
     }
 
     [Scenario]
+    public static async Task A_chain_continues_through_a_rise_of_the_cluster_version(Simulation sim)
+    {
+        var store = new PointStore(sim);
+        var settings = SettingsOf(sim, store, hasShards: true, _ => { }) with { Version = PointLink.SinceVersion };
+        var world = new ApplicationWorld(sim, settings, [Kind.Named("replicated")]);
+        await world.StartAsync();
+        await world.Points!.MergeNextAsync();
+        await new MachineActs(world).UpgradeAsync();
+        await world.Users.CheckAsync();
+
+        var merged = await world.Points.MergeNextAsync();
+        sim.Require(store.Files.Values.Count(file => file.Link is null) == 1, "The rise has begun a new chain.");
+        await new DataActs(world).RestoreAsync(merged);
+        await world.Users.CheckAsync();
+    }
+
+    [Scenario]
     public static async Task Nearly_full_disks_keep_no_log_for_a_store_that_is_down(Simulation sim)
     {
         var (world, store) = await StartAsync(sim, hasShards: false, options => options.SnapshotEntries = 100);
