@@ -413,7 +413,10 @@ public sealed partial record RaftGroupOptions : RaftOptions
         Require(StateMachineVersion, StateMachineVersion >= 0, "0 for none, or more");
         var joins = Voters.Count > 0 && Voters.All(voter => voter.Id != local.Id);
         Require(
-            Voters.Count, joins || Voters.Count is 1 or 3 or 5, "1, 3 or 5 members: an even number survives no more failures than the odd number below it, and more than 5 make writes slower", nameof(Voters));
+            Voters.Count, joins || Voters.Count is 1 or 3 or 5,
+            "1, 3 or 5 members: an even number survives no more failures than the odd number below it, and more than 5 make writes slower. "
+            + "A member that joins later does not list itself",
+            nameof(Voters));
         Require("the same member twice", Voters.Select(voter => voter.Id).Distinct().Count() == Voters.Count, "different members", nameof(Voters));
         Require("two tables with the same name", Tables.Select(table => table.Name).Distinct().Count() == Tables.Count, "different names", nameof(Tables));
         foreach (var name in Tables.Select(table => table.Name))

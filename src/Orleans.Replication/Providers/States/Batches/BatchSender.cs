@@ -25,6 +25,9 @@ internal sealed class QueuedChange(Command command, long began, CancellationToke
     /// <summary>True for an operation. A write and a deletion only keep their place in the order.</summary>
     public bool FitsIntoBatch { get; } = command.Payload.Span is [FieldWriter.Format, (byte)StateCommandKind.Apply, ..];
 
+    /// <summary>How many calls its batch has answered; 1 if it has run singly.</summary>
+    public int BatchCalls { get; set; } = 1;
+
     /// <summary>True if it counts in the <see cref="BatchRoom"/>.</summary>
     public bool HasSpace { get; set; }
 }
@@ -58,8 +61,9 @@ internal sealed class BatchSender(IGroupClient group, TimeProvider time)
     }
 
     /// <summary>Gives an operation its result from a batch.</summary>
-    public void Complete(QueuedChange change, in CommandResult result)
+    public void Complete(QueuedChange change, in CommandResult result, int batchCalls)
     {
+        change.BatchCalls = batchCalls;
         if (result.Status == CommandStatus.Failed)
             change.TrySetException(RaftErrors.Translate(CommandFailedException.Of(group.Name, result.Payload, code: 0)));
         else

@@ -94,6 +94,7 @@ internal sealed class OperationQueue(IGroupClient group, BatchRoom room)
         try
         {
             var result = await change.Task.ConfigureAwait(false);
+            activity?.SetTag("raft.batch.calls", change.BatchCalls);
             Tracing.Applied(activity, result);
             return result;
         }
@@ -191,7 +192,7 @@ internal sealed class OperationQueue(IGroupClient group, BatchRoom room)
         _isAnswered = true;
         var enough = Release(changes[results.Count - 1], results.Count);
         for (var i = 0; i < results.Count; i++)
-            _sender.Complete(changes[i], results[i]);
+            _sender.Complete(changes[i], results[i], results.Count);
         if (enough is not null)
             await enough.WaitAsync(LingerTime).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
