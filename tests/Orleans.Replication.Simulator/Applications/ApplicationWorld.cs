@@ -6,6 +6,9 @@ internal sealed record Act(string Name, int Weight, Func<Task> RunAsync)
 {
     /// <summary>True if the act is known to replace no stored data, so that a history of calls can span it.</summary>
     public bool KeepsData { get; init; }
+
+    /// <summary>Like <see cref="KeepsData"/>, but only for replicated states.</summary>
+    public bool KeepsStates { get; init; }
 }
 
 /// <summary>
@@ -76,7 +79,7 @@ internal sealed class ApplicationWorld
     [World("rules", share: 1)]
     public static Task RunWithRulesAsync(Simulation sim) => RunAsync(
         sim, Settings.Draw(sim) with { Expiry = sim.Pick(Declarations.Short, Declarations.Long), StreamsIdleAfter = null },
-        Kind.All.Where(kind => kind.Type is "stored" or "replicated"));
+        Kind.All.Where(kind => kind.Type is "stored" or "replicated" or "batched"));
 
     private static Task RunWithAnyKindsAsync(Simulation sim, Settings settings) =>
         RunAsync(sim, settings, Kind.All.Where(kind => kind.Type switch
@@ -142,7 +145,11 @@ internal sealed class ApplicationWorld
         _conditions.Apply(Sim);
     }
 
-    private Task PerformAsync(Act act, bool hasFault)
+    private Task PerformAsync(Act act, bool hasFault) => act.KeepsData || act.KeepsStates
+        ? new RaffleCallers(Deployment).AccompanyAsync(() => RunWithOrdinaryCallsAsync(act, hasFault), pause: Ms(500))
+        : RunWithOrdinaryCallsAsync(act, hasFault);
+
+    private Task RunWithOrdinaryCallsAsync(Act act, bool hasFault)
     {
         // The activation lease exists since cluster version 3.
         if (!Settings.HasOrdinaryGrains || !act.KeepsData || Users.Version < 3)

@@ -43,6 +43,7 @@ internal sealed record Break(string Name, Type Type, string Method, string Repla
                 ?? AccessTools.DeclaredMethod(typeof(LeadershipBreaks), Replacement)
                 ?? AccessTools.DeclaredMethod(typeof(ReadLeaseBreaks), Replacement)
                 ?? AccessTools.DeclaredMethod(typeof(PointBreaks), Replacement)
+                ?? AccessTools.DeclaredMethod(typeof(BatchBreaks), Replacement)
                 ?? AccessTools.DeclaredMethod(typeof(StateRuleBreaks), Replacement)));
     }
 }
@@ -70,6 +71,7 @@ internal static class Breaks
         .. ReadLeaseBreaks.All,
         .. StateRuleBreaks.All,
         .. PointBreaks.All,
+        .. BatchBreaks.All,
         new("an unknown outcome is a refusal", typeof(PendingCommand), nameof(PendingCommand.InDoubt), nameof(Zero)),
         new("watches get no signal", typeof(RecordWatches), nameof(RecordWatches.Signal), nameof(Nothing)),
         new("the version rises without all", typeof(VersionKeeper), "FindObstacles", nameof(NoReports)),

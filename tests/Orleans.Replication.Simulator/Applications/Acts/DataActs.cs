@@ -13,7 +13,7 @@ internal sealed class DataActs(ApplicationWorld world)
 
     public IEnumerable<Act> All =>
     [
-        new("backup", 3, BackUpAsync),
+        new("backup", 3, BackUpAsync) { KeepsStates = true },
         new("restore", 3, async () => await RestoreAsync(await ChooseBackupAsync())),
         new("list", IsMovingIn ? 0 : 2, ListAsync),
         new("bring back", IsMovingIn ? 0 : 5, BringBackAsync),
@@ -111,7 +111,7 @@ internal sealed class DataActs(ApplicationWorld world)
     {
         var rows = _users.Rows.Where(row => deletes
             ? row.Kind.Is(Traits.OneEntry) && row.Kind.Type != "shelf"
-            : row.Kind.Type is "stored" or "replicated");
+            : row.Kind.Type is "stored" or "replicated" or "batched");
         foreach (var row in rows.Where(_ => _sim.Chance(0.5)).ToList())
         {
             var before = row.Content;

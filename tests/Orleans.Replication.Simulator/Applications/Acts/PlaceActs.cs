@@ -20,8 +20,8 @@ internal sealed class PlaceActs(ApplicationWorld world)
 
     public IEnumerable<Act> All =>
     [
-        new("move", 6, MoveAsync),
-        new("remove a set", _moved.Count > 0 ? 4 : 0, RemoveSetAsync),
+        new("move", 6, MoveAsync) { KeepsStates = true },
+        new("remove a set", _moved.Count > 0 ? 4 : 0, RemoveSetAsync) { KeepsStates = true },
         new("wrong place", 1, SetAndUndoAsync),
         new("new place for streams", world.Settings is { HasStateChanges: false } ? 3 : 0, SetStreamsAsync),
     ];

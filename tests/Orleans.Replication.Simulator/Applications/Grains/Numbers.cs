@@ -54,4 +54,5 @@ internal static class Complaints
     public const int HalfTransaction = 1_000_003;
     public const int Incomplete = 1_000_004;
     public const int TwoHolders = 1_000_005;
+    public const int Spoiled = 1_000_006;
 }

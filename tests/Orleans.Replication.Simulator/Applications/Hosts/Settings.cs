@@ -69,6 +69,9 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
     /// <summary>The period of <see cref="VisitorGrain"/>; null for a build without <see cref="Declarations"/>.</summary>
     public TimeSpan? Expiry { get; init; }
 
+    /// <summary>True if the <see cref="Declarations"/> include an index of <see cref="BatchedGrain"/>.</summary>
+    public bool IndexesBatches { get; init; }
+
     /// <summary>True if a call filter refuses calls that do not come from the application, as one for tenants would.</summary>
     public bool RefusesStrangers { get; init; }
 
@@ -123,6 +126,7 @@ internal sealed record Settings(OtherStore OldStore, OtherStore NextStore)
             Store = sim.Chance(0.3) ? sim.Pick(StorePhase.Before, StorePhase.MovingOut) : StorePhase.Here,
             RefusesStrangers = sim.Chance(0.5),
             Expiry = sim.Pick<TimeSpan?>(null, Declarations.Short, Declarations.Long),
+            IndexesBatches = true,
         };
         return drawn is { Silos: 4, Version: >= 4 } ? drawn with { HasStandby = sim.Chance(0.5), HasZones = sim.Chance(0.5) } : drawn;
     }

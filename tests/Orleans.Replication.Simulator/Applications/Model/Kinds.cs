@@ -41,6 +41,7 @@ internal sealed record Kind(string Type, Traits Traits)
         new("notebook", Traits.OneEntry),
         new("pair", Traits.None),
         new("replicated", Traits.Plain),
+        new("batched", Traits.Plain),
         new("dictionary", Traits.Plain | Traits.NeedsVersion3),
         new("shelf", Traits.Plain | Traits.NeedsVersion3),
         new("queue", Traits.Fresh | Traits.Refuses | Traits.NeedsVersion3),

@@ -100,9 +100,13 @@ internal sealed class Row(Deployment deployment, Findings findings, Kind kind, s
 
     /// <summary>Like <see cref="ReadAsync"/>, through the index of the numbers, if there is one.</summary>
     /// <returns>The failure of the query.</returns>
-    public async Task<Finding?> QueryAsync()
+    public Task<Finding?> QueryAsync() => kind.Type == "batched"
+        ? QueryAsync(Declarations.BatchedIndexOf(deployment.Settings), state => state.All)
+        : QueryAsync(Declarations.IndexOf(kind, deployment.Settings), state => state.All);
+
+    private async Task<Finding?> QueryAsync<TState>(StateIndex<TState, int>? index, Func<TState, List<int>> numbersOf)
     {
-        if (Declarations.IndexOf(kind, deployment.Settings) is not { } index)
+        if (index is null)
             return null;
         var (before, epoch, query) = (Expected, _epoch, new IndexQuery<int> { Limit = 1000, Descending = Sim.Chance(0.5) });
         IndexPage<int> page;
@@ -128,7 +132,7 @@ internal sealed class Row(Deployment deployment, Findings findings, Kind kind, s
         {
             if (kind.Type == "stored" || _sent % 2 == 0)
                 return await indexes.QueryAsync(index, query);
-            var hits = (await indexes.QueryStatesAsync(index, query)).Hits.Where(hit => hit.State.All.Contains(hit.Key));
+            var hits = (await indexes.QueryStatesAsync(index, query)).Hits.Where(hit => numbersOf(hit.State).Contains(hit.Key));
             return new([.. hits.Select(hit => new IndexHit<int>(hit.Key, hit.Grain))], null, IsPartial: false);
         }
     }

@@ -163,6 +163,11 @@ internal static class Declarations
 
     private static readonly StateIndex<Numbers, int> StoredNumbers = new("stored", "stored", "stored", KeysOf);
     private static readonly StateIndex<Numbers, int> ReplicatedNumbers = new("replicated", "replicated", "numbers", KeysOf);
+    private static readonly StateIndex<BatchedNumbers, int> Batched =
+        new("batched", "batched", "numbers", state => state.All.Where(number => number <= MaxIndexed));
+
+    public static StateIndex<BatchedNumbers, int>? BatchedIndexOf(Settings settings) =>
+        settings is { Expiry: not null, IndexesBatches: true } ? Batched : null;
 
     /// <summary>Returns the index of a kind's numbers, if silos with these settings declare one.</summary>
     public static StateIndex<Numbers, int>? IndexOf(Kind kind, Settings settings) =>
@@ -177,6 +182,8 @@ internal static class Declarations
             return;
         silo.AddStateIndex(ReplicatedNumbers).AddStateIndex(VisitorGrain.ReplicatedTags).ExpireState<VisitorGrain>(
             VisitorGrain.Replicated, period);
+        if (settings.IndexesBatches)
+            silo.AddStateIndex(Batched);
         if (settings.StoresInRaft)
             silo.AddStateIndex(StoredNumbers).AddStateIndex(VisitorGrain.StoredTags).ExpireState<VisitorGrain>(
                 VisitorGrain.Stored, period).ExpireState<GuestGrain>(GuestGrain.State, period);

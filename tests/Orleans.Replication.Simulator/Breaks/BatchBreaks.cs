@@ -1,0 +1,32 @@
+using Orleans.Replication.Providers.States;
+using Orleans.Replication.Raft.Model;
+using Orleans.Replication.Raft.StateMachine;
+using Orleans.Replication.Simulator.Applications;
+
+namespace Orleans.Replication.Simulator;
+
+/// <summary>Breaks of the rules that give each operation of a batch its effect once, and a failed one none.</summary>
+internal static class BatchBreaks
+{
+    private static (BatchRun? Run, int Part, OpenState State) _last;
+
+    public static IEnumerable<Break> All =>
+    [
+        new("batch: a spoiled object is kept", typeof(OperationRunner), "TryApplyAll", nameof(OnTheSpoiledObject),
+            Of(nameof(BatchedStates.Operations_that_throw_or_delete_harm_no_other))),
+        new("batch: it runs again after a lost reply", typeof(CommandEvaluator), "IsNew", nameof(AlwaysNew),
+            Of(nameof(BatchedStates.A_batch_whose_reply_is_lost_runs_once))) { Rule = Rules.ExactlyOnce },
+    ];
+
+    private static string Of(string scenario) => $"{nameof(BatchedStates)}.{scenario}";
+
+    /// <summary>A second run of the same parts gets the object of the first.</summary>
+    private static void OnTheSpoiledObject(BatchRun run, ref OpenState state)
+    {
+        if (run == _last.Run && run.Next == _last.Part)
+            state = _last.State;
+        _last = (run, run.Next, state);
+    }
+
+    private static bool AlwaysNew(out bool __result) => Breaks.Return(true, out __result);
+}
