@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using KeyValue.Grains;
 using Microsoft.AspNetCore.Http.HttpResults;
+using Orleans.Replication;
 
 namespace KeyValue.Http;
 
@@ -12,23 +13,29 @@ internal static class CounterEndpoints
 
     public static void MapCounters(this IEndpointRouteBuilder routes)
     {
-        routes.MapGet("/counters/{key}", GetAsync);
-        routes.MapPost("/counters/{key}/add", AddAsync);
+        routes.MapGet("/counters/{key}", (string key, string? consistency, IGrainFactory grains) =>
+            GetAsync(consistency, grains.GetGrain<ICounterGrain>(key).Get));
+        routes.MapPost("/counters/{key}/add", (string key, HttpRequest request, IGrainFactory grains) =>
+            AddAsync(request, grains.GetGrain<ICounterGrain>(key).Add));
+        routes.MapGet("/counters/hot/{key}", (string key, string? consistency, IGrainFactory grains) =>
+            GetAsync(consistency, grains.GetGrain<IHotCounterGrain>(key).Get));
+        routes.MapPost("/counters/hot/{key}/add", (string key, HttpRequest request, IGrainFactory grains) =>
+            AddAsync(request, grains.GetGrain<IHotCounterGrain>(key).Add));
     }
 
-    private static async Task<IResult> GetAsync(string key, string? consistency, IGrainFactory grains)
+    private static async Task<IResult> GetAsync(string? consistency, Func<ReadConsistency, ValueTask<long>> read)
     {
         if (!Consistency.TryParse(consistency, out var parsed))
             return Problems.BadRequest(Consistency.Expected);
-        return ToResult(await grains.GetGrain<ICounterGrain>(key).Get(parsed));
+        return ToResult(await read(parsed));
     }
 
-    private static async Task<IResult> AddAsync(string key, HttpRequest request, IGrainFactory grains)
+    private static async Task<IResult> AddAsync(HttpRequest request, Func<long, ValueTask<long>> add)
     {
         var text = Encoding.ASCII.GetString(await Bodies.ReadAsync(request, MaxNumberBytes));
         if (!long.TryParse(text.Trim(), NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out var amount))
             return Problems.BadRequest("The body is the amount to add: a decimal integer of 64 bits.");
-        return ToResult(await grains.GetGrain<ICounterGrain>(key).Add(amount));
+        return ToResult(await add(amount));
     }
 
     private static ContentHttpResult ToResult(long value) => TypedResults.Text(value.ToString(CultureInfo.InvariantCulture));

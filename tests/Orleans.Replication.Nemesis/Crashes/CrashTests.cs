@@ -63,10 +63,13 @@ public sealed class CrashTests(CrashFixture fixture, ITestOutputHelper output) :
         {
             var writes = new UniqueWrites($"leader-{round}");
             var increments = new Increments($"leader-{round}", interval: TimeSpan.Zero);
+            var batched = new Increments($"{Increments.Batched}leader-{round}", interval: TimeSpan.Zero) { FinishesCalls = true };
             using var stop = CancellationTokenSource.CreateLinkedTokenSource(Cancelled);
             var load = Task.WhenAll(
                 writes.RunAsync(Cluster.Silos, NemesisSettings.Writers / 2, stop.Token, TimeSpan.Zero),
+                batched.RunAsync(Cluster.Silos, clients: 18, stop.Token),
                 increments.RunAsync(Cluster.Silos, NemesisSettings.Writers / 2, stop.Token));
+            await Eventually.ReachesAsync(() => batched.AcknowledgedCount, 100, "batched increments", Cancelled);
             await writes.WaitForAsync(RandomMoment, Cancelled);
 
             var leader = await Cluster.WaitForLeaderAsync(Cancelled);
@@ -82,6 +85,7 @@ public sealed class CrashTests(CrashFixture fixture, ITestOutputHelper output) :
                 + $"{writes.AcknowledgedCount} writes, {increments.AcknowledgedCount} increments acknowledged, {increments.UnknownCount} unknown");
             await Cluster.HealAsync(Cancelled);
             await AssertNothingLostAsync(writes, Cluster.Silos, kills: 1);
+            await batched.AssertAppliedExactlyOnceAsync(Cluster.Silos, Cancelled);
             await increments.AssertAppliedExactlyOnceAsync(Cluster.Silos, Cancelled);
         }
     }

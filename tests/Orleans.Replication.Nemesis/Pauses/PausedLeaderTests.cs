@@ -96,6 +96,7 @@ public sealed class PausedLeaderTests(ITestOutputHelper output)
     {
         await using var load = new Load();
         load.Add(stop => round.Counter.RunAsync(cluster.Silos, clients: 6, stop));
+        load.Add(stop => round.Batched.RunAsync(cluster.Silos, clients: 12, stop));
         for (var i = 0; i < PausesInRound && _pauses < NemesisSettings.Pauses; i++)
         {
             var clock = Stopwatch.StartNew();
@@ -203,12 +204,15 @@ public sealed class PausedLeaderTests(ITestOutputHelper output)
         _reads += round.Registers.AnsweredCount - round.Registers.WriteCount;
         _reads += round.Linearizable.ReadCount + round.ByLease.ReadCount;
         _writes += round.Registers.WriteCount + round.Counter.AcknowledgedCount + round.Watched.AcknowledgedCount;
-        _unknownIncrements += round.Counter.UnknownCount + round.Watched.UnknownCount;
+        _writes += round.Batched.AcknowledgedCount;
+        _unknownIncrements += round.Counter.UnknownCount + round.Watched.UnknownCount + round.Batched.UnknownCount;
+        await round.Batched.AssertAppliedExactlyOnceAsync(cluster.Silos, Cancelled);
         await round.Counter.AssertAppliedExactlyOnceAsync(cluster.Silos, Cancelled);
         await round.Watched.AssertAppliedExactlyOnceAsync(cluster.Silos, Cancelled);
         Assert.True(
             round.Registers.WriteCount > 0 && round.Counter.AcknowledgedCount > 0 && round.ByLease.ReadCount > 0,
             "A kind of client got no answer in a whole round.");
+        Assert.True(round.Batched.AcknowledgedCount > 0, "No batched increment got an answer in a whole round.");
     }
 
     private async Task PrintFiguresAsync(TimeSpan time)
@@ -258,6 +262,10 @@ public sealed class PausedLeaderTests(ITestOutputHelper output)
             var watched = $"watched-{number}";
             Registers = new($"register-{number}", NemesisSettings.Seed);
             Counter = new($"counter-{number}", interval: AddInterval) { FinishesCalls = true };
+
+            // The build of another commit may have no batched counters.
+            var prefix = NemesisSettings.PausedCommit is null ? Increments.Batched : "";
+            Batched = new($"{prefix}crowd-{number}", interval: 2 * AddInterval) { FinishesCalls = true };
             Watched = new(watched, interval: AddInterval) { FinishesCalls = true };
             Linearizable = new(watched, Watched);
             ByLease = new(watched, Watched, "lease");
@@ -267,6 +275,9 @@ public sealed class PausedLeaderTests(ITestOutputHelper output)
 
         /// <summary>Gets increments on all silos, all the time.</summary>
         public Increments Counter { get; }
+
+        /// <summary>Like <see cref="Counter"/>, with a batched state.</summary>
+        public Increments Batched { get; }
 
         /// <summary>
         /// Gets increments only on the silos that are not paused. An increment on the paused silo would keep the grain

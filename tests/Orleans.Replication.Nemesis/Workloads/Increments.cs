@@ -13,6 +13,9 @@ namespace Orleans.Replication.Nemesis.Workloads;
 /// <param name="interval">The time from one call of a client to its next; see <see cref="Pace"/>.</param>
 internal sealed class Increments(string counter, PauseWatch? pauses = null, TimeSpan? interval = null)
 {
+    /// <summary>A counter whose name starts with this has a batched state.</summary>
+    public const string Batched = "hot/";
+
     private readonly ConcurrentQueue<long> _answers = new();
     private long _highest;
     private int _unknown;
