@@ -29,7 +29,8 @@ internal sealed class JoinedBatches
         _table = table;
 
         // A refused part must get its answer now. If its caller sent it again, it would block another thread.
-        _run = new(Begin, () => !(Refused?.Part >= _run!.Next) && isLate());
+        // No part follows it: if that one were stuck too, the answer would be lost.
+        _run = new(Begin, () => Refused is { } refused ? _run!.Next > refused.Part : isLate());
 
         void Begin(int part)
         {
